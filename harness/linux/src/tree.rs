@@ -3,9 +3,9 @@
 //! The root must be a child subreaper or the first process of its PID namespace. Then orphans stay its
 //! descendants, even daemons that have left their process group and session.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,8 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the processes are listed again.
 const PAUSE: Duration = Duration::from_micros(200);
+/// How often one search lists `/proc`. Other programs may fork without end.
+const MAX_LISTINGS: usize = 20;
 
 /// A process or thread as `/proc` lists it.
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +35,15 @@ impl Entry {
         if !main.has_ended() {
             return Some(main);
         }
-        Some(Entry::threads(pid).find(|thread| !thread.has_ended()).unwrap_or(main))
+        Some(Entry::threads(pid).next().map_or(main, |(_, thread)| thread))
     }
 
-    fn threads(pid: i32) -> impl Iterator<Item = Entry> {
+    /// The threads that have not ended, each with its folder.
+    fn threads(pid: i32) -> impl Iterator<Item = (PathBuf, Entry)> {
         let folders = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-        folders.filter_map(|folder| Entry::parse(&folder.path().join("stat")))
+        folders
+            .filter_map(|folder| Some((folder.path(), Entry::parse(&folder.path().join("stat"))?)))
+            .filter(|(_, thread)| !thread.has_ended())
     }
 
     /// Parses only two fields, since a slow node reads the entries of all processes every few milliseconds.
@@ -71,7 +76,12 @@ pub fn state(pid: i32) -> Option<char> {
 
 /// Whether each thread of a process has stopped or ended.
 pub fn is_stopped(pid: i32) -> bool {
-    Entry::threads(pid).all(Entry::is_stopped)
+    Entry::threads(pid).all(|(_, thread)| thread.is_stopped())
+}
+
+/// The folders in `/proc` of the threads that have not ended. Only these show the memory of the process.
+pub(crate) fn thread_folders(pid: i32) -> impl Iterator<Item = PathBuf> {
+    Entry::threads(pid).map(|(folder, _)| folder)
 }
 
 /// The processes below `root` that have not ended, parents before their children.
@@ -94,16 +104,30 @@ pub fn with_descendants(roots: &[i32]) -> io::Result<Vec<i32>> {
     Ok(below(roots)?.into_iter().map(|(pid, _)| pid).chain(roots.iter().copied()).collect())
 }
 
-fn below(roots: &[i32]) -> io::Result<Vec<(i32, Entry)>> {
-    let mut children: BTreeMap<i32, Vec<(i32, Entry)>> = BTreeMap::new();
-    for entry in std::fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let Some(pid) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
-        // A process may have ended since it was listed.
-        if let Some(entry) = Entry::read(pid) {
-            children.entry(entry.parent).or_default().push((pid, entry));
+/// All processes, by the PID of their parent.
+fn by_parent() -> io::Result<BTreeMap<i32, Vec<(i32, Entry)>>> {
+    let (mut children, mut seen) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+    for _ in 0..MAX_LISTINGS {
+        let mut is_complete = true;
+        for entry in std::fs::read_dir("/proc")? {
+            let pid = entry?.file_name().to_str().and_then(|name| name.parse().ok());
+            let Some(pid) = pid.filter(|pid| seen.insert(*pid)) else { continue };
+            let entry = Entry::read(pid);
+            // A process may have forked and ended since it was listed, as a daemon does.
+            is_complete &= entry.is_some_and(|entry| !entry.has_ended());
+            if let Some(entry) = entry {
+                children.entry(entry.parent).or_default().push((pid, entry));
+            }
+        }
+        if is_complete {
+            break;
         }
     }
+    Ok(children)
+}
+
+fn below(roots: &[i32]) -> io::Result<Vec<(i32, Entry)>> {
+    let mut children = by_parent()?;
     let (mut found, mut parents) = (Vec::new(), VecDeque::from(roots.to_vec()));
     while let Some(parent) = parents.pop_front() {
         for (pid, mut entry) in children.remove(&parent).unwrap_or_default() {
@@ -286,6 +310,8 @@ mod tests {
             return assert_none_survives(start(r#""$@"; true"#, "without_its_main_thread"));
         }
         let program = std::thread::spawn(|| {
+            #[cfg(target_arch = "x86_64")]
+            let vdso = crate::vdso::Vdso::read().unwrap();
             // SAFETY: The handler only makes a system call.
             unsafe {
                 libc::signal(libc::SIGUSR1, end_thread as *const () as libc::sighandler_t);
@@ -294,10 +320,25 @@ mod tests {
             while !std::fs::read_to_string("/proc/self/stat").unwrap().contains(") Z") {
                 std::thread::sleep(PAUSE);
             }
+            // The supervisor reads the clock of each process that is listed.
+            #[cfg(target_arch = "x86_64")]
+            assert!(vdso.shows(std::process::id().cast_signed(), None).unwrap());
             eprintln!("ready");
             std::thread::sleep(Duration::from_secs(20));
         });
         program.join().unwrap();
+    }
+
+    #[test]
+    fn a_program_that_forks_and_exits_is_killed() {
+        if std::env::var_os(IS_PROGRAM).is_none() {
+            return (0..50).for_each(|_| assert_none_survives(start(r#"exec "$@""#, "forks_and_exits")));
+        }
+        rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();
+        let script = r#"[ $1 = 0 ] && exec sleep 20; sh -c "$0" "$0" $(($1 - 1)) &"#;
+        Command::new("sh").args(["-c", script, script, "100"]).status().unwrap();
+        eprintln!("ready");
+        std::thread::sleep(Duration::from_secs(20));
     }
 
     #[test]

@@ -15,6 +15,9 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use crate::tree;
 
 /// Size of a jump instruction in bytes.
 const JUMP: usize = 5;
@@ -129,7 +132,8 @@ impl Vdso {
         if code::bytes().is_empty() {
             return Err("the clocks of programs can be changed on x86-64 only".to_owned());
         }
-        let own = Mapping::find("self").map_err(|error| format!("this process has no vDSO: {error}"))?;
+        let own = Mapping::find("/proc/self".as_ref())
+            .map_err(|error| format!("this process has no vDSO: {error}"))?;
         let image =
             own.read().map_err(|error| format!("the vDSO of this process cannot be read: {error}"))?;
         let elf = Elf(&image);
@@ -194,7 +198,8 @@ impl Vdso {
 
     /// Finds the vDSO of a process, and checks that it matches `self`.
     fn mapping(&self, pid: i32) -> io::Result<Mapping> {
-        let mapping = Mapping::find(&pid.to_string())?;
+        let thread = tree::thread_folders(pid).next().ok_or(io::ErrorKind::NotFound)?;
+        let mapping = Mapping::find(&thread)?;
         let image = mapping.read()?;
         let unchanged = |range: std::ops::Range<usize>| image.get(range.clone()) == self.image.get(range);
         let mut from = 0;
@@ -230,8 +235,8 @@ impl Vdso {
 
     /// Whether a thread would continue in the middle of a jump.
     fn is_entered(&self, pid: i32, mapping: &Mapping) -> io::Result<bool> {
-        for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
-            let state = std::fs::read_to_string(thread?.path().join("syscall"))?;
+        for thread in tree::thread_folders(pid) {
+            let state = std::fs::read_to_string(thread.join("syscall"))?;
             let counter = state.split_whitespace().last().and_then(|word| word.strip_prefix("0x"));
             // The file says `running` if the thread has not stopped yet.
             let Some(counter) = counter.and_then(|digits| u64::from_str_radix(digits, 16).ok()) else {
@@ -258,15 +263,15 @@ struct Mapping {
 }
 
 impl Mapping {
-    fn find(process: &str) -> io::Result<Mapping> {
-        let maps = std::fs::read_to_string(format!("/proc/{process}/maps"))?;
+    fn find(folder: &Path) -> io::Result<Mapping> {
+        let maps = std::fs::read(folder.join("maps"))?;
+        let maps = String::from_utf8_lossy(&maps);
         let range = maps.lines().find(|line| line.ends_with("[vdso]")).and_then(|line| {
             let (begin, end) = line.split(' ').next()?.split_once('-')?;
             Some((u64::from_str_radix(begin, 16).ok()?, u64::from_str_radix(end, 16).ok()?))
         });
         let (begin, end) = range.ok_or_else(|| io::Error::other("no vDSO is mapped"))?;
-        let memory =
-            File::options().read(true).write(process != "self").open(format!("/proc/{process}/mem"))?;
+        let memory = File::options().read(true).write(!folder.ends_with("self")).open(folder.join("mem"))?;
         Ok(Mapping { memory, begin, length: (end - begin) as usize })
     }
 
