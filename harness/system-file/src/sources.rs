@@ -211,18 +211,32 @@ impl Sources {
 /// The ignored files and folders of the repository around `folder`. Local settings with
 /// passwords are often among them. `None` if there is a repository and git fails.
 fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
-    if !folder.ancestors().any(|path| path.join(".git").exists()) {
+    let Some(root) = folder.ancestors().find(|path| path.join(".git").exists()) else {
         return Some(Vec::new());
-    }
+    };
     let output = Command::new("git")
         // Under `sudo`, the repository belongs to another user. Its configuration must not start a program.
         .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
         .args(["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", ":/"])
-        .env("GIT_DISCOVERY_ACROSS_FILESYSTEM", "1")
+        // A hook inherits these variables, perhaps for another repository.
+        .env("GIT_DIR", root.join(".git"))
+        .env("GIT_WORK_TREE", root)
+        .env_remove("GIT_COMMON_DIR")
+        .env_remove("GIT_INDEX_FILE")
+        .env("LC_ALL", "C")
         .current_dir(folder)
-        .output();
-    let names = output.ok().filter(|output| output.status.success())?.stdout;
-    Some(String::from_utf8_lossy(&names).split_terminator('\0').map(|name| folder.join(name)).collect())
+        .output()
+        .ok()?;
+    // Git only warns if it cannot read a file with rules.
+    if !output.status.success() || String::from_utf8_lossy(&output.stderr).contains("unable to access") {
+        return None;
+    }
+    Some(
+        String::from_utf8_lossy(&output.stdout)
+            .split_terminator('\0')
+            .map(|name| folder.join(name))
+            .collect(),
+    )
 }
 
 /// The paths in these folders that the words of a text may stand for.
