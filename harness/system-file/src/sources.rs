@@ -210,7 +210,7 @@ impl Sources {
 
 /// The ignored files and folders of the repository around `folder`. Local settings with
 /// passwords are often among them. `None` if there is a repository and git fails.
-fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
+pub(crate) fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
     let Some(root) = folder.ancestors().find(|path| path.join(".git").exists()) else {
         return Some(Vec::new());
     };

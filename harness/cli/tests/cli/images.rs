@@ -210,6 +210,23 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
 }
 
 #[test]
+fn an_override_file_has_secrets_and_ordinary_values() {
+    let folder = folder("compose = 'compose.yaml'");
+    let script =
+        "echo $$LOG_LEVEL $$PAYMENT_KEY $${URL#*//}; exec test-store correct n1 0.0.0.0 /volume 0.0.0.0";
+    let environment = json!({"LOG_LEVEL": "error", "PAYMENT_KEY": "banana", "URL": "pg://ada:cherry@db"});
+    project(
+        &folder,
+        &json!({"app": {"image": "store", "environment": environment, "entrypoint": ["sh", "-c", script]}}),
+    );
+    fs::write(folder.path().join("compose.override.yaml"), environment.to_string()).unwrap();
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(0);
+    let log = log(&folder, "n1");
+    assert!(log.contains("error {env.PAYMENT_KEY} ada:{env.URL.password}@db"), "{log}");
+}
+
+#[test]
 fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
     let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
     for (is_job, code, text) in [(true, 1, "lost-write"), (false, 0, "shares /volume")] {

@@ -56,7 +56,7 @@ impl Project {
         PROJECTS.get(&format!("{files:?}"), || {
             let compose = Compose::find(with_override(files))?;
             let (config, raw) = compose.configs()?;
-            variables::hide(&compose, &config, &raw, public)?;
+            variables::hide(&compose, files, &config, &raw, public)?;
             Ok(Project::new(compose, &config))
         })
     }

@@ -1,30 +1,43 @@
-//! Finds the values that a project takes from outside its Compose files, and makes them secrets.
+//! Hides the secrets among the values that a project takes from outside its shared Compose files.
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::{Path, PathBuf};
 
 use rashomon_adapters::secrets;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use super::service::{entries, text};
+use super::service::{elements, entries, text};
 use super::tool::Compose;
+use crate::sources::ignored_by_git;
 
 /// Maximum size of a secret file that is hidden, in bytes.
 const MAX_SECRET: u64 = 64 << 10;
+/// Minimum number of letters and digits in a row for which an argument counts as a generated key.
+const MIN_KEY_LENGTH: usize = 10;
 
-/// Hides the variables of `.env`, those that the files substitute, those of `env_file`, and all `secrets`.
-/// `config` is the normalised project, and `raw` the same without substitutions.
-pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str) -> io::Result<()> {
+/// Hides the secrets in `.env`, in substituted variables, in `env_file`, in `secrets` and in local files.
+/// `named` are the Compose files that the user has named. `config` is the normalised project, and `raw` the
+/// same without substitutions.
+pub(super) fn hide(
+    compose: &Compose,
+    named: &[PathBuf],
+    config: &Value,
+    raw: &Value,
+    public: &str,
+) -> io::Result<()> {
     let services: Vec<&str> = entries(&config["services"]).map(|(name, _)| name.as_str()).collect();
     let public = format!("{public} {} {}", services.join(" "), compose.folder().display());
     for (name, keys) in entries(&raw["services"]) {
         secrets::publish(name);
         secrets::publish(text(&keys["image"]));
     }
+    let hide_always =
+        |name: &str, value: &str| secrets::hide_unless(name, value, |part| is_plain(part, &public));
     let hide = |name: &str, value: &str| {
-        if !is_plain(value, &public) {
-            secrets::hide(name, value);
+        if secrets::may_be_secret(name, value) {
+            hide_always(name, value);
         }
     };
     let dotenv = std::fs::read(compose.folder().join(".env")).unwrap_or_default();
@@ -56,21 +69,125 @@ pub(super) fn hide(compose: &Compose, config: &Value, raw: &Value, public: &str)
         }
     }
     for (name, secret) in entries(&config["secrets"]) {
-        let file = std::path::Path::new(text(&secret["file"]));
-        if file.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_SECRET)
-            && let Ok(value) = std::fs::read_to_string(file)
-        {
+        if let Some(value) = read_small(text(&secret["file"]).as_ref()) {
             secrets::define(name, value.trim_end());
-            hide(name, value.trim_end());
+            hide_always(name, value.trim_end());
         }
     }
+    for (name, value) in Repository::read(compose.folder(), named).local_values(config, raw) {
+        hide(&name, &value);
+    }
     Ok(())
+}
+
+/// Separates the shared files of a project from the local ones: the override file, and those that git ignores.
+struct Repository {
+    /// `None` if git fails. All files then count as local.
+    ignored: Option<Vec<PathBuf>>,
+    /// The words of the shared Compose files. Compose does not report from which file a value comes.
+    words: BTreeSet<String>,
+}
+
+impl Repository {
+    fn read(folder: &Path, named: &[PathBuf]) -> Repository {
+        let folder = canonical(folder);
+        // The whole project may be in an ignored folder, like the copy in a run.
+        let ignored = ignored_by_git(&folder).map(|paths| {
+            paths.iter().map(|path| canonical(path)).filter(|path| !folder.starts_with(path)).collect()
+        });
+        let mut repository = Repository { ignored, words: BTreeSet::new() };
+        for file in named {
+            if !repository.ignores(file) {
+                let content = std::fs::read_to_string(file).unwrap_or_default();
+                repository.words.extend(words(&content).map(str::to_owned));
+            }
+        }
+        repository
+    }
+
+    fn ignores(&self, file: &Path) -> bool {
+        let file = canonical(file);
+        self.ignored.as_ref().is_none_or(|paths| paths.iter().any(|path| file.starts_with(path)))
+    }
+
+    fn is_shared(&self, value: &str) -> bool {
+        words(value).all(|word| self.words.contains(word))
+    }
+
+    /// The variables, and the credentials in commands and mounted files, that only local files have.
+    fn local_values(&self, config: &Value, raw: &Value) -> Vec<(String, String)> {
+        let mut values = Vec::new();
+        let mut mounted = Vec::new();
+        for (service, keys) in entries(&config["services"]) {
+            let written = &raw["services"][service];
+            for table in ["/environment", "/build/args"] {
+                for (name, value) in keys.pointer(table).into_iter().flat_map(entries) {
+                    let template = written.pointer(table).and_then(|table| written_value(table, name));
+                    // The variables in a shared template are hidden by themselves.
+                    if template.is_none_or(|template| template.is_empty() || !self.is_shared(template)) {
+                        values.push((name.clone(), text(value).to_owned()));
+                    }
+                }
+            }
+            for command in [&keys["command"], &keys["entrypoint"], &keys["healthcheck"]["test"]] {
+                values.extend(command_credentials(service, command));
+            }
+            let binds = elements(&keys["volumes"]).filter(|volume| volume["type"] == "bind");
+            mounted.extend(binds.map(|volume| Path::new(text(&volume["source"]))));
+        }
+        for (_, keys) in entries(&config["configs"]) {
+            values.extend(named_credentials("config", text(&keys["content"])));
+            mounted.extend(keys["file"].as_str().map(Path::new));
+        }
+        for content in mounted.into_iter().filter(|file| self.ignores(file)).filter_map(read_small) {
+            values.extend(named_credentials("config", &content));
+        }
+        values.retain(|(_, value)| !self.is_shared(value));
+        values
+    }
+}
+
+/// The credentials in a command, with the values of flags such as `--requirepass` and with generated keys.
+fn command_credentials(service: &str, command: &Value) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    let mut previous = "";
+    // An element may be a whole script.
+    for argument in elements(command).map(text).flat_map(str::split_whitespace) {
+        let argument = argument.trim_matches(['"', '\'', ';']);
+        found.extend(named_credentials(service, argument));
+        let follows_flag =
+            previous.starts_with('-') && !previous.contains('=') && secrets::is_secret_name(previous);
+        let has_key = words(argument).any(|word| word.len() >= MIN_KEY_LENGTH && !secrets::is_ordinary(word));
+        if has_key || follows_flag && !argument.starts_with('-') {
+            found.push((format!("{service}.secret"), argument.to_owned()));
+        }
+        previous = argument;
+    }
+    found
+}
+
+fn named_credentials(source: &str, text: &str) -> Vec<(String, String)> {
+    let found = secrets::credentials(text).into_iter();
+    found.map(|(name, value)| (format!("{source}.{name}"), value.to_owned())).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+fn canonical(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+fn read_small(file: &Path) -> Option<String> {
+    let metadata = file.metadata().ok()?;
+    if metadata.is_file() && metadata.len() <= MAX_SECRET { std::fs::read_to_string(file).ok() } else { None }
 }
 
 /// Whether a value is a flag, a port or a part of `public`. Replacing those would garble logs and hide
 /// nothing.
 fn is_plain(value: &str, public: &str) -> bool {
-    ["true", "false", "null"].contains(&value) || value.parse::<u16>().is_ok() || public.contains(value)
+    secrets::is_flag(value) || value.parse::<u16>().is_ok() || public.contains(value)
 }
 
 fn captures(pattern: &str, text: &str) -> BTreeSet<String> {
@@ -107,7 +224,31 @@ pub(super) fn substitutions(written: &str, value: &str) -> Vec<(String, String)>
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn only_the_values_of_local_files_are_local() {
+        let folder = tempfile::tempdir().unwrap();
+        let [local, shared] = ["local.conf", "shared.conf"].map(|name| folder.path().join(name));
+        std::fs::write(&local, "host=mail\npassword=plum").unwrap();
+        std::fs::write(&shared, "password=lime").unwrap();
+        let repository = Repository {
+            ignored: Some(vec![canonical(&local)]),
+            words: words("PASSWORD: example, URL: pg://${HOST}").map(str::to_owned).collect(),
+        };
+        let config = json!({"services": {"app": {
+            "environment": {"PASSWORD": "example", "KEY": "apple", "URL": "pg://far"},
+            "command": ["sh", "-c", "python3 app.py --requirepass 'pear' -a 4eC39HqLyj --log error"],
+            "volumes": [{"type": "bind", "source": local}, {"type": "bind", "source": shared}],
+        }}});
+        let mut raw = config.clone();
+        raw["services"]["app"]["environment"]["URL"] = "pg://${HOST}".into();
+        let found = repository.local_values(&config, &raw);
+        let values: Vec<&str> = found.iter().map(|(_, value)| value.as_str()).collect();
+        assert_eq!(values, ["apple", "pear", "4eC39HqLyj", "plum"]);
+    }
 
     #[test]
     fn substituted_values_are_found_inside_a_string() {

@@ -1,6 +1,8 @@
 //! Values that a system file takes from the environment or from a Compose project. Results have `{env.NAME}`
 //! in their place. The tokens of logins are secrets too.
 
+mod detection;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{PoisonError, RwLock};
 
@@ -8,6 +10,7 @@ use rashomon_core::Value;
 
 use crate::error::MissingSecret;
 use crate::template::escaped;
+pub use detection::{credentials, is_flag, is_ordinary, is_secret_name, may_be_secret};
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
@@ -30,12 +33,24 @@ static PUBLIC: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 /// The variables of `.env` files. The environment takes precedence.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
-/// The value of a variable, which is a secret from now on.
+/// The value of a variable, which is a secret from now on unless it is clearly a setting.
 pub fn read(name: &str) -> Result<String, MissingSecret> {
-    let defined = || DEFINED.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
-    let value = std::env::var(name).ok().or_else(defined).ok_or_else(|| MissingSecret(name.to_owned()))?;
-    hide(name, &value);
+    let value = look_up(name).ok_or_else(|| MissingSecret(name.to_owned()))?;
+    if !detection::is_setting(name, &value) {
+        hide(name, &value);
+    }
     Ok(value)
+}
+
+/// The value of a variable, or that of a credential inside it, such as `DATABASE_URL.password`.
+fn look_up(name: &str) -> Option<String> {
+    let defined = || DEFINED.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
+    std::env::var(name).ok().or_else(defined).or_else(|| {
+        let (variable, wanted) = name.split_once('.')?;
+        let whole = look_up(variable)?;
+        let (_, value) = credentials(&whole).into_iter().find(|(part, _)| part == wanted)?;
+        Some(value.to_owned())
+    })
 }
 
 /// Gives [`read`] a variable that the environment lacks.
@@ -44,8 +59,41 @@ pub fn define(name: &str, value: &str) {
 }
 
 /// Makes a value a secret, with the placeholder `{env.NAME}`.
+/// A program may print the [`credentials`] in the value by themselves, so they are secrets too.
 pub fn hide(name: &str, value: &str) {
+    hide_unless(name, value, |_| false);
+}
+
+/// Like [`hide`], except for a value or a credential for which `is_public` holds.
+pub fn hide_unless(name: &str, value: &str, is_public: impl Fn(&str) -> bool) {
+    if is_public(value) {
+        return;
+    }
     insert(&format!("{{env.{name}}}"), value);
+    for (part, credential) in credentials(value) {
+        if !is_public(credential) {
+            let placeholder = format!("{{env.{name}.{part}}}");
+            insert(&placeholder, credential);
+            insert(&placeholder, &percent_decoded(credential));
+        }
+    }
+}
+
+fn percent_decoded(text: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut bytes = Vec::from(pieces.next().unwrap_or_default());
+    for piece in pieces {
+        if let Some((digits, rest)) = piece.split_at_checked(2)
+            && let Ok(byte) = u8::from_str_radix(digits, 16)
+        {
+            bytes.push(byte);
+            bytes.extend(rest.bytes());
+        } else {
+            bytes.push(b'%');
+            bytes.extend(piece.bytes());
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// A string as it appears in the JSON of Rust, Python, Go and PHP. Each escapes other characters by default.
@@ -136,7 +184,27 @@ pub fn import(text: &str) -> serde_json::Result<()> {
 pub fn redact(text: &str) -> String {
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
     let found = secrets.iter().filter(|(secret, _)| text.contains(secret));
-    found.fold(text.to_owned(), |text, (secret, placeholder)| text.replace(secret, placeholder))
+    found.fold(text.to_owned(), |text, (secret, placeholder)| replace(&text, secret, placeholder, &secrets))
+}
+
+/// Replaces a secret, except inside the placeholders of `all`. A text may be redacted several times, and
+/// a password may be `password`.
+fn replace(text: &str, secret: &str, placeholder: &str, all: &[(String, String)]) -> String {
+    let mut redacted = String::new();
+    let mut end = 0;
+    for (start, _) in text.match_indices(secret) {
+        let is_in_placeholder = all.iter().any(|(_, other)| {
+            other.match_indices(secret).any(|(offset, _)| {
+                text[..start].ends_with(&other[..offset]) && text[start..].starts_with(&other[offset..])
+            })
+        });
+        if !is_in_placeholder {
+            redacted.push_str(&text[end..start]);
+            redacted.push_str(placeholder);
+            end = start + secret.len();
+        }
+    }
+    redacted + &text[end..]
 }
 
 /// The secrets in `text`, each with its placeholder.
@@ -180,11 +248,35 @@ pub fn reveal(text: &str) -> Result<String, MissingSecret> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn the_password_of_a_url_is_a_secret_by_itself() {
+        define("SHOP_URL", "postgres://shop:gir%40ffe@db/shop");
+        read("SHOP_URL").unwrap();
+        let redacted = redact("postgresql://shop:gir%40ffe@db");
+        assert_eq!(redacted, "postgresql://shop:{env.SHOP_URL.password}@db");
+        assert_eq!(reveal(&redacted).unwrap(), "postgresql://shop:gir%40ffe@db");
+        assert_eq!(redact("gir@ffe"), "{env.SHOP_URL.password}");
+    }
+
+    #[test]
+    fn a_setting_is_no_secret() {
+        define("SHOP_LOG_LEVEL", "chatty");
+        assert_eq!(redact(&read("SHOP_LOG_LEVEL").unwrap()), "chatty");
+    }
+
+    #[test]
+    fn a_placeholder_is_not_redacted_again() {
+        hide("OKAPI", "OKAPI");
+        assert_eq!(redact(&redact("an OKAPI")), "an {env.OKAPI}");
+    }
+
     #[test]
     fn a_secret_is_replaced_in_the_json_of_other_languages() {
-        super::hide("ESCAPED", "zebrä/&");
+        hide("ESCAPED", "zebrä/&");
         for json in ["zebr\\u00e4/&", "zebrä/\\u0026", "zebr\\u00e4\\/&"] {
-            assert_eq!(super::redact(json), "{env.ESCAPED}");
+            assert_eq!(redact(json), "{env.ESCAPED}");
         }
     }
 }
