@@ -44,6 +44,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         let run = || subprocess.run().map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid);
         return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
     }
+    rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
     if let Err(error) = rashomon_run::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
     }

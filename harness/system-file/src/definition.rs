@@ -135,6 +135,7 @@ impl Program {
         built_in: fn(&str) -> Option<Folder>,
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
+        crate::secrets::keep_path(path);
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = Folder::on_disk(path.parent().unwrap_or(path), &name, built_in);
         Program::parse(&folder, &name, selection, known, export)
@@ -151,6 +152,7 @@ impl Program {
         selection: &Selection,
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
+        crate::secrets::keep_path(path);
         let wrong = |reason| ProgramError { origin: path.display().to_string(), line: None, reason };
         let compose = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = |files| Folder::Disk(path.with_file_name(""), files);

@@ -1,13 +1,14 @@
 //! JSON files that are written as a whole and have a version.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::Path;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::StoreError;
+use super::redaction::write_redacted;
 
 /// Maximum document size in bytes. A plan or a verdict has only a few kilobytes.
 const LARGEST: u64 = 64 << 20;
@@ -15,14 +16,14 @@ const LARGEST: u64 = 64 << 20;
 /// The version of every document.
 pub(crate) const VERSION: u64 = 1;
 
-/// Writes `bytes` to `file` atomically: a reader sees either the old or the new content.
+/// Writes UTF-8 text without its secrets to `file` atomically: a reader sees the old or the new content.
 pub(crate) fn write_whole(file: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let mut name = file.as_os_str().to_owned();
     name.push(".part");
     let part = Path::new(&name);
     let write = || {
         let mut out = File::create(part)?;
-        out.write_all(bytes)?;
+        write_redacted(&mut out, bytes)?;
         // A full disk may be reported only by the sync.
         out.sync_data()
     };

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::StoreError;
+use super::redaction::write_redacted;
 
 /// Number of buffered bytes that triggers a write.
 const BATCH: usize = 256 << 10;
@@ -59,7 +60,7 @@ impl<W: Write> Journal<W> {
         let outcome = if self.has_failed {
             Err(io::Error::other("not tried again after an earlier error"))
         } else {
-            self.out.write_all(&self.waiting).and_then(|()| self.out.flush())
+            write_redacted(&mut self.out, &self.waiting).and_then(|()| self.out.flush())
         };
         self.waiting.clear();
         outcome.map_err(|source| {

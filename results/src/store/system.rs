@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{RunFolder, StoreError, document};
+use super::{RunFolder, StoreError, document, write_text};
 
 /// Describes the copy of a system file and of the files that it names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl RunFolder {
         for name in copy.files.keys() {
             let path = copy.file(self).with_file_name(name);
             fs::create_dir_all(path.with_file_name(""))
-                .and_then(|()| fs::write(&path, text(name)))
+                .and_then(|()| write_text(&path, text(name)))
                 .map_err(StoreError::io(&path, "writing"))?;
         }
         copy.restore_permissions(self)?;

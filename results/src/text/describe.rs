@@ -18,6 +18,8 @@ const ITEMS: usize = 5;
 
 /// Escapes control characters and line breaks, and truncates the text after `longest` characters.
 pub(crate) fn clean(text: &str, longest: usize) -> String {
+    // Redact first, since a truncated or escaped secret would no longer match.
+    let text = crate::store::redact(text);
     let mut out = String::new();
     for (position, c) in text.chars().enumerate() {
         if position == longest {
@@ -42,7 +44,7 @@ pub(crate) fn clean(text: &str, longest: usize) -> String {
 /// Fits text on one line of at most `longest` characters, with an ellipsis if it is truncated.
 pub(crate) fn shortened(text: &str, longest: usize) -> String {
     // Only the part that may be shown needs cleaning.
-    let start: String = text.chars().take(longest + 1).collect();
+    let start: String = crate::store::redact(text).chars().take(longest + 1).collect();
     let text = clean(&start, usize::MAX);
     if text.chars().count() <= longest {
         return text;

@@ -10,7 +10,7 @@ use maud::{Markup, PreEscaped, html};
 use rashomon_core::{Validity, Verdict};
 
 use crate::model::untested;
-use crate::store::document;
+use crate::store::{document, redact};
 use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite, UntestedFault};
 
 impl RunFolder {
@@ -184,6 +184,8 @@ fn time(seconds: f64) -> String {
 
 /// The text without colours and other control characters, which XML does not allow.
 fn clean(text: &str) -> String {
+    // An escaped secret would no longer match.
+    let text = redact(text);
     let mut clean = String::with_capacity(text.len());
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {

@@ -1,9 +1,14 @@
 //! Values that a system file takes from the environment or from a Compose project. Results have `{env.NAME}`
 //! in their place. The tokens of logins are secrets too.
+//!
+//! Secrets are replaced at two points. [`redact`] is for the text of a program or a user, as it enters the
+//! harness. [`redact_file`] is for every file of results, as it is written.
 
 mod detection;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
 use rashomon_core::Value;
@@ -14,6 +19,9 @@ pub use detection::{credentials, is_flag, is_ordinary, is_secret_name, may_be_se
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
+/// Minimum lengths of a secret that is replaced in a whole file: of any, and of one with only lowercase words.
+const MIN_LENGTH_IN_FILES: usize = 8;
+const MIN_PHRASE_IN_FILES: usize = 20;
 
 /// Each encoding of each secret with its placeholder, longest first. Global to the process, like the
 /// environment.
@@ -29,6 +37,9 @@ static TOKENS: RwLock<Option<BTreeMap<String, VecDeque<String>>>> = RwLock::new(
 
 /// The texts of [`publish`].
 static PUBLIC: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
+
+/// The paths of [`keep_path`].
+static PATHS: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
 /// The variables of `.env` files. The environment takes precedence.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
@@ -187,6 +198,43 @@ pub fn redact(text: &str) -> String {
     found.fold(text.to_owned(), |text, (secret, placeholder)| replace(&text, secret, placeholder, &secrets))
 }
 
+/// Replaces the secrets in a whole file of results, which must stay readable for checkers and replays.
+///
+/// So it leaves out the secrets that could match the file's own syntax, words or paths. It also leaves out the
+/// tokens of logins: they share a placeholder, which would make different values of a history equal.
+pub fn redact_file(text: &str) -> Cow<'_, str> {
+    let paths = PATHS.read().unwrap_or_else(PoisonError::into_inner);
+    let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
+    let mut text = Cow::Borrowed(text);
+    for (secret, placeholder) in secrets.iter() {
+        if placeholder.starts_with("{env.")
+            && text.contains(secret)
+            && is_distinctive(secret)
+            && !paths.iter().any(|path| path.contains(secret))
+        {
+            text = replace(&text, secret, placeholder, &secrets).into();
+        }
+    }
+    text
+}
+
+/// Whether a secret cannot be mistaken for a number, a name such as `power-off`, or the syntax of JSON.
+fn is_distinctive(secret: &str) -> bool {
+    let is_phrase = secret.chars().all(|c| c.is_ascii_lowercase() || " -_.".contains(c));
+    let min_length = if is_phrase { MIN_PHRASE_IN_FILES } else { MIN_LENGTH_IN_FILES };
+    let has_bare_quote = secret.replace("\\\"", "").contains('"');
+    secret.trim().len() >= min_length && secret.contains(char::is_alphabetic) && !has_bare_quote
+}
+
+/// Makes [`redact_file`] keep a path that results refer to. It may contain the value of `{env.HOME}`.
+pub fn keep_path(path: &Path) {
+    let forms = [std::path::absolute(path), path.canonicalize()].into_iter().flatten();
+    PATHS
+        .write()
+        .unwrap_or_else(PoisonError::into_inner)
+        .extend(forms.map(|path| path.display().to_string()));
+}
+
 /// Replaces a secret, except inside the placeholders of `all`. A text may be redacted several times, and
 /// a password may be `password`.
 fn replace(text: &str, secret: &str, placeholder: &str, all: &[(String, String)]) -> String {
@@ -258,6 +306,17 @@ mod tests {
         assert_eq!(redacted, "postgresql://shop:{env.SHOP_URL.password}@db");
         assert_eq!(reveal(&redacted).unwrap(), "postgresql://shop:gir%40ffe@db");
         assert_eq!(redact("gir@ffe"), "{env.SHOP_URL.password}");
+    }
+
+    #[test]
+    fn a_file_keeps_its_syntax_and_its_paths() {
+        for secret in ["slow-disk", "918273645", "\"lemur\": 1,", "/home/lemur7", "Tapir\"4711"] {
+            hide("ANIMAL", secret);
+        }
+        keep_path("/home/lemur7/runs".as_ref());
+        let own = r#"{"lemur": 1, "fault": "slow-disk", "time": 918273645, "run": "/home/lemur7/runs/1"}"#;
+        assert_eq!(redact_file(own), own);
+        assert_eq!(redact_file(r#"["Tapir\"4711"]"#), r#"["{env.ANIMAL}"]"#);
     }
 
     #[test]

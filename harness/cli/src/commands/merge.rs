@@ -69,7 +69,8 @@ pub(crate) fn run(arguments: &MergeArguments) -> Exit {
         .and_then(|()| {
             let write = |name: &str, text: String| {
                 let path = arguments.out.join(name);
-                fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))
+                rashomon_results::store::write_text(&path, &text)
+                    .map_err(|error| format!("{}: {error}", path.display()))
             };
             write("junit.xml", junit::render_suite(&merged))?;
             write("summary.md", markdown::render(&merged))

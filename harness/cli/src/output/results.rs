@@ -1,10 +1,7 @@
 //! How results are printed and written, for one run and for several.
 
-use std::fs::{self, OpenOptions};
-use std::io::Write;
-use std::path::Path;
-
 use rashomon_core::Validity;
+use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{Shown, render, services, wrap};
 use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
 use rashomon_run::search::sweep::{describe, is_vacuous};
@@ -141,8 +138,9 @@ fn print_case(case: &Case, text: &str) {
 
 /// Writes the files for a CI system.
 pub(crate) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
-    let junit = files.junit.as_deref().map(|path| (path, fs::write(path, junit::render_suite(suite))));
-    let summary = files.summary.as_deref().map(|path| (path, append(path, &markdown::render(suite))));
+    let junit = files.junit.as_deref().map(|path| (path, write_text(path, &junit::render_suite(suite))));
+    // Several commands of one CI job share the file of its summary.
+    let summary = files.summary.as_deref().map(|path| (path, append_text(path, &markdown::render(suite))));
     let mut exit = Exit::Valid;
     for (path, written) in junit.into_iter().chain(summary) {
         if let Err(error) = written {
@@ -150,9 +148,4 @@ pub(crate) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
         }
     }
     exit
-}
-
-/// Several commands of one CI job share the file of its summary.
-fn append(path: &Path, text: &str) -> std::io::Result<()> {
-    OpenOptions::new().create(true).append(true).open(path)?.write_all(text.as_bytes())
 }

@@ -83,3 +83,19 @@ fn rules_see_replies_that_contain_a_secret_and_results_do_not() {
     let (code, output) = project.run(r#"WORD=neappl "$R" test store.toml --seed 1; ! grep -rl neappl runs"#);
     assert_eq!(code, Some(0), "{output}");
 }
+
+#[test]
+fn no_file_has_a_secret_from_a_result_or_a_flag() {
+    let system =
+        "workloads = ['unique-ids']\nsettings.own = ''\nnode.env = { KEY = '{env.KEY}', OWN = '{own}' }";
+    let project = Project::new(system, r#"reply='"type":"generate_ok","id":"Walrus_<4711>"'"#);
+    let (code, output) = project.run(
+        r#"export KEY='Walrus_<4711>'
+        "$R" test store.toml --seed 1 --set "own=$KEY" --junit runs/all.xml --summary runs/all.md || [ $? = 1 ]
+        grep -qF '{env.KEY}' runs/latest/history.jsonl
+        ls runs/all.xml runs/all.md runs/index.html
+        "$R" report runs/latest
+        ! grep -rl Walrus runs"#,
+    );
+    assert_eq!(code, Some(0), "{output}");
+}

@@ -100,6 +100,7 @@ pub(super) fn run(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = start_log(&folder)?;
     let rules = CustomTest::new(plan, folder.path(), &settings.executable);
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);

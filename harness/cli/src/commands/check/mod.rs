@@ -421,6 +421,7 @@ fn write_file(path: &Path, source: &Source, extension: &str, text: &str) -> Resu
     } else {
         path.to_owned()
     };
-    std::fs::write(&path, text).map_err(|error| InputFailure::output(path.display(), &error))?;
+    rashomon_results::store::write_text(&path, text)
+        .map_err(|error| InputFailure::output(path.display(), &error))?;
     Ok(path)
 }

@@ -54,7 +54,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
     let text = report.render(&run, &history(&run)?).context("the run for the bug report cannot be read")?;
     let text = text.replace(&*std::path::absolute(run.path())?.to_string_lossy(), RUN);
     let file = summary.file.with_file_name("bug-report.md");
-    std::fs::write(&file, rashomon_system_file::secrets::redact(&text))
+    rashomon_results::store::write_text(&file, &rashomon_system_file::secrets::redact(&text))
         .with_context(|| format!("writing {}", file.display()))?;
     Ok(file)
 }

@@ -158,7 +158,7 @@ impl Runner for LiveRunner<'_> {
         if let Some(outdated) = self.example.take() {
             delete(outdated.path());
         }
-        if let Err(error) = fs::write(self.file, &self.best) {
+        if let Err(error) = rashomon_results::store::write_text(self.file, &self.best) {
             self.error = Some(format!("{}: {error}", self.file.display()));
         }
     }

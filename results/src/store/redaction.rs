@@ -1,0 +1,39 @@
+//! The redactor through which every file of results passes.
+//!
+//! This crate knows no secret, so the program installs the function that replaces them.
+
+use std::borrow::Cow;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::OnceLock;
+
+/// Replaces the secrets in a text, and keeps the syntax of JSON, XML and HTML intact.
+pub type Redactor = fn(&str) -> Cow<'_, str>;
+
+static REDACTOR: OnceLock<Redactor> = OnceLock::new();
+
+/// Installs the redactor of this process. Later calls have no effect.
+pub fn set_redactor(redactor: Redactor) {
+    REDACTOR.get_or_init(|| redactor);
+}
+
+/// Writes a text file without its secrets.
+pub fn write_text(file: &Path, text: &str) -> io::Result<()> {
+    fs::write(file, redact(text).as_bytes())
+}
+
+/// Appends a text without its secrets to a file, which need not exist.
+pub fn append_text(file: &Path, text: &str) -> io::Result<()> {
+    File::options().create(true).append(true).open(file)?.write_all(redact(text).as_bytes())
+}
+
+/// Writes whole lines of UTF-8 without their secrets.
+pub(super) fn write_redacted(out: &mut impl Write, lines: &[u8]) -> io::Result<()> {
+    let text = str::from_utf8(lines).map_err(io::Error::other)?;
+    out.write_all(redact(text).as_bytes())
+}
+
+pub(crate) fn redact(text: &str) -> Cow<'_, str> {
+    REDACTOR.get().map_or(Cow::Borrowed(text), |redactor| redactor(text))
+}
