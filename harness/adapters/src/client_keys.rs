@@ -54,6 +54,8 @@ keys! {
         "any-status": Flag => false, "for the workload [`recovery`](#recovery): `true` accepts any status \
             below 500, unless the request has had a better one";
         "fail": List(&Number), "the statuses which say that nothing happened";
+        "error-if": Entries(&Any), "what a reply has if it is an [error with status \
+            200](../guide/rest.md#errors-with-status-200), by selector";
         "login": Table(&HTTP_REQUEST), "the request that [logs in](../guide/rest.md#logins). Its field `token` selects \
             `{login.token}`, and its cookies are sent back";
         .. Table(&HTTP_REQUEST)

@@ -9,6 +9,7 @@ use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
 
 use super::Http;
+use super::error_body::ErrorRules;
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::selector::Selector;
 use crate::adapter::{Adapter, Expand, socket_address};
@@ -30,6 +31,8 @@ pub(crate) struct HttpClient {
     pub(crate) tls: Option<Tls>,
     /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
+    /// Recognises errors that have a status of success.
+    pub(super) errors: ErrorRules,
     /// Whether a redirect or a client error can be a success.
     pub(crate) any_status: bool,
     /// The requests, by type.
@@ -95,6 +98,7 @@ impl HttpClient {
         fields.extend(token);
         let headers = read_headers(&mut table, &fields, Vec::new())?;
         let any_status = table.need("any-status")?.flag()?;
+        let errors = ErrorRules::read(&mut table)?;
         let fail = match table.take("fail") {
             Some(field) => {
                 field.list()?.iter().map(|status| status.number(300..600)).collect::<Result<_, _>>()?
@@ -116,7 +120,7 @@ impl HttpClient {
             requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
             crate::secrets::expect_tokens();
         }
-        Ok(HttpClient { base, tls, fail, any_status, requests, logs_in: login.is_some(), affixes })
+        Ok(HttpClient { base, tls, fail, errors, any_status, requests, logs_in: login.is_some(), affixes })
     }
 
     /// Turns a string that a request has made of a number, such as `"item 7"`, back into that number.

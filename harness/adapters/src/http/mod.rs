@@ -1,6 +1,7 @@
 //! Programs that speak HTTP/1.1.
 
 mod config;
+mod error_body;
 mod login;
 mod reply;
 mod selector;
@@ -118,11 +119,11 @@ impl Protocol for Http {
         let is_fresh = sent.as_ref().is_some_and(login::Credentials::is_fresh);
         let line = format!("{} {}", message.method(), message.uri());
         let (status, body) = connection.exchange(message).await?;
+        let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
         let is_lenient = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
-        if is_lenient && self.usual.accepts(kind, status) {
+        if is_lenient && self.usual.accepts(kind, reply.effective_status(expressed, &self.client)) {
             return Ok(success(&format!("{kind}_ok"), [("status".to_owned(), status.as_u16().into())]));
         }
-        let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
         let result = match (&self.session, &sent) {
             (Some(session), None) => {
                 let begun = session.begin(expressed, &reply, &connection.headers);

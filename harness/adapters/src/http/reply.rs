@@ -45,6 +45,19 @@ impl HttpReply<'_> {
         }
     }
 
+    /// Whether the body reports an error although the status reports success.
+    fn has_error_body(&self, expressed: &HttpRequest, client: &HttpClient) -> bool {
+        let conditions = expressed.expect.iter().chain(&expressed.eventually).map(|(selector, _)| selector);
+        self.status.is_success()
+            && client.errors.is_error(self.body, conditions.chain(expressed.fields.values()))
+    }
+
+    /// The status for `any-status`. An error in the body counts as a client error, since a working GraphQL
+    /// server may answer every `GET /` with one.
+    pub(super) fn effective_status(&self, expressed: &HttpRequest, client: &HttpClient) -> StatusCode {
+        if self.has_error_body(expressed, client) { StatusCode::BAD_REQUEST } else { self.status }
+    }
+
     /// Converts the reply into the result of the attempt.
     pub(super) fn classify(&self, expressed: &HttpRequest, client: &HttpClient) -> Result<Attempt, Attempt> {
         let HttpRequest { expect, eventually, known, fields, .. } = expressed;
@@ -55,6 +68,10 @@ impl HttpReply<'_> {
             let elsewhere = self.status.is_redirection() || [421, 429, 503].contains(&status);
             let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
             return Ok(Attempt::Error(RpcError::new(code, self.to_string())));
+        }
+        if self.has_error_body(expressed, client) {
+            // The error may have occurred after the request took effect.
+            return Err(self.to_string().into());
         }
         match status {
             202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),

@@ -164,6 +164,36 @@ fn only_a_listed_status_says_that_nothing_happened() {
     info(&write(&reply(400, "")), "status 400");
 }
 
+const GRAPHQL_ERROR: &str = r#"{"data":null,"errors":[{"message":"down"}]}"#;
+
+#[test]
+fn an_error_with_status_200_leaves_the_outcome_unknown() {
+    info(&write(&reply(200, GRAPHQL_ERROR)), "down");
+    info(&read(&reply(200, GRAPHQL_ERROR)), "down");
+    ok(&read(&reply(200, r#"{"value":3,"error":"none"}"#)), &json!({"type": "read_ok", "value": 3}));
+}
+
+#[test]
+fn any_status_accepts_no_error_with_status_200_after_a_success() {
+    let replies = [GRAPHQL_ERROR, "{}", GRAPHQL_ERROR].map(|body| reply(200, body));
+    let (port, _) = listen(vec![(replies.into(), End::Close)]);
+    let program = parse(&format!(
+        r#"
+        name = "web"
+        workloads = ["recovery"]
+        node = {{ command = "sh", ready = "tcp://{{ip}}:1" }}
+        client.http = {{ base = "http://{{ip}}:{port}", any-status = true, home.get = "/" }}
+        "#
+    ));
+    let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
+    let mut clients = TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]);
+    let home = json!({"type": "home"});
+    for _ in 0..2 {
+        ok(&clients.request(1, &home), &json!({"type": "home_ok", "status": 200}));
+    }
+    info(&clients.request(1, &home), "down");
+}
+
 #[test]
 fn only_another_value_of_the_expected_field_is_a_mismatch() {
     let cas = |body: &str| {
@@ -174,7 +204,7 @@ fn only_another_value_of_the_expected_field_is_a_mismatch() {
     ok(&outcome, &json!({"type": "cas_ok"}));
     assert!(request.ends_with("\r\n\r\n1 2"), "{request}");
     mismatch(&cas(r#"{"done":false}"#).0, "`/done` is not true");
-    for body in [r#"{"error":"timeout"}"#, r#"{"done":null}"#, r#"{"done":"unknown"}"#] {
+    for body in [r#"{"state":"timeout"}"#, r#"{"done":null}"#, r#"{"done":"unknown"}"#] {
         info(&cas(body).0, "`/done` is missing or has an unexpected type");
     }
     malformed(&cas("yes").0, "not JSON");
