@@ -1,6 +1,7 @@
 //! Queues whose order does not matter: histories written by hand, and the definitions read literally.
 
 use proptest::prelude::*;
+use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, by_name};
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Validity, Value};
@@ -101,6 +102,23 @@ fn elements_may_remain_in_a_queue_that_was_not_found_empty() {
     );
     let before = format!("1 invoke drain\n{TWO_IN}1 ok drain [2]");
     assert_unknown(TOTAL, &before, "not found empty later");
+}
+
+#[test]
+fn only_an_error_about_the_queue_shows_that_it_was_empty() {
+    for (error, expected) in [
+        ("empty", Validity::Invalid),
+        (":exhausted", Validity::Invalid),
+        ("Queue is empty", Validity::Invalid),
+        ("connection pool exhausted", Validity::Unknown),
+        ("empty reply from server", Validity::Unknown),
+        ("queue is not empty", Validity::Unknown),
+    ] {
+        let mut ops = history(&format!("{TWO_IN}1 invoke dequeue\n1 fail dequeue")).ops().to_vec();
+        ops[5].error = Some(error.into());
+        let verdict = by_name(TOTAL).unwrap().check(&History::new(ops).unwrap(), &Budget::unlimited());
+        assert_eq!(verdict.valid, expected, "{error}");
+    }
 }
 
 #[test]

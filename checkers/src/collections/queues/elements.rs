@@ -106,10 +106,13 @@ impl<'h> Queue<'h> {
     }
 }
 
-/// Whether a dequeue failed because the queue was empty, as the errors of Jepsen's clients say.
+/// Whether a dequeue failed because the queue was empty, as the errors of Jepsen's clients say. The whole
+/// error must say so: an exhausted pool or an empty reply shows nothing about the queue.
 fn is_empty_error(pair: &Pair<'_>) -> bool {
     let error = pair.completion.and_then(|op| op.error.as_deref()).unwrap_or_default().to_lowercase();
-    error.contains("empty") || error.contains("exhausted")
+    let words = error.split(|c: char| !c.is_alphanumeric());
+    let words: Vec<&str> = words.filter(|word| !["", "the", "queue", "is", "was"].contains(word)).collect();
+    matches!(words[..], ["empty" | "exhausted"])
 }
 
 impl<'h> Element<'h> {

@@ -92,7 +92,7 @@ fn queues<'h>(
 ///
 /// Each is *invalid*. Duplicate dequeues are only counted, since a queue may deliver an element more than
 /// once. An operation *found the queue empty* if it is a successful drain, a dequeue that returned nil, or
-/// one that failed with an error that contains `empty` or `exhausted`.
+/// one that failed with the error `empty` or `exhausted`. `queue is empty` counts too.
 ///
 /// The element of an enqueue that ended `info` need not be dequeued; if it is, it counts as `recovered`. A
 /// dequeue that ended `info` may have taken one element. So each such dequeue excuses one missing element
