@@ -262,6 +262,19 @@ fn the_user_decides_whether_a_service_that_succeeds_is_a_job() {
 }
 
 #[test]
+fn a_kill_after_the_grace_period_is_no_violation() {
+    for (line, code) in [("", 0), ("roles.app.stop-timeout = '200ms'", 1)] {
+        let folder = folder(&format!("compose = 'compose.yaml'\n{line}"));
+        let environment = json!({"BEHAVIOUR": "ignores-sigterm"});
+        let app = json!({"image": "store", "stop_grace_period": "200ms", "environment": environment});
+        project(&folder, &json!({"app": app}));
+        let stop = json!({"at": "500ms", "do": {"fault": "stop"}, "for": "500ms"});
+        let Some(outcome) = test(&folder, &[stop]) else { return };
+        outcome.ended.exits(code).prints("did not stop within 200ms");
+    }
+}
+
+#[test]
 fn an_upgrade_keeps_a_volume_by_its_name() {
     for (volume, code) in [("data", 0), ("other", 1)] {
         let folder = folder(&format!(

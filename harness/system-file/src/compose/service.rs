@@ -150,7 +150,10 @@ impl Service {
             }
             "user" | "hostname" => self.keys[key] = literal(text(value)).into(),
             "stop_signal" => self.keys["stop-signal"] = value.clone(),
-            "stop_grace_period" => self.keys["stop-timeout"] = value.clone(),
+            "stop_grace_period" => {
+                let period = humantime::parse_duration(text(value)).map_err(|error| error.to_string())?;
+                self.options.stop_grace_period = Some(period);
+            }
             "container_name" => self.alias(text(value)),
             "restart" => self.set_restart(text(value))?,
             "scale" => self.count = number(value).ok_or("it is not a number")?,

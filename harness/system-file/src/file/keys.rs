@@ -109,7 +109,7 @@ keys! {
             [event](events.md), with the named groups as its fields";
         "stop-signal": Text, "asks the program to stop [that of the image, or `\"SIGTERM\"`]";
         "stop-timeout": Text, "how long it has for that before it is killed, which is a violation. Without this \
-            key, it is killed after 10 s, with a note";
+            key, it is killed after 10 s or Compose's `stop_grace_period`, with a note";
         "join": Text, "a command that makes the node a member again";
         "leave": Text, "a command that removes the node from the members";
         "faults": Flag, "`false` if built-in faults spare these nodes, unless a plan names them. A partition \

@@ -48,6 +48,8 @@ pub struct Options {
     pub working_dir: Option<String>,
     pub(crate) groups: Vec<String>,
     pub(crate) health: HealthCheck,
+    /// The time until a service that does not stop is killed. Unlike `stop-timeout`, it promises nothing.
+    pub stop_grace_period: Option<Duration>,
     pub is_read_only: bool,
     /// The size of `/dev/shm` in bytes.
     pub shared_memory: Option<u64>,
