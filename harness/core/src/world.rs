@@ -145,6 +145,8 @@ pub enum Event {
     Exit {
         /// The details of the exit.
         exit: Box<ProcessExit>,
+        /// How the process ended, without the circumstances: `exited with status 1`.
+        ending: String,
         /// How the process ended, and the last lines of its log.
         report: String,
     },

@@ -206,11 +206,12 @@ impl LiveWorld {
             (None, " again and again, without getting ready")
         };
         let Some(process) = state.process() else { return };
-        let report = process.exit_report(&(describe(status) + when));
+        let ending = describe(status);
+        let report = process.exit_report(&format!("{ending}{when}"));
         tracing::info!("{node} {report}");
         self.remove_process(node, next.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
         self.events.push_back(match self.config.program {
-            Some(_) => Event::Exit { exit: Box::new(exit), report },
+            Some(_) => Event::Exit { exit: Box::new(exit), ending, report },
             None => Event::Crash { node, report },
         });
     }

@@ -24,7 +24,6 @@ use crate::nemesis::Learned;
 use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Logged, Observer};
 use crate::search::sweep::SHORTEST_RUN;
-use crate::verdict::is_cut_short;
 
 /// Maximum number of fresh clusters that take over after known failures.
 const MAX_CONTINUATIONS: usize = 5;
@@ -69,7 +68,7 @@ fn continuation(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
     let took = Duration::from_secs(last.verdict.info.seconds as u64);
     let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
-    (is_cut_short(&last.verdict) && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
+    (last.verdict.is_cut_short && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
         nemesis: Nemesis::Random(random),
         time_limit: plan.time_limit.saturating_sub(took).max(SHORTEST_RUN).min(plan.time_limit),
         seed,

@@ -40,7 +40,7 @@ use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, is_cut_short, services};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, services};
 use crate::{SystemKind, registry};
 pub use live::{live, shell};
 pub use maelstrom::{MaelstromTest, maelstrom};
@@ -472,7 +472,7 @@ fn execute(
     if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
         verdict.notes.extend(folder.losses(anomaly, &history)?);
     }
-    if is_cut_short(&verdict) {
+    if verdict.is_cut_short {
         let is_used =
             |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
         let kinds: Vec<FaultKind> = entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();

@@ -28,7 +28,7 @@ use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
 pub(crate) use gaps::untested_data;
-pub(crate) use known::{Evidence, MAX_MATCHED, Triage, is_cut_short};
+pub(crate) use known::{Evidence, MAX_MATCHED, Triage};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
 
 /// The row for the violations that only the repetition of a run has shown.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use rashomon_core::{Anomaly, Op, Validity, Value};
+use rashomon_core::{Anomaly, Op, Time, Validity, Value};
 
 use super::data::ANOMALIES;
 use super::order::LongestOrder;
@@ -142,15 +142,16 @@ fn core<'a>(parts: &Parts<'a>, anomaly: &Anomaly, cycle: Option<&Cycle>) -> Vec<
 }
 
 fn evidence(anomaly: &Anomaly) -> Markup {
-    // An invariant has one line of evidence, which only adds the time to its explanation.
-    let time = match &anomaly.evidence[..] {
-        [line] => line.strip_suffix(&anomaly.because).and_then(|time| time.strip_suffix(": ")),
-        _ => None,
+    // Only an invariant has a promise. Its evidence just adds the time to its explanation.
+    let time = if anomaly.details.contains_key("promise") {
+        anomaly.details.get("time").and_then(Value::as_u64).map(Time)
+    } else {
+        None
     };
     html! {
         @if let Some(time) = time {
             p.hint {
-                "Reported at " (describe::clean(time, 40)) ". An invariant checks what nodes report about themselves, "
+                "Reported at " (time) ". An invariant checks what nodes report about themselves, "
                 "so it can fail before any client gets a wrong answer."
             }
         } @else if !anomaly.evidence.is_empty() {

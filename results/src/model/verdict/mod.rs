@@ -33,6 +33,10 @@ pub struct RunVerdict {
     /// The `[[known]]` entries that matched nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_known: Vec<EntryInfo>,
+    /// Whether a known failure kept the run from testing anything else. This decides whether a fresh cluster
+    /// takes over, and is not stored.
+    #[serde(skip)]
+    pub is_cut_short: bool,
     /// The class of the violation, if the run is invalid. Each checker has its own class as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Class>,
@@ -336,6 +340,7 @@ impl RunVerdict {
             status: valid.into(),
             findings: Vec::new(),
             unused_known: Vec::new(),
+            is_cut_short: false,
             class: invalid.map(|verdict| verdict.class).min(),
             excuses: Vec::new(),
             notes: Vec::new(),

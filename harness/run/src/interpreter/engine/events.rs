@@ -167,7 +167,7 @@ impl Interpreter<'_> {
                 let text = format!("{node} wrote invalid output: {line}");
                 self.fail("replies", Failure::new(Class::MalformedReply, "invalid-output", &text));
             }
-            WorldEvent::Exit { exit, report } => self.report_exit(&exit, &report),
+            WorldEvent::Exit { exit, ending, report } => self.report_exit(&exit, &ending, &report),
             WorldEvent::NotStopped { timeout, report } => {
                 self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
             }
@@ -216,11 +216,12 @@ impl Interpreter<'_> {
         }
     }
 
-    fn report_exit(&mut self, exit: &ProcessExit, report: &str) {
+    fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) {
         self.workload.inner_mut().observe_crash();
         let node = exit.node;
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
         anomaly.details.insert("time".to_owned(), exit.at.0.into());
+        anomaly.details.insert("ending".to_owned(), ending.into());
         anomaly.details.insert("started".to_owned(), exit.started.0.into());
         let is_restarting =
             exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;

@@ -33,11 +33,6 @@ pub(crate) const MAX_MATCHED: usize = 10_000;
 const NO_RECOVERY: &str = "no-recovery";
 const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
 
-/// Whether a known failure kept a run from testing anything else.
-pub(crate) fn is_cut_short(verdict: &RunVerdict) -> bool {
-    verdict.problems.iter().any(|problem| problem.text == CUT_SHORT)
-}
-
 /// Access to the files and the checkers of a finished run.
 pub(crate) trait Evidence {
     /// Whether a node printed a matching line in this span of time.
@@ -230,6 +225,7 @@ fn conclude(verdict: &mut RunVerdict, is_complete: bool) {
     } else if is_complete && has_faults {
         (Status::Known, verdict.class, signatures(verdict))
     } else {
+        verdict.is_cut_short = true;
         verdict.problems = vec![Problem::new(Cause::Vacuous, CUT_SHORT)];
         (Status::Unknown, None, format!("{CUT_SHORT}: {}", signatures(verdict)))
     };

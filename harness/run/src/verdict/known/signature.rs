@@ -147,7 +147,7 @@ pub(super) fn crash_summary(found: &Occurrence) -> String {
     };
     let earlier = earlier_error(found).map(|error| format!(" after {error}")).unwrap_or_default();
     let frame = found.origin.as_ref().map(|origin| format!(" at {}", origin.frame)).unwrap_or_default();
-    format!("{}: {error}{earlier}{frame}", exit(crash))
+    format!("{}: {error}{earlier}{frame}", ending(crash))
 }
 
 /// A pattern for the [`crash_summary`]. The message alone would also match a process that survives this
@@ -156,7 +156,7 @@ fn crash_pattern(found: &Occurrence) -> String {
     let Some(message) = last_error(found).as_deref().and_then(pattern) else {
         return regex_lite::escape(&crash_summary(found));
     };
-    let mut parts = vec![regex_lite::escape(exit(&found.anomaly)) + ": ", message];
+    let mut parts = vec![regex_lite::escape(ending(&found.anomaly)) + ": ", message];
     parts.extend(earlier_error(found).and_then(pattern));
     parts.extend(found.origin.as_ref().map(|origin| format!(" at {}$", regex_lite::escape(&origin.frame))));
     parts.join(".*")
@@ -175,15 +175,9 @@ fn earlier_error(found: &Occurrence) -> Option<&str> {
     (pattern(error) != pattern(&last)).then_some(error)
 }
 
-/// The reason of a crash without its first word, the node.
-fn ending(crash: &Anomaly) -> &str {
-    crash.because.split_once(' ').map_or("", |(_, how)| how)
-}
-
 /// How a process ended, but not when.
-fn exit(crash: &Anomaly) -> &str {
-    let ending = ending(crash);
-    [" while ", " again "].iter().find_map(|when| ending.split_once(when)).map_or(ending, |(how, _)| how)
+fn ending(crash: &Anomaly) -> &str {
+    crash.details.get("ending").and_then(Value::as_str).unwrap_or("crashed")
 }
 
 /// A pattern for the line in which a node says why it has failed.

@@ -264,7 +264,7 @@ fn an_entry_for_one_phase_accepts_no_other() {
 fn a_run_without_final_reads_is_not_known() {
     let (crash, entry) = (failure("crash", "", &json!({})), entry("crash", None, None));
     let verdict = triage_until(false, vec![crash], &history(""), &entry, &Log(&[]));
-    assert_eq!((verdict.status, is_cut_short(&verdict)), (Status::Unknown, true));
+    assert_eq!((verdict.status, verdict.is_cut_short), (Status::Unknown, true));
 }
 
 #[test]
@@ -305,4 +305,12 @@ fn the_story_has_the_fault_the_request_and_the_new_lines() {
     ];
     assert_eq!(finding.new_lines, lines);
     assert!(story("27 a write 1")[0].sentence.ends_with("it failed"));
+}
+
+#[test]
+fn the_suggested_entry_does_not_depend_on_the_sentence_of_a_crash() {
+    let crash = failure("crash", "any words", &json!({"ending": "exited with status 3"}));
+    let verdict = triage(vec![crash], &history(""), &entry("", None, None), &Log(&[]));
+    let printed = verdict.findings[0].entry.as_ref().unwrap();
+    assert!(printed.contains(r#"log = "exited with status 3 without an error message""#), "{printed}");
 }
