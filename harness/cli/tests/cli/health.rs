@@ -162,9 +162,18 @@ fn a_crash_is_a_violation_and_its_log_appears_once() {
 #[test]
 fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
-    Test { node, ..store("aborts") }.run().exits(0).notes("exits");
+    Test { node, ..store("then-exits") }.run().exits(0).notes("exits");
     let run = Test { node, ..store("then-cannot-start") }.run();
     if run.verdict["class"] == "crash" { run.exits(1) } else { run.stalls("not-ready") }.notes("exits");
+}
+
+#[test]
+fn a_restart_policy_covers_a_failed_first_start_but_no_crash_without_a_fault() {
+    let node = "restart = 'always'";
+    Test { node, script: "", ..store("aborts") }.run().violates("crash").shows("no fault explains that");
+    let node = r#"restart = 'always'
+        command = 'sh -c "mkdir tried && exit 1; exec test-store correct {node} {ip} {dir} {first}"'"#;
+    Test { node, script: "", ..store("correct") }.run().exits(0).notes("exits");
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub enum Excuse {
     FailedSync,
     /// A program refuses to start from a damaged file.
     RefusedDamagedFile,
-    /// The system file allows the exit.
+    /// The system file allows the exit, and the first start or a fault may have caused it.
     RestartPolicy,
     /// A program may have found the damage later.
     DamagedFile,
@@ -88,7 +88,7 @@ impl Excuse {
             Excuse::RestartPolicy => ExcuseSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
-                span: "the whole run",
+                span: "in the first start, or [after a fault](#restart-policies)",
                 reason: "`restart` in the system file allows that",
             },
             Excuse::DamagedFile => ExcuseSpec {

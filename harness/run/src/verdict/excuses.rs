@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{Excuse, Time};
+use rashomon_core::{Excuse, ProcessExit, Time};
 use rashomon_results::UsedExcuse;
 
 use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
@@ -14,13 +14,18 @@ const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
 const SHUTDOWN: Duration = Duration::from_secs(5);
 /// How long a supervisor may need to miss a child, and to stop the others.
 const SUPERVISION: Duration = Duration::from_mins(1);
+/// How long into the workload a service may still fail to start. Without a health check, it counts as ready
+/// before it has reached its dependencies.
+const LATE_START: Duration = Duration::from_secs(10);
 
 /// Finds the excuse for a failure. Without one, the failure is a violation.
 ///
 /// The result depends only on faults that began before the failure, so it can be computed during the run.
+/// `start` is when the workload began, and zero until then.
 pub(crate) fn excuse(
     symptom: &Symptom,
     guarantees: Guarantees,
+    start: Time,
     faults: &[InjectedFault],
 ) -> Option<UsedExcuse> {
     let without_fault = |excuse, nodes, from, until| UsedExcuse {
@@ -34,11 +39,10 @@ pub(crate) fn excuse(
         count: 0,
     };
     let general = match symptom {
-        Symptom::Exit(exit) if exit.signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal)) => {
-            return None;
-        }
+        Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
-            exit.restarts.then(|| without_fault(Excuse::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
+            let is_covered = exit.restarts && has_outside_cause(exit, guarantees, start, faults);
+            is_covered.then(|| without_fault(Excuse::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }
         Symptom::Late(late) => late
             .delay
@@ -56,6 +60,31 @@ pub(crate) fn excuse(
         })
     });
     general.into_iter().chain(of_faults).min_by_key(|used| !used.excuse.spec().allows)
+}
+
+/// Whether the signal of an exit rules out every excuse.
+pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
+    exit.signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal))
+}
+
+/// Whether the first start of the system or a fault may have caused an exit.
+///
+/// A fault at any node can break a connection that the process uses much later. So the start of the process
+/// decides, not its end.
+fn has_outside_cause(
+    exit: &ProcessExit,
+    guarantees: Guarantees,
+    start: Time,
+    faults: &[InjectedFault],
+) -> bool {
+    let is_first_start = start == Time::ZERO || exit.at <= start + LATE_START;
+    let may_have_reached = |fault: &InjectedFault| {
+        // Crashes of the first start explain nothing once the system serves.
+        let is_over = fault.until < start && start <= exit.at;
+        let aftermath = guarantees.recovery_time + fault.sets_back;
+        !is_over && fault.from <= exit.at && exit.started.since(fault.until) <= aftermath
+    };
+    is_first_start && !exit.has_served || faults.iter().any(may_have_reached)
 }
 
 /// The time of the failure, if this excuse of this fault covers it.

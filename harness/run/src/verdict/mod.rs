@@ -20,6 +20,8 @@ pub(crate) mod services;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use rashomon_checkers::registry::{find, noun};
 use rashomon_core::{Anomaly, Cause, Excuse, FaultKind, Problem, Validity, Verdict};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, UsedExcuse, counted};
@@ -44,6 +46,8 @@ pub(crate) struct Guarantees {
     pub(crate) may_avoid_faults: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
+    /// How long the system may need to recover from a fault and to settle.
+    pub(crate) recovery_time: Duration,
 }
 
 impl Guarantees {
@@ -52,6 +56,7 @@ impl Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
             may_avoid_faults: matches!(plan.system.kind, crate::SystemKind::Maelstrom),
             availability: None,
+            recovery_time: plan.system.recovery.timeout + plan.system.settle,
         }
     }
 }
@@ -70,7 +75,7 @@ pub(crate) fn decide(
     observe_stuck_work(&mut checkers, &mut record, guarantees);
     let mut excuses = Vec::new();
     for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
-        let used = excuse(&symptom, guarantees, &record.faults).map(|used| UsedExcuse {
+        let used = excuse(&symptom, guarantees, record.totals.start, &record.faults).map(|used| UsedExcuse {
             observed: anomaly.because.clone(),
             count,
             ..used
@@ -92,9 +97,7 @@ pub(crate) fn decide(
                 anomaly.because = format!("{}. {finding}", anomaly.because);
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
-            None => anomaly
-                .evidence
-                .extend(delay(&symptom).map(|delay| format!("the machine was not starved: {delay}"))),
+            None => explain_violation(&symptom, &mut anomaly),
         }
         record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
         record.add_anomaly(&check, symptom.class(), anomaly);
@@ -129,6 +132,17 @@ pub(crate) fn decide(
     }
 }
 
+/// Says why the excuse that a reader would expect does not apply.
+fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
+    if let Symptom::Exit(exit) = symptom
+        && exit.restarts
+        && !excuses::is_fatal(exit)
+    {
+        anomaly.because += " (no fault explains that, so `restart` does not cover it)";
+    }
+    anomaly.evidence.extend(delay(symptom).map(|delay| format!("the machine was not starved: {delay}")));
+}
+
 /// Checkers of jobs report missed deadlines too. Turns those that have an excuse into observations.
 fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
     let Some([timeout, operation]) = &record.closing else { return };
@@ -136,7 +150,8 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
         let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
         let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
         let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
-        let is_excused = check::is_stuck(verdict) && excuse(&symptom, guarantees, &record.faults).is_some();
+        let is_excused = check::is_stuck(verdict)
+            && excuse(&symptom, guarantees, record.totals.start, &record.faults).is_some();
         if is_excused {
             let (check, anomaly) = (verdict.checker.clone(), verdict.anomalies[0].clone());
             record.observations.push(Observation { check, symptom, anomaly, count: 1 });

@@ -14,7 +14,12 @@ use rashomon_results::{Coverage, Totals};
 use super::*;
 use crate::interpreter::Failure;
 
-const PROGRAM: Guarantees = Guarantees { is_black_box: true, may_avoid_faults: false, availability: None };
+const PROGRAM: Guarantees = Guarantees {
+    is_black_box: true,
+    may_avoid_faults: false,
+    availability: None,
+    recovery_time: Duration::from_secs(30),
+};
 const SECOND: Duration = Duration::from_secs(1);
 
 const fn time(seconds: u64) -> Time {
@@ -127,6 +132,32 @@ fn exits() {
             assert_row(kind, &Symptom::Exit(Exit { signal: Some(fatal), ..exit }), Invalid, None);
         }
         assert_row(kind, &Symptom::Exit(exit), valid, excuse);
+    }
+}
+
+#[test]
+fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
+    let server = |started, at| Exit { started: time(started), at: time(at), restarts: true, ..EXIT };
+    let idle = |started, at| Exit { has_served: false, ..server(started, at) };
+    // The number is the second at which the workload begins.
+    for (faults, start, exit, valid) in [
+        (&[][..], 2, server(0, 5), Invalid),
+        (&[], 0, idle(40, 41), Valid),
+        (&[], 50, idle(40, 41), Valid),
+        (&[], 2, idle(0, 12), Valid),
+        (&[], 2, idle(0, 13), Invalid),
+        (&[Kill], 2, server(0, 9), Invalid),
+        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 500) }, Valid),
+        (&[Kill], 2, server(50, 60), Valid),
+        (&[Kill], 2, server(51, 60), Invalid),
+        (&[Kill], 25, server(20, 30), Invalid),
+    ] {
+        let mut run = record(faults, Some(Symptom::Exit(exit.clone())));
+        run.totals.start = time(start);
+        for fault in &mut run.faults {
+            fault.sets_back = Duration::ZERO;
+        }
+        assert_eq!(verdict(run, None).valid, valid, "{faults:?}, {start}: {exit:?}");
     }
 }
 

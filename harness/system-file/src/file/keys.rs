@@ -102,8 +102,9 @@ keys! {
         "user": Text, "the user who owns `{dir}` and runs the commands of the role, if the harness is root: \
             a name in `/etc/passwd`, or a number";
         "restart": RESTART, "for a program that exits on purpose: `\"on-failure\"` starts it again after a \
-            signal or a status other than 0, and `\"always\"` after any exit. Other exits, and SIGSEGV, \
-            SIGILL and SIGFPE, are crashes [the file's `restart`]";
+            signal or a status other than 0, and `\"always\"` after any exit. Other exits, SIGSEGV, \
+            SIGILL, SIGFPE and [exits without a fault](verdicts.md#restart-policies) are crashes \
+            [the file's `restart`]";
         "fatal-log": Text, "a regular expression. A line of output that matches it is a violation";
         "events": Entries(&Text), "regular expressions by name. A line of output that matches is an \
             [event](events.md), with the named groups as its fields";

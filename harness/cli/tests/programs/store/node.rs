@@ -106,6 +106,7 @@ impl Node {
             let count = self.requests.fetch_add(1, Ordering::Relaxed);
             match self.behaviour {
                 "aborts" if count == 20 && !self.has_restarted => process::abort(),
+                "exits" if count == 5 && fs::create_dir(dir.join("exited")).is_ok() => process::exit(1),
                 // It crashes three times, since a kill at the same moment hides a crash.
                 "segfaults"
                     if count == 2

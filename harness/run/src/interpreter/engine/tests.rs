@@ -161,8 +161,7 @@ fn interpret(plan: &Plan, world: &mut FakeWorld, invariants: Vec<Invariant<AnyPr
 }
 
 fn verdict(record: &Record) -> rashomon_results::RunVerdict {
-    let guarantees =
-        crate::verdict::Guarantees { is_black_box: true, may_avoid_faults: false, availability: None };
+    let guarantees = crate::verdict::Guarantees { is_black_box: true, ..Default::default() };
     crate::verdict::decide(Vec::new(), record.clone(), guarantees, None)
 }
 

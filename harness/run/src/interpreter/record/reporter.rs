@@ -116,7 +116,8 @@ impl<'a> Reporter<'a> {
         anomaly: Anomaly,
     ) -> bool {
         let excuse_for = |symptom: &Symptom| {
-            excuse(symptom, Guarantees::of(self.plan), &self.record.faults).map(|used| (used.excuse, used.id))
+            excuse(symptom, Guarantees::of(self.plan), self.record.totals.start, &self.record.faults)
+                .map(|used| (used.excuse, used.id))
         };
         let (used, text) = (excuse_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
         let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
