@@ -31,4 +31,6 @@ pub struct ProcessExit {
     pub last_outside: Option<Time>,
     /// Whether `restart` in the system file starts the process again.
     pub restarts: bool,
+    /// Whether the system file has a restart policy, and that policy does not apply to this exit.
+    pub is_outside_policy: bool,
 }

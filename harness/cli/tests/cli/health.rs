@@ -177,6 +177,20 @@ fn a_restart_policy_covers_a_failed_first_start_but_no_crash_without_a_fault() {
 }
 
 #[test]
+fn the_restart_policy_decides_whether_a_program_returns_after_it_lost_a_child() {
+    let run = |policy: &str| {
+        let parent = r#"node.command = 'sh -c "test-store correct {node} {ip} {dir} {first}; exit 0"'"#;
+        let plan = r#"{"version": 1, "time-limit": "2s",
+            "nemesis": {"script": [{"at": "1s", "do": {"fault": "kill-child"}}]}}"#;
+        let folder = folder(&format!("{policy}\n{parent}"), plan);
+        rashomon(&mut command(&folder, "test store.toml --plan plan.json --seed 4"))
+    };
+    run("restart = 'on-failure'").violates("crash").shows("leaves it down");
+    run("restart = 'always'").exits(0);
+    run("").exits(0);
+}
+
+#[test]
 fn reports_in_a_log_are_pointed_out_or_fatal() {
     // The pattern is only in the command.
     Test { node: r#"fatal-log = "race n1""#, ..store("then-race") }

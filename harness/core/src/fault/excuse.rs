@@ -63,7 +63,8 @@ impl Excuse {
             },
             Excuse::ChildKilled => ExcuseSpec {
                 allows: true,
-                covers: "the end of the program that lost a process",
+                covers: "the end of the program that lost a process, unless its restart policy leaves \
+                         it down",
                 span: "for 5 s, or for up to 60 s if no other fault begins",
                 reason: "one of its processes was killed, so this counts as a kill",
             },

@@ -198,6 +198,7 @@ impl LiveWorld {
             && context.process().is_some_and(|process| process.restart != Restart::Always)
             && state.stopping.is_none()
             && !state.membership.has_left()
+            && !state.startup.has_lost_child()
             && !has_served
         {
             self.possible_job = Some((node, context.role().name.clone()));

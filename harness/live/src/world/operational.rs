@@ -243,6 +243,7 @@ impl LiveWorld {
             &mut self.config.seed.split("child").split_number(id.0.into()).split_number(node.0.into()).rng();
         let killed = tree::kill_one(supervisor, |total| rng.random_range(0..total));
         if let Some(name) = killed.map_err(doing(format!("killing a process of {node}")))? {
+            self.state_mut(node).startup.record_lost_child();
             self.count(id, |impact| {
                 impact.counts.add(Counter::Children, 1);
                 impact.details.push(format!("{node} lost a process `{name}`"));

@@ -169,6 +169,7 @@ impl LiveWorld {
             stop_request: state.stopping.map(|stopping| (stopping.fault, stopping.signal)),
             last_outside: state.membership.last_outside(now),
             restarts: false,
+            is_outside_policy: self.restart_policy(node) == Restart::OnFailure && status.success(),
         };
         if status.success() {
             self.ask_if_job(node);
@@ -194,6 +195,8 @@ impl LiveWorld {
             (Some(ProcessState::Killed), " after `leave`")
         } else if state.stopping.is_some() {
             (Some(ProcessState::Exited(now)), " while it stopped")
+        } else if exit.is_outside_policy && state.startup.has_lost_child() {
+            (None, " after it lost a process, so `restart = \"on-failure\"` leaves it down")
         } else if !restarts || state.storage.is_beyond_repair() {
             let is_restarting = !state.startup.is_ready() && state.startup.incarnation() > 1;
             (None, alone.as_deref().unwrap_or(if is_restarting { " while it restarted" } else { "" }))
@@ -216,14 +219,14 @@ impl LiveWorld {
         });
     }
 
+    fn restart_policy(&self, node: NodeId) -> Restart {
+        self.context(node).and_then(NodeContext::process).map_or(Restart::Never, |process| process.restart)
+    }
+
     /// Whether `restart` in the system file applies to this exit. It never applies to a failed `init`.
     fn restarts_after(&self, node: NodeId, status: ExitStatus) -> bool {
         let state = &self.states[&node];
-        match self
-            .context(node)
-            .and_then(NodeContext::process)
-            .map_or(Restart::Never, |process| process.restart)
-        {
+        match self.restart_policy(node) {
             _ if state.startup.incarnation() == 1 && !state.storage.is_prepared() => false,
             Restart::Never => false,
             Restart::OnFailure => !status.success(),

@@ -111,7 +111,8 @@ fn covered_until(
         }
         Excuse::ChildKilled => {
             let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
-            exit?.started <= fault.from && at <= fault.from + if is_last { SUPERVISION } else { SHUTDOWN }
+            let limit = if is_last { SUPERVISION } else { SHUTDOWN };
+            !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
         }
         Excuse::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
         Excuse::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,

@@ -39,6 +39,7 @@ const EXIT: Exit = Exit {
     stop_request: None,
     last_outside: None,
     restarts: false,
+    is_outside_policy: false,
 };
 const STOPPED: Exit = Exit { stop_request: Some((FaultId(0), SIGINT)), ..EXIT };
 const LEFT: Exit = Exit { last_outside: Some(time(15)), ..EXIT };
@@ -123,6 +124,7 @@ fn exits() {
         (BitFlip, Exit { has_served: true, ..REFUSED }, Unknown, Some(E::DamagedFile)),
         (BitFlip, Exit { ready_for: SECOND * 6, ..REFUSED }, Unknown, Some(E::DamagedFile)),
         (KillChild, EXIT, Valid, Some(E::ChildKilled)),
+        (KillChild, Exit { is_outside_policy: true, ..EXIT }, Invalid, None),
         (KillChild, Exit { at: time(71), ..EXIT }, Invalid, None),
         (KillChild, Exit { started: time(11), ..EXIT }, Invalid, None),
         (KillChild, Exit { node: NodeId(2), ..EXIT }, Invalid, None),

@@ -12,6 +12,7 @@ pub(crate) struct Startup {
     is_ready: bool,
     ready_at: Time,
     has_served: bool,
+    has_lost_child: bool,
 }
 
 impl Default for Startup {
@@ -23,6 +24,7 @@ impl Default for Startup {
             is_ready: false,
             ready_at: Time::MAX,
             has_served: false,
+            has_lost_child: false,
         }
     }
 }
@@ -45,6 +47,15 @@ impl Startup {
     /// Records a successful request. Until the process is ready, the reply may be from its predecessor.
     pub(crate) fn record_reply(&mut self) {
         self.has_served |= self.is_ready;
+    }
+
+    /// Records that `kill-child` has hit the program.
+    pub(crate) fn record_lost_child(&mut self) {
+        self.has_lost_child = true;
+    }
+
+    pub(crate) fn has_lost_child(&self) -> bool {
+        self.has_lost_child
     }
 
     pub(crate) fn end(&mut self) {
