@@ -15,7 +15,7 @@ pub struct ProcessExit {
     /// When the process ended.
     pub at: Time,
     /// The signal that ended the process. Shells and init processes report signal N as status 128 + N, so
-    /// that counts too.
+    /// that counts too. So does a fatal signal that the runtime has caught and reported.
     pub signal: Option<i32>,
     /// How long the process had been ready; zero if it never was.
     pub ready_for: Duration,

@@ -46,6 +46,7 @@ pub mod generator;
 mod trace;
 mod world;
 
+mod backtrace;
 mod errors;
 mod exit;
 mod parse_error;
@@ -59,6 +60,7 @@ pub use rand;
 pub use serde_json::{Map, Value};
 
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
+pub use backtrace::is_backtrace;
 pub use client::{Fallback, Outcome};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;

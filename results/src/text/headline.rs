@@ -1,13 +1,14 @@
 //! One sentence that names the cause of a violation.
 
-use rashomon_core::{Anomaly, Class, Verdict};
+use rashomon_core::{Anomaly, Class, Verdict, is_backtrace};
 
 use crate::model::anomalies;
 use crate::model::logs::without_colours;
 use crate::text::describe;
 
 /// Words with which runtimes and loggers report the error that ends a program, in lower case.
-const FATAL: [&str; 6] = ["panic", "fatal", "sanitizer: ", "exception in thread", "assertion", "what():"];
+const FATAL: [&str; 7] =
+    ["panic", "fatal", "sigsegv: ", "sanitizer: ", "exception in thread", "assertion", "what():"];
 /// Words of other errors. A program may survive those, so they count only in its last lines.
 const ERRORS: [&str; 15] = [
     "error",
@@ -80,17 +81,24 @@ pub(crate) fn of_checker(verdict: &Verdict, noun: &str) -> String {
     }
 }
 
-/// Finds the error at the end of a log, which evidence indents by two spaces. The result continues a
-/// sentence.
+/// The program's own messages in a log, which evidence indents by two spaces.
+fn messages(evidence: &[String]) -> Vec<&str> {
+    let mut messages = Vec::new();
+    let mut lines = evidence.iter().filter_map(|line| line.strip_prefix("  ")).peekable();
+    while let Some(line) = lines.next() {
+        // Node.js quotes the statement that has failed, and marks it in the next line.
+        let is_source = lines.next_if(|next| next.trim_start().starts_with('^')).is_some();
+        let is_frame = is_backtrace(line) && !line.contains("what():");
+        if !is_source && !is_frame && !line.starts_with("[rashomon] ") {
+            messages.push(line);
+        }
+    }
+    messages
+}
+
+/// Finds the error at the end of a log. The result continues a sentence.
 fn last_error(evidence: &[String]) -> Option<String> {
-    // Backtraces are indented, or have a function call on each line.
-    let is_message = |line: &&str| {
-        let is_frame =
-            line.starts_with(char::is_whitespace) && !line.contains("what():") || line.starts_with("panic(");
-        !is_frame && !line.starts_with("[rashomon] ")
-    };
-    let lines: Vec<&str> =
-        evidence.iter().filter_map(|line| line.strip_prefix("  ")).filter(is_message).collect();
+    let lines = messages(evidence);
     if let Some([_, message]) =
         lines.windows(2).rfind(|pair| pair[0].contains(" panicked at ") && pair[0].ends_with(':'))
     {

@@ -11,6 +11,7 @@ mod check;
 mod commands;
 mod compare;
 mod crash_points;
+mod crash_reports;
 mod embedded;
 mod events;
 mod formats;

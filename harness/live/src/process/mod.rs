@@ -6,6 +6,7 @@ pub(crate) mod notice;
 
 pub(crate) mod output;
 pub(crate) mod log_watch;
+mod caught_signal;
 pub(crate) mod sdk;
 
 use std::io::{self, Write};
@@ -18,7 +19,7 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, Time};
 use rashomon_disk::Control;
 use rashomon_linux::tree;
 use rashomon_system_file::excerpt;
@@ -30,6 +31,7 @@ use crate::command::line::PROGRAM_VARIABLE;
 use crate::logging::OrLog;
 use crate::subprocess::Subprocess;
 use crate::supervisor::{SUPERVISOR_PREFIX, SupervisedProgram};
+use caught_signal::{CaughtSignal, FatalSignal};
 use control::Order;
 use log_watch::LogWatch;
 use machine::{Machine, Spawned};
@@ -74,6 +76,7 @@ pub(crate) struct NodeProcess {
     stdin: ChildStdin,
     stdout: PipeReader,
     stderr: PipeReader,
+    caught_signal: CaughtSignal,
     sdk: Option<(JoinHandle<()>, Sender<()>)>,
     /// Waits for the end of the process.
     watcher: JoinHandle<()>,
@@ -91,10 +94,13 @@ impl NodeProcess {
         let sdk =
             program.map(|program| sdk.follow(machine, &program.command, notices.clone())).transpose()?;
         let (watch, events) = (watch.clone(), notices.clone());
+        let caught_signal = CaughtSignal::default();
+        let signals = caught_signal.clone();
         // The supervisor prints the command, which may contain the very pattern that is watched for.
         let watch = move |line: &str| {
             if !line.starts_with(SUPERVISOR_PREFIX) {
                 watch.observe(clock.now(), line);
+                signals.observe(clock.now(), line);
                 for notice in watch.notices(node, incarnation, line) {
                     let _ = events.blocking_send(notice);
                 }
@@ -125,6 +131,7 @@ impl NodeProcess {
             disk: launch.disk.cloned(),
             pid: Pid::from_child(&child),
             pidfd: Arc::new(pidfd),
+            caught_signal,
             sdk,
             watcher,
             stdin,
@@ -229,11 +236,17 @@ impl NodeProcess {
         end.to_owned() + &excerpt("the end of its log", &lines)
     }
 
-    /// Waits until the last reports of a supervisor that has ended are read.
+    /// Waits until the last reports and log lines of a supervisor that has ended are read.
     pub(crate) fn await_reports(&self) {
         if self.is_supervisor {
             self.stdout.last_lines(Duration::from_secs(1));
+            self.stderr.last_lines(Duration::from_secs(1));
         }
+    }
+
+    /// The fatal signal that its runtime has reported shortly before `now`.
+    pub(crate) fn caught_signal(&self, now: Time) -> Option<FatalSignal> {
+        self.caught_signal.recent(now)
     }
 
     /// The last lines of its log so far.

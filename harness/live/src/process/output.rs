@@ -13,7 +13,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_adapters::secrets;
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, is_backtrace};
 
 use super::control::MAX_LINE;
 use super::notice::{Notice, Notices, OutputLine, beginning};
@@ -23,7 +23,7 @@ use crate::clock::Clock;
 const MAX_LOG: u64 = 64 * 1024 * 1024;
 /// How many of the last lines of standard error are reported when a node ends.
 const LAST_LINES: usize = 24;
-/// Maximum number of consecutive indented lines kept, so that a long backtrace does not push out its message.
+/// Maximum number of lines kept of a backtrace, so that a long one does not push out its message.
 const BACKTRACE: usize = 12;
 /// How many invalid lines of one process are reported. The log file has them all.
 const MAX_INVALID: usize = 100;
@@ -79,13 +79,14 @@ impl PipeReader {
         clock: Option<Clock>,
         watch: impl Fn(&str) + Send + 'static,
     ) -> io::Result<PipeReader> {
-        let mut indented = 0;
+        let mut frames = 0;
         PipeReader::start(pipe, LogFile::append(log, clock)?, true, move |lines, last| {
             for line in lines {
-                watch(&String::from_utf8_lossy(line));
+                let text = String::from_utf8_lossy(line);
+                watch(&text);
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-                indented = if line.first().is_some_and(u8::is_ascii_whitespace) { indented + 1 } else { 0 };
-                if indented > BACKTRACE {
+                frames = if is_backtrace(&text) { frames + 1 } else { 0 };
+                if frames > BACKTRACE {
                     // Some languages print the innermost call first, and others last.
                     let middle = last.len() - BACKTRACE / 2;
                     last.remove(middle);

@@ -151,6 +151,7 @@ impl LiveWorld {
         // Restoring a damaged file is not a crash point. The disk's reply follows all of its events.
         self.states[&node].storage.notify(Control::mark_down);
         self.handle_notices();
+        let (signal, ending) = self.ending(node, status);
         let (state, now) = (&self.states[&node], self.clock.now());
         if state.has_lost_control {
             // The harness has ended the program, and an event has reported that already.
@@ -161,7 +162,7 @@ impl LiveWorld {
             node,
             started: state.startup.started_at(),
             at: now,
-            signal: fatal_signal(status),
+            signal,
             ready_for: state.startup.ready_for(now),
             has_served: state.startup.has_served(),
             has_failed_sync: state.syncs.has_failure(),
@@ -209,7 +210,6 @@ impl LiveWorld {
             (None, " again and again, without getting ready")
         };
         let Some(process) = state.process() else { return };
-        let ending = describe(status);
         let report = process.exit_report(&format!("{ending}{when}"));
         tracing::info!("{node} {report}");
         self.remove_process(node, next.unwrap_or_else(|| ProcessState::Crashed(report.clone())));
@@ -217,6 +217,18 @@ impl LiveWorld {
             Some(_) => Event::Exit { exit: Box::new(exit), ending, report },
             None => Event::Crash { node, report },
         });
+    }
+
+    /// The signal that ended a node's process, even if its runtime caught it, and a description of that end.
+    fn ending(&mut self, node: NodeId, status: ExitStatus) -> (Option<i32>, String) {
+        let now = self.clock.now();
+        let signal = fatal_signal(status);
+        match self.state_mut(node).process().and_then(|process| process.caught_signal(now)) {
+            Some(caught) if !status.success() && signal != Some(caught.number) => {
+                (Some(caught.number), format!("{} after a {}", describe(status), caught.name))
+            }
+            _ => (signal, describe(status)),
+        }
     }
 
     fn restart_policy(&self, node: NodeId) -> Restart {

@@ -9,7 +9,8 @@ const PYTHON_PACKAGES: &str = "-packages/";
 /// Parts of the frames that belong to a runtime, a logger or an installed package.
 const JAVA_LIBRARIES: [&str; 6] = ["java.", "javax.", "jdk.", "sun.", "scala.", "kotlin."];
 const NODE_LIBRARIES: [&str; 4] = ["node:", "node_modules/", "<anonymous>)", "(native)"];
-const GO_LIBRARIES: [&str; 5] = ["panic(", "runtime.", "runtime/", "log.", "go.uber.org/zap"];
+const GO_LIBRARIES: [&str; 7] =
+    ["panic(", "internal/", "syscall.", "runtime.", "runtime/", "log.", "go.uber.org/zap"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
@@ -20,7 +21,7 @@ pub(super) struct Origin {
 }
 
 pub(super) fn find(lines: &[String]) -> Option<Origin> {
-    let other = || rust(lines).or_else(|| go(lines)).or_else(|| java_or_node(lines));
+    let other = || rust(lines).or_else(|| go(lines)).or_else(|| jvm(lines)).or_else(|| java_or_node(lines));
     let is_panic = |line: &&String| ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
     let error = || lines.iter().find(is_panic).cloned();
     python(lines, |path| !path.contains(PYTHON_PACKAGES) && !is_python_library(path))
@@ -58,6 +59,16 @@ fn go(lines: &[String]) -> Option<&str> {
     let is_own =
         |call: &&String| !call.starts_with('\t') && !GO_LIBRARIES.iter().any(|own| call.starts_with(own));
     Some(file_name(calls.find(is_own)?.rsplit_once('(')?.0))
+}
+
+/// The function, or else the library, in which the JVM itself has crashed: `# C  [libkv.so+0x4f]  open+0x12`.
+fn jvm(lines: &[String]) -> Option<&str> {
+    let heading = lines.iter().rposition(|line| line == "# Problematic frame:")?;
+    let mut words = lines.get(heading + 1)?.split([' ', '[']);
+    // A method of Java has its signature in parentheses.
+    let place =
+        words.clone().find(|word| word.contains('(')).or_else(|| words.rfind(|word| word.contains('+')))?;
+    place.split(['(', '+']).next()
 }
 
 /// The first own frame of the last stack trace that has one. In Java, that is the root cause.

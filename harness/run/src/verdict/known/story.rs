@@ -188,7 +188,7 @@ impl Triage<'_> {
         let mut all = BTreeMap::<String, Tally>::new();
         self.evidence.for_each_line(node, &mut |time, line| {
             let line = without_colours(line);
-            let is_frame = line.starts_with(char::is_whitespace)
+            let is_frame = rashomon_core::is_backtrace(&line)
                 || ["Traceback ", "The above exception ", "During handling of "]
                     .iter()
                     .any(|start| line.starts_with(start));
