@@ -45,6 +45,7 @@ pub mod logs;
 pub mod durability;
 pub mod echo;
 pub mod process_crash;
+pub mod recovery;
 pub mod stats;
 
 mod check;

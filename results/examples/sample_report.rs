@@ -29,6 +29,7 @@ fn main() -> std::io::Result<()> {
         shrunk: None,
         verdict: Some(&sample.verdict),
         crashes: &[],
+        failed_recoveries: &[],
         logs: &[NodeLog { node: "n3".into(), lines, files: vec![] }],
         files: &["history.jsonl".into(), "schedule.jsonl".into(), "messages.jsonl.gz".into()],
         missing: &[],

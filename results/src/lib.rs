@@ -25,8 +25,8 @@ pub use model::verdict::{
 pub use model::{assertions, comparison, logs, measurement, services, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
-    Finding, HistoryWriter, LinkReport, Network, NodeReport, RunFolder, Schedule, ScheduleEntry,
-    ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
+    Finding, HistoryWriter, JudgedTimeline, LinkReport, Network, NodeReport, RecoveryWriter, RunFolder,
+    Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use text::describe::counted;
 pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error};

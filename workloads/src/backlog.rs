@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use rashomon_core::{Kind, Op, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Time, Value};
 
 /// This many writes in a row are not lost by chance.
 const LATEST: usize = 5;
@@ -18,6 +18,20 @@ pub struct Backlog {
     /// The last sum of a counter that was read, and how much of the sum was given up.
     sum: i64,
     forgotten: i64,
+    canary: Option<Canary>,
+}
+
+/// One write that every node must show. Other writes leave the backlog when any node shows them, so a
+/// replica that has stopped following would go unnoticed.
+#[derive(Debug)]
+pub struct Canary {
+    /// The key of the write.
+    pub key: Option<String>,
+    /// When a node first showed the write.
+    pub shown: Option<Time>,
+    /// The nodes that have not shown it yet.
+    pub nodes: Vec<NodeId>,
+    number: i64,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +64,24 @@ impl Backlog {
         latest.peek().is_some() && latest.all(|(key, number, _)| waits(key, number))
     }
 
+    /// When the latest write was acknowledged.
+    pub fn newest(&self) -> Option<Time> {
+        self.latest.front().map(|(.., at)| *at)
+    }
+
+    /// Makes the latest write the canary, which each of these nodes must show.
+    pub fn set_canary(&mut self, nodes: Vec<NodeId>) {
+        self.canary = self.latest.front().map(|(key, number, _)| {
+            let waits = self.keys.get(key).is_some_and(|own| own.writes.contains_key(number));
+            Canary { key: key.clone(), shown: (!waits).then_some(self.progress), nodes, number: *number }
+        });
+    }
+
+    /// The canary, until all its nodes have shown it.
+    pub fn canary(&self) -> Option<&Canary> {
+        self.canary.as_ref().filter(|canary| !canary.nodes.is_empty())
+    }
+
     fn last_number(&self) -> i64 {
         self.latest.front().map_or(0, |(_, number, _)| *number)
     }
@@ -67,6 +99,7 @@ impl Backlog {
     /// Stops waiting for the current writes. A checker decides whether they are lost.
     pub fn forget(&mut self) {
         self.keys.clear();
+        self.canary = None;
         self.forgotten = self.last_number().saturating_sub(self.sum);
     }
 
@@ -74,7 +107,7 @@ impl Backlog {
     pub fn observe_set(&mut self, op: &Op) {
         match &op.value {
             _ if op.kind != Kind::Ok => {}
-            Value::Array(_) if !self.keys.contains_key(&op.key) => {}
+            Value::Array(_) if !self.keys.contains_key(&op.key) && self.canary().is_none() => {}
             Value::Array(elements) => {
                 let shown: BTreeSet<i64> = elements.iter().filter_map(Value::as_i64).collect();
                 self.read(op, |element| shown.contains(&element));
@@ -112,6 +145,13 @@ impl Backlog {
     }
 
     pub(crate) fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
+        if let Some(canary) = &mut self.canary
+            && canary.key == op.key
+            && is_shown(canary.number)
+        {
+            canary.shown.get_or_insert(op.time);
+            canary.nodes.retain(|node| op.node != Some(node.to_string()));
+        }
         let Some(waiting) = self.keys.get_mut(&op.key) else { return };
         waiting.last_read = op.time;
         if waiting.writes.extract_if(.., |number, _| is_shown(*number)).count() > 0 {
@@ -145,6 +185,20 @@ mod tests {
         assert_eq!([2, 4, 5].map(|at| backlog.has_only_waiting_since(Time(at))), [false, true, false]);
         backlog.observe_counter(&op(7, None, "read", 12));
         assert!(backlog.is_empty());
+    }
+
+    #[test]
+    fn the_canary_waits_for_each_node() {
+        let mut backlog = Backlog::default();
+        backlog.observe_set(&op(1, None, "add", 7));
+        backlog.set_canary(NodeId::first(2));
+        let mut waiting_after = |node: &str, elements: Vec<i64>| {
+            backlog.observe_set(&Op { node: Some(node.to_owned()), ..op(2, None, "read", elements) });
+            backlog.canary().map(|canary| canary.nodes.clone())
+        };
+        assert_eq!(waiting_after("n1", vec![7]), Some(vec![NodeId(2)]));
+        assert_eq!(waiting_after("n2", vec![]), Some(vec![NodeId(2)]));
+        assert_eq!(waiting_after("n2", vec![7]), None);
     }
 
     #[test]

@@ -50,7 +50,7 @@ mod znodes;
 
 pub use ack_queue::AckQueue;
 pub use append_only::AppendOnly;
-pub use backlog::Backlog;
+pub use backlog::{Backlog, Canary};
 pub use bank::Bank;
 pub use batch::{Batch, SerialRun};
 pub use cluster::Cluster;

@@ -26,6 +26,10 @@ use crate::undecided::Undecided;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Records;
 
+/// The statistic with the value of a record that was found, and later missing twice although the system
+/// acknowledged another record in between. A replica that is behind may do that, so it is no anomaly.
+pub const VANISHED: &str = "vanished";
+
 /// The anomalies, the worst first.
 const ORDER: [&str; 4] = ["lost-record", "duplicate-id", "wrong-value", "unfinished-job"];
 
@@ -97,6 +101,19 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     }
 }
 
+/// See [`VANISHED`]. `creates` has all acknowledged ones, in the order of their completion.
+fn has_vanished(fetches: &[Pair<'_>], creates: &[Pair<'_>]) -> bool {
+    let Some(found) = fetches.iter().filter(|fetch| is_complete(fetch)).map(completed).min() else {
+        return false;
+    };
+    fetches.split(|fetch| fetch.invoke.index < found || !has(fetch, MISSING)).any(|missing| {
+        let [first, .., last] = missing else { return false };
+        let later = &creates[creates.partition_point(|create| completed(create) < completed(first))..];
+        let mut between = later.iter().take_while(|create| completed(create) < last.invoke.index);
+        between.any(|create| create.invoke.index > completed(first))
+    })
+}
+
 impl Decide for Records {
     fn name(&self) -> &'static str {
         "records"
@@ -132,6 +149,11 @@ impl Decide for Records {
             _ => Ok("; no fetch returned a value, so only ids and states were checked"),
         };
         let counts = [("records", records.len()), ("found", found), ("late", late)];
-        Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
+        let mut verdict = anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts);
+        let creates: Vec<Pair<'_>> = records.iter().map(|(create, _)| *create).collect();
+        if let Some((create, _)) = records.iter().find(|(_, fetches)| has_vanished(fetches, &creates)) {
+            verdict.stats.insert(VANISHED.to_owned(), create.invoke.value.clone());
+        }
+        Ok(verdict)
     }
 }

@@ -73,15 +73,49 @@ pub enum Fallback {
 pub enum Outcome {
     /// The op took effect, and the node returned this reply.
     Ok(NodeId, Body),
-    /// The op did not take effect and never will. The text says why.
-    Fail(String),
+    /// The op did not take effect and never will.
+    Fail(Reason),
     /// The node executed the op, and nothing changed, because its precondition did not hold. The text says
     /// what was found.
     Mismatch(NodeId, String),
-    /// The op may or may not take effect. The text says why.
-    Info(String),
+    /// The op may or may not take effect.
+    Info(Reason),
     /// The node claimed success, with a complete reply that cannot be right. The text says why.
     Malformed(NodeId, String),
+}
+
+/// Why an op did not succeed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// What the failure says about the health of the system.
+    pub kind: ReasonKind,
+    /// The description, for the history.
+    pub text: String,
+}
+
+/// What the failure of an op says about the health of the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReasonKind {
+    /// There was no answer, or an answer that refuses service.
+    Unavailable,
+    /// A node asked the client to send fewer requests.
+    Throttled,
+    /// A node aborted the request, and its error code does not say why.
+    Aborted,
+    /// The request does not fit the data, as after a conflict of transactions. A healthy system answers so.
+    Declined,
+}
+
+impl From<String> for Reason {
+    fn from(text: String) -> Reason {
+        Reason { kind: ReasonKind::Unavailable, text }
+    }
+}
+
+impl From<&str> for Reason {
+    fn from(text: &str) -> Reason {
+        text.to_owned().into()
+    }
 }
 
 /// How one attempt ended.
@@ -97,6 +131,9 @@ pub enum Attempt {
     Indeterminate(String),
     /// A complete reply that claims success and cannot be right. The text says why.
     Malformed(String),
+    /// The node asked the client to send fewer requests, as with status 429. The inner attempt says whether
+    /// the request may have had an effect.
+    Throttled(Box<Attempt>),
 }
 
 impl Attempt {
@@ -156,6 +193,8 @@ pub struct Attempts {
     refusal: Option<(NodeId, Attempt)>,
     finished: Option<Outcome>,
     paused: bool,
+    /// Whether a node has throttled any attempt.
+    is_throttled: bool,
 }
 
 impl Attempts {
@@ -175,6 +214,7 @@ impl Attempts {
             refusal: None,
             finished: None,
             paused: false,
+            is_throttled: false,
         }
     }
 
@@ -222,6 +262,10 @@ impl Attempts {
 
     /// Records the result of the current attempt.
     pub fn ended(&mut self, attempt: Attempt) {
+        if let Attempt::Throttled(inner) = attempt {
+            self.is_throttled = true;
+            return self.ended(*inner);
+        }
         let node = self.trying.take().expect("an attempt is in progress");
         let may_go_on = match std::mem::replace(&mut self.fallback, Fallback::Always) {
             Fallback::Never => false,
@@ -235,14 +279,16 @@ impl Attempts {
             Attempt::Malformed(reason) => self.finished = Some(Outcome::Malformed(node, reason)),
             Attempt::Error(ref error) => match error.code.meaning() {
                 Meaning::Answered if self.doubt.is_none() || self.policy.sessions => {
-                    let reason = error.to_string();
+                    let fail = |kind| Outcome::Fail(Reason { kind, text: format!("{node}: {error}") });
                     self.finished = Some(match error.code {
-                        ErrorCode::PreconditionFailed => Outcome::Mismatch(node, reason),
-                        _ => Outcome::Fail(format!("{node}: {reason}")),
+                        ErrorCode::PreconditionFailed => Outcome::Mismatch(node, error.to_string()),
+                        _ if self.is_throttled => fail(ReasonKind::Throttled),
+                        ErrorCode::Abort => fail(ReasonKind::Aborted),
+                        _ => fail(ReasonKind::Declined),
                     });
                 }
                 Meaning::Rejected if self.doubt.is_none() => {
-                    self.finished = Some(Outcome::Fail(format!("{node}: {error}")));
+                    self.finished = Some(Outcome::Fail(format!("{node}: {error}").into()));
                 }
                 Meaning::Answered | Meaning::Rejected => {}
                 Meaning::NotStarted => {
@@ -257,6 +303,7 @@ impl Attempts {
             },
             Attempt::Refused => self.count_refusal(node, attempt),
             Attempt::Indeterminate(_) => self.keep_doubt(node, attempt),
+            Attempt::Throttled(_) => unreachable!("it was unwrapped above"),
         }
         if !may_go_on && self.finished.is_none() {
             self.finished = Some(self.give_up());
@@ -280,12 +327,14 @@ impl Attempts {
     }
 
     fn give_up(&self) -> Outcome {
-        let reason = |(node, attempt): &(NodeId, Attempt)| format!("{node}: {attempt}");
+        let kind = if self.is_throttled { ReasonKind::Throttled } else { ReasonKind::Unavailable };
+        let reason =
+            |(node, attempt): &(NodeId, Attempt)| Reason { kind, text: format!("{node}: {attempt}") };
         match (&self.doubt, &self.refusal) {
             (Some(doubt), _) if self.read_only => Outcome::Fail(reason(doubt)),
             (Some(doubt), _) => Outcome::Info(reason(doubt)),
             (None, Some(refusal)) => Outcome::Fail(reason(refusal)),
-            (None, None) => Outcome::Fail("no attempt was made before the deadline".to_owned()),
+            (None, None) => Outcome::Fail("no attempt was made before the deadline".into()),
         }
     }
 }
@@ -295,6 +344,7 @@ impl fmt::Display for Attempt {
         match self {
             Attempt::Reply(_) => f.write_str("a reply"),
             Attempt::Error(error) => error.fmt(f),
+            Attempt::Throttled(inner) => inner.fmt(f),
             Attempt::Refused => f.write_str("connection refused"),
             Attempt::Indeterminate(reason) | Attempt::Malformed(reason) => f.write_str(reason),
         }

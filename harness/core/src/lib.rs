@@ -43,6 +43,7 @@ mod point;
 mod fault;
 
 pub mod generator;
+pub mod recovery;
 mod trace;
 mod world;
 
@@ -61,7 +62,7 @@ pub use serde_json::{Map, Value};
 
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
 pub use backtrace::is_backtrace;
-pub use client::{Fallback, Outcome};
+pub use client::{Fallback, Outcome, Reason, ReasonKind};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
@@ -100,4 +101,4 @@ pub use time::{DurationRange, Time};
 pub use timers::Timers;
 pub use trace::{Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
-pub use world::{Call, Event, SyncBegins, TestCommand, Usage, World, WorldError};
+pub use world::{Call, Event, SyncBegins, TestCommand, TestFailure, Usage, World, WorldError};

@@ -10,7 +10,7 @@ use crate::{NodeId, Rng};
 /// How a run checks that a system is healthy at the end.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Recovery {
-    /// How long the system may take to serve the final reads, and then a new write.
+    /// How long the system may take to recover from a fault.
     #[serde(with = "humantime_serde")]
     pub timeout: Duration,
     /// Whether `timeout` is only a default, which grows if the first start is slow.
@@ -25,7 +25,7 @@ impl Recovery {
     /// For a system in Rust, whose invariants compare its nodes.
     pub const DEFAULT: Recovery =
         Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1 };
-    /// For an external program.
+    /// For a black box. A system file has a longer default timeout.
     pub const PROGRAM: Recovery =
         Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2 };
 }

@@ -65,6 +65,17 @@ impl std::fmt::Display for TestCommand {
     }
 }
 
+/// How a [`TestCommand`] has failed.
+#[derive(Clone, Debug)]
+pub struct TestFailure {
+    /// The exit status, if the command has exited by itself.
+    pub status: Option<i32>,
+    /// The end of a sentence about the command, such as `exited with status 1`.
+    pub ending: String,
+    /// The last part of its output.
+    pub output: String,
+}
+
 /// The start of a sync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncBegins {
@@ -163,6 +174,15 @@ pub enum Event {
         node: NodeId,
         /// The timeout that expired, and the last lines of the node's log.
         report: String,
+    },
+    /// A health check that [`World::check_health`] began has ended.
+    Health {
+        /// The node.
+        node: NodeId,
+        /// When the check began.
+        started: Time,
+        /// The error says why the check failed.
+        result: Result<(), String>,
     },
     /// The harness cannot control the clock or disk of a program any more, and ends it. This is not a failure
     /// of the program.
@@ -299,8 +319,8 @@ pub trait World {
     /// Asks that command to end, and kills it if it does not.
     fn interrupt_test(&mut self) {}
 
-    /// Takes its result once it has ended. An error has a line about its end, followed by its output.
-    fn test_result(&mut self) -> Option<Result<(), String>> {
+    /// Takes its result once it has ended.
+    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
         None
     }
 
@@ -333,6 +353,11 @@ pub trait World {
     /// The running nodes that have finished starting.
     fn ready(&self) -> Vec<NodeId> {
         self.running()
+    }
+
+    /// Begins the health checks that are due, and returns the ready nodes that have such a check.
+    fn check_health(&mut self) -> Vec<NodeId> {
+        Vec::new()
     }
 
     /// How many messages each link has delivered so far. Empty if messages bypass the harness.

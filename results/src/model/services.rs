@@ -40,8 +40,8 @@ pub struct ServiceCell {
     /// clients.
     #[serde(rename = "outage_ns")]
     pub outage: Option<Time>,
-    /// The longest time from the end of the fault until nodes were ready, clients were served and earlier
-    /// work was visible. `None` if that was never observed.
+    /// The longest time from the end of the fault until the system had recovered.
+    /// `None` if that was never observed.
     #[serde(rename = "recovery_ns")]
     pub recovery: Option<Time>,
     /// `invalid` or `known` if a finding followed the fault.

@@ -310,7 +310,7 @@ fn point_latest(out: &Path, id: &str) -> Result<(), StoreError> {
         .map_err(StoreError::io(&link, "pointing it to the new run"))
 }
 
-fn open(file: &Path) -> Result<Option<BufReader<File>>, StoreError> {
+pub(super) fn open(file: &Path) -> Result<Option<BufReader<File>>, StoreError> {
     match File::open(file) {
         Ok(source) => Ok(Some(BufReader::with_capacity(256 << 10, source))),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

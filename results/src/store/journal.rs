@@ -1,10 +1,11 @@
 //! Files that grow by whole lines during a run.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, BufRead, Read, Write};
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::StoreError;
 use super::redaction::write_redacted;
@@ -77,6 +78,63 @@ impl<W: Write> Drop for Journal<W> {
             let _ = self.flush();
         }
     }
+}
+
+/// Passes each entry of a journal to `visit`. `kind` is the name in its header, and errors name `file`.
+/// Returns whether the last line is incomplete, as a killed run may leave it.
+pub(crate) fn read<T: DeserializeOwned>(
+    file: &Path,
+    mut source: impl BufRead,
+    kind: &str,
+    longest_line: u64,
+    mut visit: impl FnMut(T),
+) -> Result<bool, StoreError> {
+    let mut line = Vec::new();
+    for number in 1.. {
+        line.clear();
+        let length = Read::take(&mut source, longest_line)
+            .read_until(b'\n', &mut line)
+            .map_err(StoreError::io(file, "reading"))?;
+        if length == 0 && number == 1 {
+            let reason = format!("the file is empty; a {kind} begins with its header");
+            return Err(StoreError::malformed(file, 1, reason));
+        }
+        if length == 0 {
+            break;
+        }
+        if line.pop_if(|byte| *byte == b'\n').is_none() {
+            if length as u64 == longest_line {
+                let reason = format!("a line of more than {longest_line} bytes");
+                return Err(StoreError::malformed(file, number, reason));
+            }
+            return Ok(true);
+        }
+        if number == 1 {
+            check_header(file, &line, kind)?;
+        } else if !line.iter().all(u8::is_ascii_whitespace) {
+            visit(serde_json::from_slice(&line).map_err(|error| StoreError::json(file, number, &error))?);
+        }
+    }
+    Ok(false)
+}
+
+fn check_header(file: &Path, line: &[u8], kind: &str) -> Result<(), StoreError> {
+    #[derive(Deserialize)]
+    struct Header {
+        rashomon: String,
+        version: u64,
+    }
+    let reason = match serde_json::from_slice::<Header>(line) {
+        Err(_) => format!(r#"not the header of a {kind}, which reads {{"rashomon":"{kind}","version":1}}"#),
+        Ok(Header { rashomon, .. }) if rashomon != kind => {
+            format!("this is a `{rashomon}` file, not a {kind}")
+        }
+        Ok(Header { version: 1, .. }) => return Ok(()),
+        Ok(Header { version, .. }) => {
+            format!("version {version} of the {kind} format; this program reads version 1")
+        }
+    };
+    Err(StoreError::malformed(file, 1, reason))
 }
 
 #[cfg(test)]

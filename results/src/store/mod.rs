@@ -5,6 +5,7 @@
 //! | `plan.json` | the plan, and the command that repeats the run |
 //! | `history.jsonl` | what the clients saw, written as it happened |
 //! | `schedule.jsonl` | the faults: intended, injected and healed |
+//! | `recovery.jsonl` | the samples from which each recovery was judged |
 //! | `network.json` | counters of messages for each link |
 //! | `messages.jsonl.gz` | the journal of single messages |
 //! | `verdict.json`, `junit.xml`, `report.html` | the verdict |
@@ -25,6 +26,7 @@ mod history;
 mod journal;
 mod network;
 mod redaction;
+mod recovery;
 mod schedule;
 mod shrunk;
 mod state;
@@ -38,6 +40,7 @@ pub use history::HistoryWriter;
 pub use network::{LinkReport, Network, NodeReport};
 pub(crate) use redaction::redact;
 pub use redaction::{Redactor, append_text, set_redactor, write_text};
+pub use recovery::{JudgedTimeline, RecoveryWriter};
 pub use schedule::{Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter};
 pub use shrunk::{Finding, Shrunk, Size};
 pub(crate) use shrunk::{ShrunkFile, TraceFile};

@@ -8,7 +8,7 @@ use rashomon_core::{Disruption, Fault, FaultId, Impact, NodeId, Point, Time};
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
-use super::journal::Journal;
+use super::journal::{self, Journal};
 
 /// The first line of every schedule file.
 const HEADER: &str = r#"{"rashomon":"schedule","version":1}"#;
@@ -113,58 +113,11 @@ pub struct Schedule {
 
 impl Schedule {
     /// Reads a schedule. Errors name `file`.
-    pub fn read(file: &Path, mut source: impl BufRead) -> Result<Schedule, StoreError> {
-        let mut schedule = Schedule::default();
-        let mut line = Vec::new();
-        for number in 1.. {
-            line.clear();
-            let length = std::io::Read::take(&mut source, LONGEST_LINE)
-                .read_until(b'\n', &mut line)
-                .map_err(StoreError::io(file, "reading"))?;
-            if length == 0 && number == 1 {
-                let reason = "the file is empty; a schedule begins with its header";
-                return Err(StoreError::malformed(file, 1, reason));
-            }
-            if length == 0 {
-                break;
-            }
-            if line.pop_if(|byte| *byte == b'\n').is_none() {
-                if length as u64 == LONGEST_LINE {
-                    let reason = format!("a line of more than {LONGEST_LINE} bytes");
-                    return Err(StoreError::malformed(file, number, reason));
-                }
-                schedule.torn = true;
-                break;
-            }
-            if number == 1 {
-                check_header(file, &line)?;
-            } else if !line.iter().all(u8::is_ascii_whitespace) {
-                let entry =
-                    serde_json::from_slice(&line).map_err(|error| StoreError::json(file, number, &error))?;
-                schedule.entries.push(entry);
-            }
-        }
-        Ok(schedule)
+    pub fn read(file: &Path, source: impl BufRead) -> Result<Schedule, StoreError> {
+        let mut entries = Vec::new();
+        let torn = journal::read(file, source, "schedule", LONGEST_LINE, |entry| entries.push(entry))?;
+        Ok(Schedule { entries, torn })
     }
-}
-
-fn check_header(file: &Path, line: &[u8]) -> Result<(), StoreError> {
-    #[derive(Deserialize)]
-    struct Header {
-        rashomon: String,
-        version: u64,
-    }
-    let header: Header = serde_json::from_slice(line).map_err(|_| {
-        StoreError::malformed(file, 1, format!("not the header of a schedule, which reads {HEADER}"))
-    })?;
-    let reason = if header.rashomon != "schedule" {
-        format!("this is a `{}` file, not a schedule", header.rashomon)
-    } else if header.version != 1 {
-        format!("version {} of the schedule format; this program reads version 1", header.version)
-    } else {
-        return Ok(());
-    };
-    Err(StoreError::malformed(file, 1, reason))
 }
 
 #[cfg(test)]

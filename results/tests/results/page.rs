@@ -329,6 +329,7 @@ fn text_from_outside_is_never_markup() {
         state: &state,
         trace: None,
         crashes: &[],
+        failed_recoveries: &[],
         shrunk: None,
         verdict: Some(&verdict),
         logs: &[NodeLog {

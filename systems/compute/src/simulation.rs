@@ -52,7 +52,8 @@ impl Simulation {
         ));
         match self.wait(Duration::from_secs(2)).unwrap() {
             Outcome::Ok(_, reply) => Ok(reply.into()),
-            Outcome::Fail(reason) | Outcome::Mismatch(_, reason) => Err(reason),
+            Outcome::Fail(reason) => Err(reason.text),
+            Outcome::Mismatch(_, reason) => Err(reason),
             other => panic!("{other:?}"),
         }
     }

@@ -196,7 +196,13 @@ impl Endpoint for LoginEndpoint {
                 Err(Attempt::Refused) => Attempt::Refused,
                 // The request itself was not sent.
                 Err(reason) => {
-                    Attempt::Error(RpcError::new(ErrorCode::Abort, format!("cannot log in: {reason}")))
+                    let error =
+                        Attempt::Error(RpcError::new(ErrorCode::Abort, format!("cannot log in: {reason}")));
+                    if matches!(reason, Attempt::Throttled(_)) {
+                        Attempt::Throttled(Box::new(error))
+                    } else {
+                        error
+                    }
                 }
             }
         })

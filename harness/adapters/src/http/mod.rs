@@ -143,6 +143,10 @@ impl Protocol for Http {
             (None, _) => reply.classify(expressed, &self.client),
         };
         self.record_acceptance(kind, expressed, &reply, &result);
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            let throttled = |attempt| Attempt::Throttled(Box::new(attempt));
+            return result.map(throttled).map_err(throttled);
+        }
         result
     }
 }

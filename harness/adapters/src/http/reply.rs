@@ -64,9 +64,12 @@ impl HttpReply<'_> {
         let status = self.status.as_u16();
         let reply = |name: &str, value: Value| Ok(success(&known.reply, [(name.to_owned(), value)]));
         if client.fail.contains(&status) {
-            // These status codes mean that another node may serve the request.
-            let elsewhere = self.status.is_redirection() || [421, 429, 503].contains(&status);
-            let code = if elsewhere { ErrorCode::TemporarilyUnavailable } else { ErrorCode::Abort };
+            let code = match status {
+                // Another node may serve the request.
+                300..400 | 421 | 429 | 503 => ErrorCode::TemporarilyUnavailable,
+                409 | 412 => ErrorCode::TxnConflict,
+                _ => ErrorCode::Abort,
+            };
             return Ok(Attempt::Error(RpcError::new(code, self.to_string())));
         }
         if self.has_error_body(expressed, client) {

@@ -15,7 +15,7 @@ impl UsualStatus {
         let (mut all, class) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), status.as_u16() / 100);
         let best = all.entry(kind.to_owned()).or_insert(4);
         *best = class.min(*best);
-        class == *best || status == StatusCode::TOO_MANY_REQUESTS
+        class == *best && status != StatusCode::TOO_MANY_REQUESTS
     }
 }
 
@@ -30,6 +30,6 @@ mod tests {
             [("a", 404), ("a", 502), ("a", 302), ("a", 404), ("a", 429), ("b", 401), ("b", 200), ("b", 302)];
         let accepted =
             replies.map(|(kind, status)| usual.accepts(kind, StatusCode::from_u16(status).unwrap()));
-        assert_eq!(accepted, [true, false, true, false, true, true, true, false]);
+        assert_eq!(accepted, [true, false, true, false, false, true, true, false]);
     }
 }

@@ -191,7 +191,7 @@ impl ZooKeeperConnection {
             }
         }
         // The server that was read may be behind, so this does not show that the register has another value.
-        Ok(Attempt::Error(RpcError::new(ErrorCode::Abort, "another value was read")))
+        Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, "another value was read")))
     }
 
     async fn get(&mut self, path: &str) -> Result<Item, Attempt> {

@@ -11,6 +11,8 @@ use crate::support::{command, example};
 
 /// Restarts the only node when every key has been written.
 const RESTART: &str = r#"{"at": "1500ms", "do": {"fault": "kill"}, "for": "200ms"}"#;
+/// The final reads follow at once.
+const RESTART_AT_END: &str = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "all"}}"#;
 const RESTART_FOLLOWER: &str =
     r#"{"at": "1500ms", "do": {"fault": "kill", "target": {"nodes": ["n3"]}}, "for": "200ms"}"#;
 
@@ -108,7 +110,7 @@ impl Run {
 
 #[test]
 fn correct_programs_are_valid() {
-    cluster("correct").run().exits(0).shows("and a new write at every node");
+    cluster("correct").run().exits(0).shows("and a new write");
     store("slow-election").run().exits(0);
 }
 
@@ -135,7 +137,7 @@ fn a_reply_that_was_cut_short_is_not() {
 
 #[test]
 fn every_key_must_be_readable_at_the_end() {
-    let run = store("then-unreadable-keys").run().stalls("unreadable").shows("checksum mismatch");
+    let run = Test { script: RESTART_AT_END, ..store("then-unreadable-keys") }.run().stalls("unreadable").shows("checksum mismatch");
     let commonest = &run.verdict["errors"][0];
     assert_eq!((&commonest["nodes"], &commonest["ops"]), (&json!(["n1"]), &json!(["read"])));
 }
@@ -143,14 +145,14 @@ fn every_key_must_be_readable_at_the_end() {
 #[test]
 fn other_nodes_do_not_hide_one_that_is_broken() {
     for flaw in ["then-unreadable-keys", "then-unavailable"] {
-        cluster(flaw).run().stalls("unreadable").shows("through n3");
+        cluster(flaw).run().violates("liveness").shows("the end of the log of n3");
     }
-    cluster("then-read-only").run().stalls("unwritable").shows("n3 accepted no write").shows("read only");
+    cluster("then-read-only").run().stalls("slow-recovery").shows("read only");
 }
 
 #[test]
 fn a_deadlock_is_a_violation() {
-    store("then-deadlock").run().stalls("unreadable").shows("timed out");
+    store("then-deadlock").run().stalls("slow-recovery").shows("timed out");
 }
 
 #[test]

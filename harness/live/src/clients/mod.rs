@@ -23,7 +23,7 @@ use std::task::{Context, Waker};
 use rashomon_adapters::{ClientProtocol, Endpoint, json_lines, secrets};
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_core::{Call, NodeId, Time};
+use rashomon_core::{Call, NodeId, Reason, Time};
 use rashomon_system_file::NodeContext;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
@@ -229,8 +229,8 @@ impl Shared {
                 Step::Finish(outcome) => break outcome,
             }
         };
-        if let Outcome::Fail(text)
-        | Outcome::Info(text)
+        if let Outcome::Fail(Reason { text, .. })
+        | Outcome::Info(Reason { text, .. })
         | Outcome::Mismatch(_, text)
         | Outcome::Malformed(_, text) = &mut outcome
         {

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_adapters::{beginning, secrets, split_command};
+use rashomon_core::TestFailure;
 use rashomon_linux::{namespace, tree};
 use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
@@ -148,22 +149,22 @@ impl Task {
         ))
     }
 
-    /// Runs a command of `[tests]`, in a thread that runs no other. Returns how it failed, and its last
-    /// output. Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
+    /// Runs a command of `[tests]`, in a thread that runs no other. Returns its last output, or how it
+    /// failed. Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
     pub(crate) fn run_test(
         &self,
         timeout: Duration,
         cancelled: &AtomicBool,
-    ) -> io::Result<(Option<String>, String)> {
+    ) -> io::Result<Result<String, TestFailure>> {
         let (start, output) = (Instant::now(), Capture::new()?);
         let mut process = self.spawn_with(Stdio::null(), output.0.try_clone()?.into(), output)?;
         let mut interrupted: Option<(Instant, String)> = None;
-        let failure = loop {
+        let (status, ending) = loop {
             let is_late = start.elapsed() >= timeout;
             match (process.child.try_wait()?, &interrupted) {
-                (Some(status), None) => break (!status.success()).then(|| describe(status)),
+                (Some(status), None) => break (status.code(), describe(status)),
                 (status, Some((at, end))) if status.is_some() || at.elapsed() >= CLEAN_UP => {
-                    break Some(end.clone());
+                    break (None, end.clone());
                 }
                 (None, None) if is_late || cancelled.load(Ordering::Relaxed) => {
                     tree::signal(process.child.id().cast_signed(), rustix::process::Signal::INT)?;
@@ -176,7 +177,8 @@ impl Task {
                 fallocate(&process.stderr.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, old)?;
             }
         };
-        Ok((failure, process.stderr.end(TEST_OUTPUT)))
+        let output = process.stderr.end(TEST_OUTPUT);
+        Ok(if status == Some(0) { Ok(output) } else { Err(TestFailure { status, ending, output }) })
     }
 
     pub(crate) fn spawn(&self, stdin: Stdio, stdout: Stdio) -> io::Result<TaskProcess> {

@@ -2,7 +2,7 @@
 
 pub(crate) use rashomon_adapters::beginning;
 use rashomon_core::client::Outcome;
-use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Value};
+use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Time, Value};
 use tokio::sync::mpsc::Sender;
 
 use super::control::{ProbeLine, Report};
@@ -31,6 +31,8 @@ pub(crate) enum Notice {
     Exit(NodeId),
     /// This incarnation of a node of a program has gained or lost leadership.
     Leads(NodeId, u32, bool),
+    /// The health check of a node that began at this time has ended.
+    Health(NodeId, Time, Result<(), String>),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
     /// The FUSE disk of this node reports an operation.

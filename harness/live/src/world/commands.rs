@@ -227,7 +227,8 @@ impl LiveWorld {
             // The final reads report a node that stays down.
             self.start_unless_down(node).or_log("starting a node after `join`");
         }
-        let outcome = result.map_or_else(Outcome::Info, |_| Outcome::Ok(node, Map::new()));
+        let outcome =
+            result.map_or_else(|error| Outcome::Info(error.into()), |_| Outcome::Ok(node, Map::new()));
         self.events.push_back(Event::Completion { process, outcome });
     }
 }

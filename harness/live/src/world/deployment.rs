@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_core::{AnyProbe, Event, NodeId, WorldError};
+use rashomon_core::{AnyProbe, Event, NodeId, World, WorldError};
 use rashomon_disk::Phase;
 use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
@@ -181,13 +181,10 @@ impl LiveWorld {
     /// It must also listen on a port, because entrypoints start a private server while they initialise it.
     /// That passes many health checks, and Docker checks too rarely to notice.
     fn container_check(&self, context: NodeContext<'_>) -> Option<Check> {
-        let container =
-            context.container().filter(|_| context.process().is_some_and(|process| !process.runs_once))?;
-        // A worker may share its image with a server, and fail that server's check without any harm.
-        let health = container
-            .health_command()
-            .filter(|_| context.is_awaited() || !container.has_foreign_check)
-            .and_then(|command| self.check(context, &NodeCondition::Command(command)));
+        if context.container().is_none() || context.process()?.runs_once {
+            return None;
+        }
+        let health = health_condition(context).and_then(|condition| self.check(context, &condition));
         let (needs_port, start, healthy_since) = (context.is_awaited(), Instant::now(), OnceCell::new());
         Some(Box::new(move |cancelled| {
             // Asked in this order, a port cannot belong to a later server than the healthy one.
@@ -248,6 +245,37 @@ impl LiveWorld {
             Ok(String::new())
         });
         self.state_mut(node).checks = Some(job);
+    }
+
+    /// Begins the health check of each ready node, unless its last check or the pause after it still lasts.
+    /// Returns the ready nodes that have a check.
+    pub(super) fn start_health_checks(&mut self) -> Vec<NodeId> {
+        let mut nodes = self.ready();
+        nodes.retain(|node| self.context(*node).and_then(health_condition).is_some());
+        for &node in &nodes {
+            if self.state_mut(node).health_check.as_mut().is_none_or(|job| job.result().is_some()) {
+                self.state_mut(node).health_check = self.start_health_check(node);
+            }
+        }
+        nodes
+    }
+
+    fn start_health_check(&self, node: NodeId) -> Option<Job<()>> {
+        let context = self.context(node)?;
+        let check = self.check(context, &health_condition(context)?)?;
+        let notices = self.notices_sender.clone();
+        let clock = self.clock;
+        Some(Job::start(&self.states[&node].machine, move |cancelled| {
+            let started = clock.now();
+            let result = check(cancelled);
+            // Run expensive checks less often, to leave CPU time for the nodes.
+            let pause = (clock.now().since(started) * 4).clamp(CHECK_INTERVAL * 2, CHECK_INTERVAL * 8);
+            if !cancelled.load(Ordering::Relaxed) {
+                let _ = notices.blocking_send(Notice::Health(node, started, result));
+                std::thread::park_timeout(pause);
+            }
+            Ok(())
+        }))
     }
 
     /// Records a leadership claim. If several nodes claim to lead, the latest claim wins.
@@ -316,6 +344,20 @@ impl LiveWorld {
             .flat_map(|context| variants.clone().map(move |program| NodeContext { program, ..context }));
         self.redactor = Some(Redactor::start(&self.config.executable, contexts)?);
         Ok(())
+    }
+}
+
+/// The health check of a node: its `ready` if that asks the program, or else the check of its container.
+fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition> {
+    if context.process().is_some_and(|process| process.runs_once) {
+        return None;
+    }
+    match &context.role().ready {
+        Some(ready @ (NodeCondition::Http(..) | NodeCondition::Command(_))) => Some(ready.clone()),
+        Some(NodeCondition::Tcp(_) | NodeCondition::Log(_)) => None,
+        // A worker may share its image with a server, and fail that server's check without any harm.
+        None if context.container()?.has_foreign_check && !context.is_awaited() => None,
+        None => context.container()?.health_command().map(NodeCondition::Command),
     }
 }
 

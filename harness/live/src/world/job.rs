@@ -11,21 +11,24 @@ use std::thread::{Builder, JoinHandle};
 use crate::process::machine::Machine;
 
 /// A job's output, or the reason for its failure.
-pub(super) type JobResult = Result<String, String>;
+pub(super) type JobResult<T = String> = Result<T, String>;
 
 /// A job running in a thread of a machine. Cancelled on drop.
 #[derive(Debug)]
-pub(super) struct Job {
-    thread: Option<io::Result<JoinHandle<JobResult>>>,
+pub(super) struct Job<T = String> {
+    thread: Option<io::Result<JoinHandle<JobResult<T>>>>,
     cancelled: Arc<AtomicBool>,
 }
 
-impl Job {
+impl<T> Job<T> {
     /// `work` must end soon after its cancellation flag is set.
     pub(super) fn start(
         machine: &Machine,
-        work: impl FnOnce(&AtomicBool) -> JobResult + Send + 'static,
-    ) -> Job {
+        work: impl FnOnce(&AtomicBool) -> JobResult<T> + Send + 'static,
+    ) -> Job<T>
+    where
+        T: Send + 'static,
+    {
         let cancelled = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&cancelled);
         Job {
@@ -37,12 +40,12 @@ impl Job {
     }
 
     /// Takes the result if the job has finished. Returns the result only once.
-    pub(super) fn result(&mut self) -> Option<JobResult> {
+    pub(super) fn result(&mut self) -> Option<JobResult<T>> {
         self.thread.as_ref()?.as_ref().map_or(true, JoinHandle::is_finished).then(|| self.finish())
     }
 
     /// Cancels the job and waits for its result.
-    pub(super) fn finish(&mut self) -> JobResult {
+    pub(super) fn finish(&mut self) -> JobResult<T> {
         self.cancel();
         let thread = self
             .thread
@@ -60,7 +63,7 @@ impl Job {
     }
 }
 
-impl Drop for Job {
+impl<T> Drop for Job<T> {
     fn drop(&mut self) {
         self.cancel();
     }

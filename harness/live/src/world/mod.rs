@@ -30,7 +30,8 @@ use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
     Breakpoint, Call, Disruption, Event, FaultCalls, FaultId, FaultKind, FaultRecord, Impact, Link,
-    MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, Time, World, WorldError,
+    MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, TestFailure, Time, World,
+    WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
@@ -412,6 +413,8 @@ impl World for LiveWorld {
             let reason = format!("messages on {link} do not pass the relay");
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
+        // A check that hangs during the fault would delay the first one after it.
+        self.states.values_mut().for_each(|state| state.health_check = None);
         self.latest_fault = id;
         FaultRecord::inject(self, id, disruption)?;
         self.fabric
@@ -494,7 +497,7 @@ impl World for LiveWorld {
         self.suite.interrupt();
     }
 
-    fn test_result(&mut self) -> Option<Result<(), String>> {
+    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
         self.take_test_result()
     }
 
@@ -516,6 +519,10 @@ impl World for LiveWorld {
 
     fn ready(&self) -> Vec<NodeId> {
         self.running().into_iter().filter(|node| self.states[node].startup.is_ready()).collect()
+    }
+
+    fn check_health(&mut self) -> Vec<NodeId> {
+        self.start_health_checks()
     }
 
     fn delivered(&mut self) -> Vec<(Link, u64)> {

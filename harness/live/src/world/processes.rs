@@ -257,6 +257,7 @@ impl LiveWorld {
         let state = self.state_mut(node);
         state.startup.end();
         (state.stopping, state.checks) = (None, None);
+        state.health_check = None;
         // A pause ends with the process.
         state.paused = false;
         state.syncs.end_incarnation();
@@ -295,6 +296,9 @@ impl LiveWorld {
                     self.state_mut(node).startup.record_reply();
                 }
                 self.events.push_back(Event::Completion { process, outcome });
+            }
+            Notice::Health(node, started, result) => {
+                self.events.push_back(Event::Health { node, started, result })
             }
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, incarnation, leads) => {
@@ -424,6 +428,9 @@ impl LiveWorld {
         self.suite.stop();
         self.port_forwarder = None;
         for state in self.states.values_mut() {
+            if let Some(mut check) = state.health_check.take() {
+                check.finish().or_log("ending a health check");
+            }
             if let Some(mut checks) = state.checks.take() {
                 checks.finish().or_log(format_args!("waiting for {}", state.node));
             }

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::mpsc::Sender;
 
-use rashomon_core::{NodeId, TestCommand};
+use rashomon_core::{NodeId, TestCommand, TestFailure};
 use rashomon_system_file::{CommandTemplate, NodeContext};
 
 use super::LiveWorld;
@@ -19,10 +19,12 @@ use crate::process::sdk;
 /// The host name in the container of the tests.
 pub(super) const HOST_NAME: &str = "tests";
 
+type TestResult = Result<(), TestFailure>;
+
 #[derive(Debug, Default)]
 pub(super) struct Suite {
     /// The command that runs. Its assertions are read until the sender is dropped.
-    running: Option<(TestCommand, Job, Sender<()>)>,
+    running: Option<(TestCommand, Job<TestResult>, Sender<()>)>,
     pub(super) starts: u32,
     /// The assertions of all commands.
     pub(super) watch: LogWatch,
@@ -34,7 +36,7 @@ impl Suite {
     }
 
     /// Interrupts the command, and waits for its end.
-    pub(super) fn stop(&mut self) -> Option<JobResult> {
+    pub(super) fn stop(&mut self) -> Option<JobResult<TestResult>> {
         self.running.take().map(|(_, mut job, _sdk)| job.finish())
     }
 }
@@ -76,10 +78,13 @@ impl LiveWorld {
         let (timeout, clock, file) =
             (suite.timeout, self.clock, self.config.dir.join(format!("{command}.log")));
         let job = Job::start(&self.clients_machine, move |cancelled| {
-            let (failure, output) = task.run_test(timeout, cancelled).map_err(|error| error.to_string())?;
-            let end = failure.as_deref().unwrap_or("passed");
-            log(&file, clock, &format!("{command} {end}"), &Ok(output.clone()));
-            failure.map_or(Ok(String::new()), |end| Err(format!("{end}\n{output}")))
+            let result = task.run_test(timeout, cancelled).map_err(|error| error.to_string())?;
+            let (ending, output) = match &result {
+                Ok(output) => ("passed", output),
+                Err(failure) => (failure.ending.as_str(), &failure.output),
+            };
+            log(&file, clock, &format!("{command} {ending}"), &Ok(output.clone()));
+            Ok(result.map(drop))
         });
         self.suite.running = Some((command, job, running));
         Ok(())
@@ -109,14 +114,16 @@ impl LiveWorld {
         Ok(CommandLine::in_run(context.program, context.run, words))
     }
 
-    pub(super) fn take_test_result(&mut self) -> Option<Result<(), String>> {
+    pub(super) fn take_test_result(&mut self) -> Option<TestResult> {
         let result = self.suite.running.as_mut()?.1.result()?;
-        if let (Some((TestCommand::Verify, ..)), Ok(_)) = (self.suite.running.take(), &result) {
+        let result =
+            result.unwrap_or_else(|ending| Err(TestFailure { status: None, ending, output: String::new() }));
+        if let (Some((TestCommand::Verify, ..)), Ok(())) = (self.suite.running.take(), &result) {
             let servers = self.contexts().filter(|context| context.role().clients);
             for node in servers.map(|context| context.node).collect::<Vec<_>>() {
                 self.state_mut(node).startup.record_reply();
             }
         }
-        Some(result.map(drop))
+        Some(result)
     }
 }

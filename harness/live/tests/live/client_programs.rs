@@ -59,7 +59,7 @@ fn a_client_that_crashes_leaves_nothing() {
     let mut cluster = cluster(&CLIENT.replace("echo \"{", "echo wrong key >&2; exit 7; echo \"{"));
     let outcome = cluster.call(1, &json!({"type": "read"}));
     let expected = "the client exited with status 7: wrong key";
-    assert!(matches!(&outcome, Outcome::Info(text) if text.contains(expected)), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Info(reason) if reason.text.contains(expected)), "{outcome:?}");
     assert!(!pids(cluster.dir.path()).iter().any(|pid| is_alive(*pid)));
 }
 

@@ -83,9 +83,9 @@ fn outcomes_follow_the_rules() {
     let refused = cluster.call(1, &json!({"type": "refuse"}));
     assert_eq!(refused, Outcome::Mismatch(NodeId(1), "no (22)".to_owned()));
     let unknown = cluster.call(1, &json!({"type": "grow"}));
-    assert!(matches!(&unknown, Outcome::Fail(reason) if reason.contains("(10)")), "{unknown:?}");
+    assert!(matches!(&unknown, Outcome::Fail(reason) if reason.text.contains("(10)")), "{unknown:?}");
     let ignored = cluster.call(1, &json!({"type": "ignore"}));
-    assert_eq!(ignored, Outcome::Info("n1: timed out".to_owned()));
+    assert_eq!(ignored, Outcome::Info("n1: timed out".into()));
 }
 
 fn many_clients_are_served_at_a_time() {

@@ -114,7 +114,7 @@ fn a_paused_node_stops_and_continues() {
     assert_eq!(cluster.world.running(), nodes(&[1, 3]));
     // The client is connected and gets no reply, so the outcome is unknown.
     let outcome = cluster.call(2, &json!({"type": "write", "value": "late"}));
-    assert!(matches!(&outcome, Outcome::Info(reason) if reason.contains("timed out")), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Info(reason) if reason.text.contains("timed out")), "{outcome:?}");
     assert!(cluster.world.verify_healed().is_err());
     let impact = cluster.heal(fault);
     assert_eq!((impact.took_effect, impact.counts.get(Counter::Processes)), (true, 1));

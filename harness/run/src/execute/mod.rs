@@ -316,7 +316,8 @@ fn perform(
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     crate::plan::portable::store(&plan, folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
-    let mut sink = Files { history, schedule, state: StateRecorder::default() };
+    let mut sink =
+        Files { history, schedule, recovery: folder.recovery_writer()?, state: StateRecorder::default() };
 
     observer.event(&Event::Phase(Phase::Starting));
     let names = &plan.system.names();

@@ -1,5 +1,5 @@
 //! Faults for a system whose timing is unknown: each trial lasts until the system has reacted, and the next
-//! waits for a checkpoint, at which the system is healthy.
+//! waits for a checkpoint, at which the interpreter checks that the system has recovered.
 //!
 //! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
 //! also runs in a simulation, where it is tested.
@@ -50,17 +50,6 @@ pub struct Timeouts {
     pub request: Duration,
 }
 
-/// The state of a system at a checkpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Health {
-    /// Some node is not ready, or some requests still fail.
-    Failing,
-    /// It serves, but some acknowledged work is not visible yet.
-    Behind,
-    /// The next trial can begin.
-    Good,
-}
-
 /// The system's reactions to the faults.
 #[derive(Debug, Default)]
 pub struct Reached {
@@ -70,8 +59,6 @@ pub struct Reached {
     pub triggered: u64,
     /// The observations of this run alone.
     pub learned: Learned,
-    /// Whether the faults ended early because the system did not recover.
-    pub gave_up: bool,
 }
 
 #[derive(Debug)]
@@ -89,12 +76,6 @@ struct Active {
 #[derive(Debug)]
 pub struct ClosedLoop {
     timeouts: Timeouts,
-    /// How long the system may take to recover. It can grow beyond the initial value in `timeouts`.
-    pub(super) recovery_timeout: Duration,
-    /// Whether all healed faults have ended. Rolling restarts and commands take a while.
-    pub(super) is_settled: bool,
-    /// When a healed fault was last seen in progress.
-    last_unsettled: Time,
     at_least: Option<Duration>,
     reserve: Duration,
     patterns: Patterns,
@@ -106,7 +87,6 @@ pub struct ClosedLoop {
     retries: Vec<FaultKind>,
     /// The trials that must still follow the agenda.
     further: u32,
-    pub(super) health: Health,
     /// The rest of the trial, and when its first step began.
     steps: VecDeque<Step>,
     since: Time,
@@ -141,9 +121,6 @@ impl ClosedLoop {
     pub(super) fn new(plan: &Random, roles: &Roles, timeouts: Timeouts, rng: &mut Rng) -> ClosedLoop {
         ClosedLoop {
             timeouts,
-            recovery_timeout: timeouts.recovery,
-            is_settled: true,
-            last_unsettled: Time::ZERO,
             at_least: plan.at_least,
             reserve: RESERVE.min(timeouts.run / (plan.kinds.len() as u32 + 1)),
             patterns: Patterns::new(plan),
@@ -153,7 +130,6 @@ impl ClosedLoop {
             round: None,
             retries: plan.kinds.repeat(RETRIES),
             further: if plan.search { FURTHER_TRIALS } else { 0 },
-            health: Health::Good,
             // The first trial has no fault.
             steps: [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::Checkpoint].into(),
             since: Time::ZERO,
@@ -229,12 +205,12 @@ impl ClosedLoop {
         self.steps.is_empty()
     }
 
-    /// Whether the next step needs the health of the system.
+    /// Whether the next trial waits for a recovery check.
     pub(crate) fn is_at_checkpoint(&self) -> bool {
-        matches!(self.steps.front(), Some(Step::Checkpoint))
+        !self.is_done() && matches!(self.steps.front(), Some(Step::Checkpoint))
     }
 
-    fn next_step(&mut self, now: Time) {
+    pub(super) fn next_step(&mut self, now: Time) {
         self.steps.pop_front();
         (self.since, self.awaited) = (now, None);
     }
@@ -292,13 +268,8 @@ impl ClosedLoop {
             }
             Step::Arm(moment) => self.crashes.attempt = self.crashes.choose(moment, cluster, rng),
             Step::Point(moment) => until = self.await_point(now, moment, cluster),
-            Step::Recover => until = self.await_recovery(now, cluster),
-            Step::Checkpoint => match self.health {
-                Health::Failing => until = self.await_service(now),
-                // The interpreter limits this wait, since it sees the progress.
-                Health::Behind => until = self.deadline(self.timeouts.run),
-                Health::Good => {}
-            },
+            Step::Recover => until = self.await_service(now, cluster),
+            Step::Checkpoint => until = Time::MAX,
         }
         if until > now {
             self.wake = Some(until.min(now + POLL));
@@ -328,6 +299,8 @@ impl ClosedLoop {
         {
             return self.wake = None;
         }
+        self.trials
+            .plan_quiet_minute(left.saturating_sub(self.reserve * (self.trials.pending.len() as u32 + 2)));
         let trial = match self.trials.required(is_short) {
             required if is_last_open && (is_late || is_enough && required.is_none()) => last,
             Some(trial) => trial,
@@ -548,7 +521,7 @@ impl ClosedLoop {
         let end = match moment {
             _ if self.crashes.attempt.is_none() => return now,
             Moment::Serving => self.deadline(self.crashes.timeout()),
-            Moment::FirstStart | Moment::Restart => self.await_recovery(now, cluster),
+            Moment::FirstStart | Moment::Restart => self.await_service(now, cluster),
         };
         match self.crashes.attempt.take_if(|_| end <= now) {
             Some(attempt) if moment == Moment::Serving => {
@@ -561,27 +534,10 @@ impl ClosedLoop {
         end
     }
 
-    fn await_recovery(&mut self, now: Time, cluster: &Cluster<'_>) -> Time {
-        if self.ready.len() == cluster.nodes.len() && self.progress > self.since + POLL {
-            return now;
-        }
-        self.await_service(now)
-    }
-
-    /// Waits for at most the recovery timeout.
-    fn await_service(&mut self, now: Time) -> Time {
-        if !self.is_settled {
-            self.last_unsettled = now;
-        }
-        // Only a request that is sent after the timeout, and fails, shows that the recovery is too slow.
-        let limit =
-            self.last_unsettled.since(self.since) + self.recovery_timeout + self.timeouts.request * 2 + CALM;
-        let end = self.deadline(limit);
-        if now >= self.since + limit {
-            self.reached.gave_up = true;
-            // Another restart could repair the system, and hide the failure from the final check.
-            self.wake = None;
-        }
-        end
+    /// Waits until the next fault has a running system to hit. This has no limit: if the system misses its
+    /// recovery, the interpreter ends the trials.
+    fn await_service(&self, now: Time, cluster: &Cluster<'_>) -> Time {
+        let is_serving = self.ready.len() == cluster.nodes.len() && self.progress > self.since + POLL;
+        if is_serving { now } else { Time::MAX }
     }
 }

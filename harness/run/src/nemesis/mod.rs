@@ -27,7 +27,7 @@ use rashomon_core::{
 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use avoidance::Avoidance;
-pub use closed_loop::{ClosedLoop, Health, Reached, Timeouts};
+pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};
 pub(crate) use outage::hit;
@@ -112,15 +112,16 @@ impl FaultScheduler {
     /// Records which nodes are ready, and whether healed faults have ended completely, for a closed loop.
     pub fn observe_ready(&mut self, is_settled: bool, ready: impl FnOnce() -> Vec<NodeId>) {
         if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.is_settled = is_settled;
             closed.ready = if is_settled { ready() } else { Vec::new() };
         }
     }
 
-    /// Records the state of the system at a checkpoint of a closed loop.
-    pub fn observe_health(&mut self, health: Health) {
+    /// Lets a closed loop go on, since the system has recovered at its checkpoint.
+    pub fn pass_checkpoint(&mut self, now: Time) {
+        let now = self.elapsed(now);
         if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.health = health;
+            assert!(closed.is_at_checkpoint(), "no checkpoint is waiting");
+            closed.next_step(now);
         }
     }
 
@@ -178,13 +179,6 @@ impl FaultScheduler {
             Kind::Script(script) => script.unfired(seen, passed),
             Kind::Recorded(recorded) => recorded.unfired(time_limit),
             Kind::ClosedLoop(_) | Kind::Random(_) => Vec::new(),
-        }
-    }
-
-    /// Sets how long a closed loop waits for a recovery.
-    pub fn set_recovery_timeout(&mut self, timeout: Duration) {
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.recovery_timeout = timeout;
         }
     }
 

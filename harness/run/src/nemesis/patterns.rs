@@ -15,6 +15,8 @@ use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
 
 /// The shortest long outage.
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
+/// The length of [`Trial::Quiet`].
+pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
 /// The number of faults of a dense trial, and the mean time between them in milliseconds.
 const DENSE: (usize, u64) = (20, 500);
 
@@ -42,7 +44,7 @@ pub(super) enum Step {
     Event,
     /// Waits until all nodes are ready and writes succeed.
     Recover,
-    /// Waits until the system is healthy: every kind of request succeeds, and acknowledged work is visible.
+    /// Waits until the system has passed its recovery check.
     Checkpoint,
     /// Leaves the system alone for a moment.
     Rest,
@@ -136,6 +138,7 @@ impl Patterns {
                     pause(5000, rng),
                 ]
             }
+            Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
             Trial::Round(_) => vec![Step::Round],
             Trial::Mixed(pattern) => self.mixed(*pattern, rng),
         };

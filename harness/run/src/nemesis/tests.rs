@@ -30,6 +30,9 @@ fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, Fault
     let mut commands = Vec::new();
     while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + until) {
         commands.extend(scheduler.due(now, &cluster()).into_iter().map(|order| (now, order)));
+        if scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint) {
+            scheduler.pass_checkpoint(now);
+        }
     }
     commands
 }

@@ -12,7 +12,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng, Roles};
 
-use super::patterns::{LONG_OUTAGE, Pattern};
+use super::patterns::{LONG_OUTAGE, Pattern, QUIET_TIME};
 use crate::plan::Random;
 
 /// The kinds that hit each service in turn, in this order.
@@ -43,6 +43,8 @@ pub(super) enum Trial {
     /// One kind of fault at many message points.
     Round(FaultKind),
     Mixed(Pattern),
+    /// No fault, for damage that shows late, such as a lease that a dead thread no longer renews.
+    Quiet,
 }
 
 impl Trial {
@@ -52,7 +54,7 @@ impl Trial {
                 Some(*kind)
             }
             Trial::Link(..) => Some(FaultKind::Partition),
-            Trial::Mixed(_) => None,
+            Trial::Mixed(_) | Trial::Quiet => None,
         }
     }
 }
@@ -68,6 +70,7 @@ impl fmt::Display for Trial {
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => write!(f, "{kind} at messages"),
+            Trial::Quiet => f.write_str("quiet minute"),
             Trial::Mixed(pattern) => write!(f, "{pattern:?}"),
         }
     }
@@ -164,6 +167,35 @@ impl Trials {
         self.agenda.iter().any(|trial| trial.kind() == Some(kind))
     }
 
+    /// Gives a search one [`Trial::Quiet`], if `spare` time is enough. It follows the first trials of the
+    /// services that others call. A restart repairs a caller, so callers have their trials before the services
+    /// that they call, or after the quiet minute.
+    pub(super) fn plan_quiet_minute(&mut self, spare: Duration) {
+        if spare < QUIET_TIME {
+            return self.agenda.retain(|trial| *trial != Trial::Quiet);
+        }
+        let has_begun = self.pending.len() < self.kinds.len();
+        if !self.is_search
+            || has_begun
+            || self.count(&Trial::Quiet) > 0
+            || self.agenda.contains(&Trial::Quiet)
+        {
+            return;
+        }
+        let callers = |trial: &Trial| match trial {
+            Trial::Alone(kind, Some(role)) if OF_EACH_SERVICE[..4].contains(kind) => {
+                count_callers(&self.calls, role)
+            }
+            _ => 0,
+        };
+        let mut first: Vec<Trial> = self.agenda.extract_if(.., |trial| callers(trial) > 0).collect();
+        if !first.is_empty() {
+            first.sort_by_key(callers);
+            first.push(Trial::Quiet);
+            self.agenda.splice(..0, first);
+        }
+    }
+
     /// The next trial of the agenda. If time is short, the kinds without a trial come first.
     pub(super) fn required(&mut self, is_short: bool) -> Option<Trial> {
         let is_pending = |trial: &Trial| trial.kind().is_some_and(|kind| self.pending.contains(&kind));
@@ -214,6 +246,16 @@ impl Trials {
         self.tries.insert(trial.to_string(), count);
         self.pending.retain(|kind| Some(*kind) != trial.kind());
     }
+}
+
+/// The number of roles that need a role, directly or through others.
+fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
+    let mut found = BTreeSet::from([role]);
+    while let Some((caller, _)) = calls.iter().find(|(from, to)| found.contains(to) && !found.contains(from))
+    {
+        found.insert(caller);
+    }
+    found.len() - 1
 }
 
 /// The trials of single targets, in the order of their first turn. Every kind without rounds has at least
@@ -301,6 +343,23 @@ mod tests {
             5,
             "one of each kind, and the round"
         );
+    }
+
+    #[test]
+    fn a_search_has_one_quiet_minute_before_it_restarts_the_callers() {
+        let agenda = |search, earlier: &[String], spare| {
+            take(&mut trials(search, earlier), |trials| {
+                trials.plan_quiet_minute(Duration::from_secs(spare));
+                trials.required(false)
+            })
+        };
+        let first = agenda(true, &[], 100);
+        assert_eq!(first[..4], ["kill app", "pause app", "quiet minute", "kill worker"]);
+        for others in
+            [&first[3..], &agenda(true, &first, 100), &agenda(true, &[], 50), &agenda(false, &[], 100)]
+        {
+            assert!(!others.contains(&first[2]), "{others:?}");
+        }
     }
 
     #[test]

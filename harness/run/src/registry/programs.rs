@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
 use rashomon_live::container::cache;
@@ -11,6 +12,9 @@ use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, Wo
 use super::{files, systems, workloads};
 use crate::verdict::check;
 use crate::{System, SystemKind};
+
+/// The default `recovery-timeout`. Circuit breakers and heartbeats of 60 s are common.
+const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The names of the programs with bundled system files.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -127,7 +131,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         isolation: program.isolation.clone(),
         settle: program.settle,
         recovery: Recovery {
-            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(Recovery::PROGRAM.timeout)),
+            timeout: program.recovery_timeout.unwrap_or(program.start_timeout.max(MIN_RECOVERY_TIMEOUT)),
             is_adaptive: program.recovery_timeout.is_none(),
             ..Recovery::PROGRAM
         },

@@ -7,12 +7,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use rashomon_checkers::collections::records;
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::find;
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
-use rashomon_core::{Anomaly, Class, History, HistoryError, Map, Validity, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, History, HistoryError, Map, Serves, Validity, Value, Verdict};
 use rashomon_results::counted;
 
 use crate::interpreter::Record;
@@ -101,10 +102,28 @@ pub(crate) fn ask_run(
     limits: Limits,
 ) -> Vec<Verdict> {
     let mut verdicts = ask(names, plan.isolation, history, limits);
+    let servers = plan.system.roles.iter().filter(|role| role.serves != Serves::Nothing);
+    let has_one_server = plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]);
+    if has_one_server && plan.system.settle.is_zero() {
+        verdicts.iter_mut().for_each(doubt_vanished_records);
+    }
     // The durability check takes linear time, so it also runs if a search has used up the limit.
     let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &|| false) };
     verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
     verdicts
+}
+
+/// A record that was found may be missing later only at a replica that is behind. Without a sign of replicas,
+/// that is a bug or an incomplete system file.
+fn doubt_vanished_records(verdict: &mut Verdict) {
+    let (Validity::Valid, Some(vanished)) = (verdict.valid, verdict.stats.get(records::VANISHED)) else {
+        return;
+    };
+    let reason = format!(
+        "inconclusive: record {vanished} was found, then missing while new records were accepted, and then found again. \
+ If reads may be stale, as with a cache or replicas, set `settle`"
+    );
+    *verdict = Verdict { cause: Some(Cause::Inconclusive), ..Verdict::unknown(&verdict.checker, reason) };
 }
 
 /// Whether a checker treats each key as an independent object.

@@ -124,7 +124,7 @@ pub(crate) fn decide(
         points: record.points,
         controls: record.controls,
         measurement: record.measurement,
-        returns: record.returns,
+        recoveries: record.recoveries,
         write_operations: record.write_operations,
         notes: record.notes,
         errors: record.errors.commonest(),

@@ -100,10 +100,8 @@ pub(crate) struct InjectedFault {
     pub(crate) services: Vec<String>,
     /// This is true until the fault is healed.
     pub(crate) took_effect: bool,
-    /// When all nodes were ready again, and when earlier work was visible too. `None` if the next fault or
-    /// the end of the run came first.
+    /// When all nodes were ready again. `None` if the next fault or the end of the run came first.
     pub(crate) ready: Option<Time>,
-    pub(crate) caught_up: Option<Time>,
 }
 
 impl InjectedFault {
@@ -125,7 +123,6 @@ impl InjectedFault {
             services: Vec::new(),
             took_effect: true,
             ready: None,
-            caught_up: None,
         }
     }
 }

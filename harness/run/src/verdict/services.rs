@@ -1,16 +1,12 @@
 //! Builds the table of services against faults.
 
-use std::time::Duration;
-
 use rashomon_core::{Link, Roles, Time};
+use rashomon_results::measurement::Recovery;
 use rashomon_results::services::{Connection, ServiceCell, ServiceTable};
 use rashomon_results::{RunFinding, Status};
 
 use super::InjectedFault;
 use crate::interpreter::Record;
-
-/// An outage that begins later than this after a recovery has another cause.
-const AFTERMATH: Duration = Duration::from_secs(1);
 
 /// The results of the faults that hit one service while no other was active.
 pub(crate) fn table(
@@ -40,13 +36,10 @@ pub(crate) fn table(
         if !is_alone && status == Status::Valid {
             continue;
         }
-        // A caller may notice a broken connection only when the node is back.
-        let latest = fault.caught_up.map_or(next, |caught_up| next.min(caught_up + AFTERMATH));
+        let recovery = Recovery::after(fault.id, &record.recoveries);
+        let latest = recovery.map_or(next, |recovery| recovery.recovered.unwrap_or(recovery.until));
         let outages = record.outages.iter().filter(|outage| outage.end > fault.from && outage.start < latest);
         let outages = outages.map(|outage| outage.start.max(fault.from)..outage.end.min(next));
-        let end = fault
-            .caught_up
-            .map(|caught_up| outages.clone().map(|outage| outage.end).fold(caught_up, Time::max));
         let longest = outages.map(|outage| outage.end.since(outage.start)).max();
         for service in &fault.services {
             table.add(ServiceCell {
@@ -55,7 +48,7 @@ pub(crate) fn table(
                 tries: 1,
                 took_effect: fault.took_effect,
                 outage: plan.has_clients().then(|| longest.unwrap_or_default().into()),
-                recovery: end.map(|end| end.since(fault.until).into()),
+                recovery: recovery.and_then(Recovery::length).map(Time::from),
                 status,
             });
         }

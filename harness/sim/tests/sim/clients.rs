@@ -29,7 +29,7 @@ fn with_sessions(seed: u64) -> Config {
 }
 
 fn is_timeout(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Info(reason) if reason == "n1: timed out")
+    matches!(outcome, Outcome::Info(reason) if reason.text == "n1: timed out")
 }
 
 #[test]
@@ -145,7 +145,10 @@ fn a_refusal_of_one_copy_does_not_hide_a_doubt_about_the_other() {
     let twice = LinkRule { duplicate: 100, hold: Duration::from_micros(1), ..LinkRule::default() };
     cluster.world.inject(FAULT, &on(&[TO_NODE], twice)).unwrap();
     let outcome = cluster.call(1, json!({"type": "doubt-once"}));
-    assert!(matches!(&outcome, Outcome::Info(reason) if reason.starts_with("n1: it may")), "{outcome:?}");
+    assert!(
+        matches!(&outcome, Outcome::Info(reason) if reason.text.starts_with("n1: it may")),
+        "{outcome:?}"
+    );
 }
 
 #[test]

@@ -253,7 +253,7 @@ fn a_paused_node_handles_its_requests_when_it_continues() {
     cluster.world.inject(FAULT, &Disruption::Pause { nodes: n1() }).unwrap();
     cluster.world.inject(FaultId(1), &Disruption::Pause { nodes: n1() }).unwrap();
     let outcome = cluster.call(1, json!({"type": "write", "value": 7}));
-    assert!(matches!(&outcome, Outcome::Info(text) if text.contains("timed out")), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Info(reason) if reason.text.contains("timed out")), "{outcome:?}");
     assert!(cluster.world.heal(FAULT).unwrap().took_effect);
     assert_eq!(cluster.world.running(), [NodeId(2), NodeId(3)], "another fault still pauses it");
     cluster.pass(10 * MILLISECOND);
@@ -374,7 +374,7 @@ fn a_request_to_a_node_that_dies_has_an_unknown_outcome() {
     else {
         panic!("{:?}", cluster.events.last())
     };
-    assert_eq!((*ended, reason.as_str()), (process, "n1: connection reset"));
+    assert_eq!((*ended, reason.text.as_str()), (process, "n1: connection reset"));
     assert!(cluster.world.heal(FAULT).unwrap().took_effect, "a client waited for the node");
 }
 

@@ -139,7 +139,7 @@ fn an_invalid_request_fails() {
         [(json!({"type": "grow"}), "(10)"), (json!({"type": "write"}), "(12)"), (json!({"value": 1}), "(12)")]
     {
         let outcome = cluster.call(1, body);
-        assert!(matches!(&outcome, Outcome::Fail(text) if text.contains(code)), "{outcome:?}");
+        assert!(matches!(&outcome, Outcome::Fail(reason) if reason.text.contains(code)), "{outcome:?}");
     }
 }
 

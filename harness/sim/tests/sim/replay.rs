@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{
-    Cluster, Counter, Event, Fault, FaultId, Impact, Outcome, RoleInfo, Roles, Seed, Skew, Target, Value,
-    World,
+    Cluster, Counter, Event, Fault, FaultId, Impact, Outcome, Reason, RoleInfo, Roles, Seed, Skew, Target,
+    Value, World,
 };
 use serde_json::json;
 
@@ -85,10 +85,13 @@ fn run_text(seed: Seed) -> String {
             Event::Completion { process, outcome: Outcome::Ok(node, body) } => {
                 writeln!(text, "{process} ok {node} {}", Value::Object(body.clone())).unwrap();
             }
-            Event::Completion { process, outcome: Outcome::Fail(reason) | Outcome::Mismatch(_, reason) } => {
+            Event::Completion {
+                process,
+                outcome: Outcome::Fail(Reason { text: reason, .. }) | Outcome::Mismatch(_, reason),
+            } => {
                 writeln!(text, "{process} fail {reason}").unwrap();
             }
-            Event::Completion { process, outcome: Outcome::Info(reason) } => {
+            Event::Completion { process, outcome: Outcome::Info(Reason { text: reason, .. }) } => {
                 writeln!(text, "{process} info {reason}").unwrap();
             }
             Event::Sync { .. } => {}

@@ -9,7 +9,7 @@ use rashomon_core::{Kind, Op, Time};
 use super::Parts;
 use super::data::{Operations, Outcome};
 use crate::model::faults::FaultSpan;
-use crate::model::measurement::{Metric, Observations, Reading, Request, Uptime};
+use crate::model::measurement::{Metric, Observations, Reading, Recovery, Request, Uptime};
 use crate::model::plan::PlanView;
 use crate::store::ScheduleEvent;
 use crate::text::describe;
@@ -95,12 +95,10 @@ impl Availability {
     }
 
     /// The period of a fault, with the outages that overlap it or its recovery.
-    fn of_fault(&self, from: Time, healed: Option<Time>, end: Time) -> Period {
-        let to = healed.unwrap_or(end);
-        let recovery = healed.and_then(|healed| self.uptime.recovery(healed, &self.faults));
-        let recovered = recovery.map_or(to, |recovery| recovery.served_after.map_or(end, |time| to + time));
-        let outage = self.uptime.outage(from, recovered);
-        Period { outage, recovery: recovery.map(|recovery| recovery.time), ..self.during(from, to) }
+    fn of_fault(&self, from: Time, to: Time, recovery: Option<&Recovery>) -> Period {
+        let recovered = recovery.map_or(to, |recovery| recovery.recovered.unwrap_or(recovery.until));
+        let outage = self.uptime.outage(from, recovered.max(to));
+        Period { outage, recovery: recovery.map(Recovery::reading), ..self.during(from, to) }
     }
 
     /// All periods without a fault, from `start` to `end`.
@@ -137,14 +135,13 @@ fn request(invoke: &Op, completion: Option<&Op>, writes: &[String]) -> Request {
     }
 }
 
-/// The outages and recoveries of clients that ran from `start` to `end`.
+/// The outages of clients that ran from `start` to `end`.
 fn uptime(parts: &Parts<'_>, start: Time, end: Time) -> Uptime {
     let rate = parts.plan.and_then(|plan| PlanView::new(plan).requests_per_second()).unwrap_or(0);
     let writes = parts.verdict.map(|verdict| &verdict.write_operations[..]).unwrap_or_default();
     let pairs = parts.history.pairs().filter(|pair| (start..=end).contains(&pair.invoke.time));
     let requests = pairs.map(|pair| request(pair.invoke, pair.completion, writes)).collect();
-    let returns = parts.verdict.map(|verdict| verdict.returns.clone()).unwrap_or_default();
-    Observations { start, end, rate, requests, returns, ..Observations::default() }.uptime()
+    Observations { start, end, rate, requests, ..Observations::default() }.uptime()
 }
 
 pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations, end: Time) -> Markup {
@@ -159,7 +156,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
             p.lead {
                 "Operations count by their start. An outage is a time in which reads or writes were not served; each fault "
                 "that it overlaps shows its whole length. Recovery is the time from the end of the last active fault until "
-                "operations keep succeeding and, in a measured run, its nodes serve again. ≥ marks a time whose end was not observed."
+                "the system is as good as before the first fault. ≥ marks a time whose end was not observed."
             }
             @if let Some(measurement) = parts.verdict.and_then(|verdict| verdict.measurement.as_ref()) {
                 dl.statistics {
@@ -201,6 +198,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
 
 fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Time) -> Markup {
     let to = span.to.unwrap_or(end);
+    let recovery = parts.verdict.and_then(|verdict| Recovery::after(span.id, &verdict.recoveries));
     let took_effect = span.impact.as_ref().is_none_or(|impact| impact.took_effect);
     html! {
         tr {
@@ -220,7 +218,7 @@ fn row(parts: &Parts<'_>, span: &FaultSpan, availability: &Availability, end: Ti
                     @else { span.warn { "did not take effect" } }
                     (notes(span))
                 }
-                (counts(&availability.of_fault(span.from, span.to, end)))
+                (counts(&availability.of_fault(span.from, to, recovery)))
             } @else {
                 td colspan="10" {
                     @match span.state {
@@ -335,7 +333,9 @@ mod tests {
         };
         let availability = Availability::new(&operations, &[], seen.uptime());
         let [outage, recovery] = [70.0, 45.0].map(Reading::exact).map(Some);
-        let period = availability.of_fault(Time(30 * MS), Some(Time(50 * MS)), end);
+        let healed = Time(50 * MS);
+        let judged = Recovery { faults: Vec::new(), healed, recovered: Some(Time(95 * MS)), until: end };
+        let period = availability.of_fault(Time(30 * MS), healed, Some(&judged));
         assert_eq!(period, Period { counts: [0, 1, 1], length: 20 * MS, outage, recovery });
         assert_eq!(availability.during(Time::ZERO, end).counts, [3, 1, 1]);
     }

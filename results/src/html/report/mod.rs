@@ -26,6 +26,7 @@ mod crashes;
 mod levels;
 mod logs;
 mod network;
+mod recovery;
 mod services;
 mod spacetime;
 mod state;

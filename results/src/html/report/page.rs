@@ -9,7 +9,8 @@ use rashomon_core::{History, Op, Time};
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
 use super::{
-    Parts, anomaly, availability, calls, charts, crashes, levels, logs, network, services, spacetime, state,
+    Parts, anomaly, availability, calls, charts, crashes, levels, logs, network, recovery, services,
+    spacetime, state,
 };
 use crate::model::faults;
 use crate::model::measurement::Metric;
@@ -119,6 +120,7 @@ fn page(parts: &Parts<'_>) -> String {
                 main {
                     (verdict(parts, &operations))
                     (anomaly::section(parts, &spans))
+                    (recovery::section(parts, &spans))
                     (calls::section(parts, &spans))
                     (services::section(parts))
                     (notes(parts))
@@ -151,6 +153,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let levels = levels::is_available(parts).then_some(("levels", "Levels"));
     let crashes = (!parts.crashes.is_empty()).then_some(("crashes", "Crashes"));
     let story = spacetime::is_available(parts).then_some(("story", "What happened"));
+    let recovery = (!parts.failed_recoveries.is_empty()).then_some(("recovery", "Recovery"));
     let calls = (!calls::all(parts).is_empty()).then_some(("calls", "Calls"));
     let services = services::table(parts).map(|_| ("services", "Services"));
     let first = [("verdict", "Verdict"), ("anomaly", "Anomaly")];
@@ -160,7 +163,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     let state = state::is_available(parts).then_some(("state", "State"));
     let logs = logs::is_available(parts).then_some(("logs", "Logs"));
     let rest = [("timeline", "Timeline")].into_iter().chain(logs).chain(state).chain(measured).chain(rest);
-    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(calls).chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
+    html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(recovery).chain(calls).chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 
 /// The search field, which a script shows.

@@ -10,7 +10,7 @@ use crate::RunVerdict;
 use crate::model::anomalies::{Group, groups};
 use crate::model::faults::{self, FaultSpan};
 use crate::model::logs::NodeLog;
-use crate::store::{Crash, Network, RunFolder, Schedule, Shrunk, StoreError};
+use crate::store::{Crash, JudgedTimeline, Network, RunFolder, Schedule, Shrunk, StoreError};
 use crate::text::describe;
 
 /// The input of a page. Only the history is required, and it may be empty.
@@ -40,6 +40,8 @@ pub struct Parts<'a> {
     pub logs: &'a [NodeLog],
     /// What kills and power failures did to the disks of programs, in order of time.
     pub crashes: &'a [Crash],
+    /// The recoveries that were missed or stayed undecided.
+    pub failed_recoveries: &'a [JudgedTimeline],
     /// The names of files beside the page, for links.
     pub files: &'a [String],
     /// Messages about missing or unreadable files.
@@ -118,6 +120,7 @@ impl<'a> Parts<'a> {
             verdict: None,
             logs: &[],
             crashes: &[],
+            failed_recoveries: &[],
             files: &[],
             missing: &[],
         }
@@ -137,6 +140,7 @@ pub(crate) struct Loaded {
     pub(crate) shrunk: Option<Shrunk>,
     pub(crate) verdict: Option<RunVerdict>,
     pub(crate) crashes: Vec<Crash>,
+    pub(crate) failed_recoveries: Vec<JudgedTimeline>,
     pub(crate) files: Vec<String>,
     pub(crate) missing: Vec<String>,
 }
@@ -158,9 +162,12 @@ impl Loaded {
             optional(&mut missing, run.shrunk(), "shrunk.json", "the result of shrinking is unknown");
         let crashes =
             optional(&mut missing, run.crashes().map(Some), "crash.json", "no file operations are shown");
+        let failed_recoveries =
+            optional(&mut missing, run.failed_recoveries(), "recovery.jsonl", "no recovery is drawn");
         let files = [
             "history.jsonl",
             "schedule.jsonl",
+            "recovery.jsonl",
             "messages.jsonl.gz",
             "network.json",
             "plan.json",
@@ -186,6 +193,7 @@ impl Loaded {
             shrunk,
             verdict,
             crashes: crashes.unwrap_or_default(),
+            failed_recoveries: failed_recoveries.unwrap_or_default(),
             files,
             missing,
         }
@@ -205,6 +213,7 @@ impl Loaded {
             verdict: self.verdict.as_ref(),
             logs: &[],
             crashes: &self.crashes,
+            failed_recoveries: &self.failed_recoveries,
             files: &self.files,
             missing: &self.missing,
         }

@@ -6,6 +6,7 @@
 mod metric;
 mod observations;
 mod reading;
+mod recovery;
 mod service;
 mod uptime;
 
@@ -13,8 +14,8 @@ pub use metric::Metric;
 pub(crate) use observations::Bucket;
 pub use observations::{Measurement, Observations, Request};
 pub use reading::Reading;
-pub use service::{Recovery, Service, stall};
-pub use uptime::NodeReturn;
+pub use recovery::Recovery;
+pub use service::{Service, stall};
 pub(crate) use uptime::Uptime;
 
 #[cfg(test)]

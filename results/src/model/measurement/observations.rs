@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::{Time, Usage};
 use serde::{Deserialize, Serialize};
 
-use super::{Metric, NodeReturn, Reading, Recovery, Service, Uptime, stall};
+use super::{Metric, Reading, Recovery, Service, Uptime, stall};
 
 /// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
@@ -47,8 +47,8 @@ pub struct Observations {
     pub unsent: Option<Time>,
     /// When each fault began, and when it was healed.
     pub faults: Vec<(Time, Option<Time>)>,
-    /// When the nodes of these faults served again.
-    pub returns: Vec<NodeReturn>,
+    /// The recoveries from these faults.
+    pub recoveries: Vec<Recovery>,
     /// When new leaders reported themselves, if the first fault targeted the leader.
     pub leaders: Option<Vec<Time>>,
     /// The end of the steady state, and the usage before and after it.
@@ -145,7 +145,7 @@ impl Observations {
             });
             Service::new(served, self.start, self.end, self.rate)
         });
-        Uptime { services, returns: self.returns.clone() }
+        Uptime { services }
     }
 
     fn write_outage(&self, from: Time) -> Option<Reading> {
@@ -153,12 +153,6 @@ impl Observations {
         let last = self.requests_of(true).next_back()?;
         let end = last.ended.filter(|_| last.is_ok).unwrap_or(self.end);
         self.successes_of(true, end).outage(from, self.end)
-    }
-
-    /// The recovery of both reads and writes after each fault that left no other one active.
-    pub fn recoveries(&self) -> Vec<Recovery> {
-        let uptime = self.uptime();
-        self.faults.iter().filter_map(|(_, healed)| uptime.recovery((*healed)?, &self.faults)).collect()
     }
 
     /// When each request was due, and its latency since then. A failed write counts until writes are served
@@ -202,7 +196,7 @@ impl Observations {
             (Metric::Outage, uptime.outage(from, self.end)),
             (Metric::WriteOutage, self.write_outage(from)),
             (Metric::Election, self.election()),
-            (Metric::Recovery, Reading::ranked(self.recoveries().iter().map(|recovery| recovery.time)).pop()),
+            (Metric::Recovery, Reading::ranked(self.recoveries.iter().map(Recovery::reading)).pop()),
             (Metric::P99, Reading::percentile(latencies.iter().map(|(_, latency)| *latency), 99)),
             (Metric::P99Sent, Reading::percentile(sent, 99)),
             (Metric::Errors, Some(Reading::exact(errors as f64))),

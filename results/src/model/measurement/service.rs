@@ -1,13 +1,10 @@
-//! Outages and recoveries, from the times at which operations succeeded.
+//! Outages, from the times at which operations succeeded.
 
 use std::time::Duration;
 
 use rashomon_core::Time;
 
 use super::Reading;
-
-/// A recovery is complete when operations have succeeded for this long without a stall.
-const LASTING: Duration = Duration::from_secs(3);
 
 /// The time without a success after which a system has stalled, at this rate of requests.
 pub fn stall(rate: u32) -> Duration {
@@ -19,17 +16,7 @@ pub fn stall(rate: u32) -> Duration {
 pub struct Service {
     /// The start time, the completion time of each successful operation, and the end time.
     times: Vec<Time>,
-    end: Time,
     stall: Duration,
-}
-
-/// The time from the end of a fault until its nodes serve again and operations keep succeeding.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Recovery {
-    /// A lower bound if the next fault or the end of the run came first.
-    pub time: Reading,
-    /// The time until service returned, even if a later fault was active by then.
-    pub served_after: Option<Duration>,
 }
 
 impl Service {
@@ -37,7 +24,7 @@ impl Service {
         let mut times: Vec<Time> =
             successes.filter(|time| (start..=end).contains(time)).chain([start, end]).collect();
         times.sort_unstable();
-        Service { times, end, stall: stall(rate) }
+        Service { times, stall: stall(rate) }
     }
 
     /// The gaps between successes that end after `time`. The last one is open: no success ends it.
@@ -67,34 +54,6 @@ impl Service {
             longest = longest.max(Some(length));
         }
         longest.map(|length| Reading { lower_bound, ..Reading::time(length) })
-    }
-
-    /// The recovery from a fault that ended at `healed`. `None` if one of the `faults` was still active, or
-    /// clients had stopped. `back` is when its nodes served again, if they did.
-    pub(crate) fn recovery(
-        &self,
-        healed: Time,
-        back: Option<Time>,
-        faults: &[(Time, Option<Time>)],
-    ) -> Option<Recovery> {
-        let others = faults.iter().filter(|(_, to)| to.is_none_or(|to| to > healed));
-        let until = others.map(|(from, _)| *from).fold(self.end, Time::min);
-        let mut gaps = self.gaps(healed);
-        let (_, mut served, mut is_open) = gaps.next().filter(|_| until > healed)?;
-        (served, is_open) = (served.max(back.unwrap_or(self.end)), is_open || back.is_none());
-        for (begin, end, open) in gaps {
-            if begin >= until.min(served + LASTING) {
-                break;
-            }
-            if end > served && end.min(until).since(begin) > self.stall {
-                (served, is_open) = (end, open);
-            }
-        }
-        let time = Reading {
-            lower_bound: is_open || served > until,
-            ..Reading::time(served.min(until).since(healed))
-        };
-        Some(Recovery { time, served_after: (!is_open).then(|| served.since(healed)) })
     }
 
     /// The first success after `time`.

@@ -34,40 +34,19 @@ fn shown<const N: usize>(run: &Observations, metrics: [Metric; N]) -> [String; N
 
 #[test]
 fn an_outage_over_several_faults_is_whole_and_the_next_fault_ends_no_recovery() {
-    let run = run(&[(1000, 5130)], &[(1000, 2500), (2588, 4000)]);
+    let mut run = run(&[(1000, 5130)], &[(1000, 2500), (2588, 4000)]);
+    run.recoveries = vec![
+        Recovery { faults: Vec::new(), healed: ms(2500), recovered: None, until: ms(2588) },
+        Recovery { faults: Vec::new(), healed: ms(4000), recovered: Some(ms(5140)), until: run.end },
+    ];
     assert_eq!(shown(&run, [Metric::Outage, Metric::Recovery]), ["4.14 s", "≥ 1.14 s"]);
-    let recoveries: Vec<_> =
-        run.recoveries().iter().map(|recovery| Metric::Recovery.show(recovery.time)).collect();
-    assert_eq!(recoveries, ["≥ 88 ms", "1.14 s"]);
 }
 
 #[test]
 fn what_lasts_to_the_end_is_a_lower_bound() {
     let run = run(&[(1000, 4000), (8000, 20_000)], &[(8000, 9000)]);
-    assert_eq!(shown(&run, [Metric::Outage, Metric::Recovery]), ["≥ 3.01 s", "≥ 1.00 s"]);
+    assert_eq!(shown(&run, [Metric::Outage]), ["≥ 3.01 s"]);
     assert!(run.measure().readings[&Metric::P99].lower_bound);
-    assert_eq!(run.recoveries()[0].served_after, None);
-}
-
-#[test]
-fn a_relapse_belongs_to_the_recovery_and_a_much_later_outage_does_not() {
-    let run = run(&[(1000, 2100), (2200, 2900), (7000, 8000)], &[(1000, 2000)]);
-    assert_eq!(shown(&run, [Metric::Recovery]), ["905 ms"]);
-}
-
-#[test]
-fn other_nodes_do_not_hide_the_recovery_of_a_node() {
-    for (served, recovery) in [(Some(ms(3500)), "1.50 s"), (None, "≥ 8.00 s")] {
-        let returns = vec![NodeReturn { node: rashomon_core::NodeId(1), healed: ms(2000), served }];
-        let run = Observations { returns, ..run(&[], &[(1000, 2000)]) };
-        assert_eq!(shown(&run, [Metric::Outage, Metric::Recovery]), ["10 ms", recovery]);
-    }
-}
-
-#[test]
-fn recovery_begins_when_the_last_fault_ends() {
-    let run = run(&[(1000, 3200)], &[(1000, 2000), (1500, 3000)]);
-    assert_eq!(shown(&run, [Metric::Recovery]), ["205 ms"]);
 }
 
 #[test]
@@ -86,9 +65,9 @@ fn reads_do_not_hide_an_outage_of_writes_nor_the_reverse() {
         let mut run = run(&[], &[(1000, 2000)]);
         run.requests[100..400].iter_mut().for_each(|request| request.is_ok = request.is_write != writes_fail);
         let readings = run.measure().readings;
-        let seconds = [Metric::Outage, Metric::P99, Metric::Recovery]
-            .map(|metric| (readings[&metric].value / 1e3).round() as u64);
-        assert_eq!(seconds, [3, 3, 2]);
+        let seconds =
+            [Metric::Outage, Metric::P99].map(|metric| (readings[&metric].value / 1e3).round() as u64);
+        assert_eq!(seconds, [3, 3]);
     }
 }
 
@@ -108,7 +87,7 @@ fn reads_do_not_hide_writes_that_wait_or_never_recover() {
     run.requests[100..200].iter_mut().step_by(2).for_each(|write| write.ended = Some(ms(2005)));
     assert_eq!(shown(&run, [Metric::Outage]), ["1.01 s"]);
     run.requests[100..].iter_mut().step_by(2).for_each(|write| write.is_ok = false);
-    assert_eq!(shown(&run, [Metric::Recovery]), ["≥ 8.00 s"]);
+    assert_eq!(shown(&run, [Metric::Outage]), ["≥ 9.01 s"]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use rashomon_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::model::measurement::{Measurement, NodeReturn};
+use crate::model::measurement::{Measurement, Recovery};
 use crate::model::services::ServiceTable;
 use crate::text::describe;
 use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
@@ -85,9 +85,9 @@ pub struct RunVerdict {
     /// Outage, recovery, latency and cost, if the plan asks for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Box<Measurement>>,
-    /// When the nodes of each fault served again, in a measured run.
+    /// When the system recovered from each fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub returns: Vec<NodeReturn>,
+    pub recoveries: Vec<Recovery>,
     /// The names of the operations that were writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub write_operations: Vec<String>,
@@ -357,7 +357,7 @@ impl RunVerdict {
             points: PointCoverage::default(),
             untested_faults: Vec::new(),
             measurement: None,
-            returns: Vec::new(),
+            recoveries: Vec::new(),
             write_operations: Vec::new(),
             totals,
             ended,

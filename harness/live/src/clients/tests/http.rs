@@ -115,7 +115,10 @@ fn ok(outcome: &Outcome, body: &Value) {
 }
 
 fn fail(outcome: &Outcome, reason: &str) {
-    assert!(matches!(outcome, Outcome::Fail(text) if text.contains(reason)), "{outcome:?}, not {reason}");
+    assert!(
+        matches!(outcome, Outcome::Fail(found) if found.text.contains(reason)),
+        "{outcome:?}, not {reason}"
+    );
 }
 
 fn mismatch(outcome: &Outcome, reason: &str) {

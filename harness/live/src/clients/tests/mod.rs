@@ -143,13 +143,16 @@ fn send(stream: &mut TcpStream, line: &Value) {
 }
 
 fn info(outcome: &Outcome, reason: &str) {
-    assert!(matches!(outcome, Outcome::Info(text) if text.contains(reason)), "{outcome:?}, not {reason}");
+    assert!(
+        matches!(outcome, Outcome::Info(found) if found.text.contains(reason)),
+        "{outcome:?}, not {reason}"
+    );
 }
 
 #[test]
 fn refused_everywhere_is_fail() {
     let outcome = TestClients::new(&[unused_address(), unused_address()], false).call(1);
-    assert!(matches!(&outcome, Outcome::Fail(text) if text.contains("refused")), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Fail(found) if found.text.contains("refused")), "{outcome:?}");
 }
 
 #[test]

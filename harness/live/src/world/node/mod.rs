@@ -62,6 +62,8 @@ pub(super) struct NodeState {
     pub(super) watch: LogWatch,
     /// Checks whether the node is ready, and whether it leads.
     pub(super) checks: Option<Job>,
+    /// The latest health check, with the pause after it.
+    pub(super) health_check: Option<Job<()>>,
     pub(super) startup: Startup,
     pub(super) membership: Membership,
     pub(super) orders: Orders,
@@ -90,6 +92,7 @@ impl NodeState {
             has_lost_control: false,
             watch: LogWatch::default(),
             checks: None,
+            health_check: None,
             startup: Startup::default(),
             membership: Membership::default(),
             orders: Orders::default(),

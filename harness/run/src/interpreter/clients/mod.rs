@@ -7,8 +7,9 @@ pub(super) mod router;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
+use rashomon_core::recovery::SampleResult;
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Outcome, Process, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Outcome, Process, ReasonKind, Time, Value};
 use rashomon_system_file::secrets;
 use rashomon_workloads::Workload;
 
@@ -36,12 +37,25 @@ pub(crate) struct Completed {
     pub(crate) op: Op,
     /// The node that executed it.
     pub(crate) answered: Option<NodeId>,
+    /// Why no node executed it. `None` also for a malformed reply.
+    pub(crate) failure: Option<ReasonKind>,
     /// The reply as it was sent, in a shell.
     pub(crate) reply: Option<Body>,
     pub(crate) is_write: bool,
     /// A compare-and-set mismatch is `ok`, but not a success.
     pub(crate) is_success: bool,
     pub(crate) is_malformed: bool,
+}
+
+impl Completed {
+    /// The sample of an operation that did not work.
+    pub(crate) fn error(&self) -> SampleResult {
+        if self.failure == Some(ReasonKind::Throttled) {
+            SampleResult::Throttled
+        } else {
+            SampleResult::Error
+        }
+    }
 }
 
 /// The mean time between two operations of the plan.
@@ -109,8 +123,8 @@ pub(super) fn completion_of(
             Some(value) => ok(value, node),
             None => not_ok(Kind::Fail, reason, node),
         },
-        Outcome::Fail(reason) => not_ok(Kind::Fail, reason, open.first),
-        Outcome::Info(reason) => not_ok(Kind::Info, reason, open.first),
+        Outcome::Fail(reason) => not_ok(Kind::Fail, reason.text, open.first),
+        Outcome::Info(reason) => not_ok(Kind::Info, reason.text, open.first),
     };
     (op, None)
 }

@@ -1,6 +1,7 @@
 //! The client threads of a run, their processes and their open operations.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::Body;
@@ -101,6 +102,11 @@ impl ClientPool {
 
     pub(crate) fn is_open(&self, process: u64) -> bool {
         self.open.contains_key(&process)
+    }
+
+    /// Whether a request of the workload that was sent in this span of time is still open.
+    pub(crate) fn has_open_request(&self, sent: Range<Time>) -> bool {
+        self.open.values().any(|open| open.thread < self.concurrency && sent.contains(&open.invoked))
     }
 
     pub(crate) fn is_busy(&self, thread: usize) -> bool {

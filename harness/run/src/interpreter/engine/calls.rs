@@ -1,15 +1,15 @@
 //! Turns an invocation into a request, and passes its completion to the parts that observe operations.
 
 use rashomon_core::generator::{Generator, Invocation};
-use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Time, Value};
+use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Value};
 use rashomon_results::measurement::stall;
 
 use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
 use crate::interpreter::clients::router::route;
 use crate::interpreter::faults::separate;
+use crate::interpreter::health::request_line;
 use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
-use crate::interpreter::health::{evidence, of_operation, request_line};
 use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
 
 impl Interpreter<'_> {
@@ -20,7 +20,13 @@ impl Interpreter<'_> {
             self.last_requests.insert(invocation.f.to_string(), request.body.clone());
         }
         let is_pinned = self.workload.inner().is_pinned(&invocation);
-        let (roles, home) = (&self.faults.roles, self.pool.home(thread));
+        let roles = &self.faults.roles;
+        let mut home = self.pool.home(thread);
+        if crate::custom::is_unchecked(self.plan) && thread < self.pool.concurrency() {
+            // `recovery` may have a single client, which must sample every copy of a service.
+            let servers = serving(roles, &request.body);
+            home = servers[(thread + sequence as usize) % servers.len()];
+        }
         let mut nodes = route(roles, &self.load.avoided, home, invocation.node, is_pinned, &request.body);
         let reserved = self.observation.is_reader(thread);
         let first = nodes[0];
@@ -70,6 +76,11 @@ impl Interpreter<'_> {
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let answered =
             if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
+        let failure = if let Outcome::Fail(reason) | Outcome::Info(reason) = &outcome {
+            Some(reason.kind)
+        } else {
+            None
+        };
         let (op, malformed) =
             clients::completion_of(self.workload(), self.world.now(), process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
@@ -91,10 +102,10 @@ impl Interpreter<'_> {
         }
         let (is_write, is_malformed) =
             (self.workload.inner().is_write(&open.invocation), malformed.is_some());
-        let completed = Completed { open, op, answered, reply, is_write, is_success, is_malformed };
+        let completed = Completed { open, op, answered, failure, reply, is_write, is_success, is_malformed };
         self.observe_completion(&completed)?;
         if let Some(meter) = &mut self.meter {
-            meter.observe_node(&completed, &**self.workload.inner(), self.world.now());
+            meter.observe_node(&completed, &**self.workload.inner());
             if is_mismatch && crate::custom::of(self.plan).is_some() {
                 // A refusal may be the only correct answer for the rest of the run, so it counts as service.
                 meter.ended(process, &Op { kind: Kind::Ok, ..completed.op.clone() }, false);
@@ -105,7 +116,7 @@ impl Interpreter<'_> {
         let Completed { open, op, .. } = &completed;
         if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
             self.last_ok = Some(op.time);
-            if op.time.since(last) <= stall(self.plan.rate) || self.backlog_watch.holds_clients() {
+            if op.time.since(last) <= stall(self.plan.rate) || self.holds_clients() {
                 self.reporter.record.totals.served = self.reporter.record.totals.served + op.time.since(last);
             }
         }
@@ -140,26 +151,20 @@ impl Interpreter<'_> {
         }
         self.baseline.writes.observe(completed);
         if self.plan.system.kind.is_program() {
-            self.recovery.measure(completed, &mut self.reporter.record);
+            self.outages.observe(completed);
         }
-        // A compare-and-set that finds another value does not show that writes work.
-        // A person may well repeat a request that the system is right to refuse.
-        let timeout = self.baseline.recovery_timeout;
-        if is_black_box
-            && !self.is_by_hand
-            && (is_success || op.kind != Kind::Ok)
-            && let Some(reason) = self.recovery.observe(completed, timeout, &self.faults, &self.reporter)
-        {
-            let text = reason + &evidence(self, &open.invocation, op);
-            let waited = op.time.since(self.faults.calm_since().unwrap_or(Time::MAX));
-            let failure =
-                of_operation(Failure::liveness("slow-recovery", waited, &text), self, &open.invocation);
-            self.recovery.report(failure, op.time, &self.faults, &mut self.reporter, self.world);
-        }
+        self.sample_request(completed);
         if self.last_ok.is_none() {
             return Ok(());
         }
-        self.reporter.record.count_work(op, is_write, answered.is_some());
+        // Our own faults may fail any number of requests. The recovery check judges those that fail afterwards.
+        let is_expected = answered.is_none() && self.is_after_first_fault();
+        if !is_expected {
+            self.reporter.record.count_work(is_write, answered.is_some());
+        }
+        if is_write && !self.reporter.record.write_operations.contains(&op.f) {
+            self.reporter.record.write_operations.push(op.f.clone());
+        }
         self.consider_backoff(op.time);
         let (workload, call_limit) = (&mut **self.workload.inner_mut(), self.world.call_limit());
         let writer =

@@ -46,6 +46,7 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn tick(&mut self) -> Fallible {
+        self.sample_nodes();
         let now = self.world.now();
         if self.history.flush_if_due(now)? {
             let leader = self.observation.observe_traffic(now, &self.faults, self.world);
@@ -81,6 +82,9 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn carry_out(&mut self, command: FaultCommand) -> Fallible {
+        if let FaultCommand::Inject { id, .. } = command {
+            self.observe_injection(id)?;
+        }
         let measured = self.meter.is_some().then(|| command.clone());
         let crashes = self.faults.active_crashes();
         let ops = self.faults.carry_out(command, self.world, self.history.sink(), &mut self.reporter)?;
@@ -92,6 +96,7 @@ impl Interpreter<'_> {
             let cluster = Cluster { nodes, roles: &self.faults.roles, running: nodes, leader, source: None };
             meter.fault(&command, &ops, &cluster);
         }
+        self.sample_nodes();
         self.faults.breakpoints.since = self.world.now();
         for op in ops {
             self.write(op)?;
@@ -148,6 +153,7 @@ impl Interpreter<'_> {
                 self.reporter.record.crashed.insert(node);
                 self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
             }
+            WorldEvent::Health { node, started, result } => self.sample_health(node, started, result),
             WorldEvent::NotReady { node, report } => {
                 let (timeout, text) =
                     (self.baseline.recovery_timeout, format!("after a restart, {node} {report}"));

@@ -225,11 +225,9 @@ impl<'a> Interpreter<'a> {
             if self.reporter.record.crashed.len() == self.nodes.len() {
                 return Err(Halt::Ended(Ended::Crashed));
             }
-            if std::mem::take(&mut self.suite.is_due) && !self.faults.is_stopped() {
-                self.verify_checkpoint()?;
-            }
+            self.check_between_trials()?;
             self.repeat_load()?;
-            self.watch_backlog(self.world.now())?;
+            self.watch_recovery()?;
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Ended(Ended::Violation));
             }
@@ -241,8 +239,8 @@ impl<'a> Interpreter<'a> {
             if let Some(meter) = &mut self.meter {
                 meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.pool);
             }
-            let mut wake = end.min(now + if self.backlog_watch.holds_clients() { TICK / 5 } else { TICK });
-            while !self.pool.free().is_empty() && !self.backlog_watch.holds_clients() {
+            let mut wake = end.min(now + if self.holds_clients() { TICK / 5 } else { TICK });
+            while !self.pool.free().is_empty() && !self.holds_clients() {
                 let now = self.world.now();
                 if let Some(meter) = &mut self.meter {
                     meter.due = self.workload.due();
@@ -286,7 +284,7 @@ impl<'a> Interpreter<'a> {
             self.change_membership(end, watcher)?;
         }
         for process in self.pool.open_processes() {
-            let outcome = Outcome::Info("still open at the end of the run".to_owned());
+            let outcome = Outcome::Info("still open at the end of the run".into());
             watcher.completed(&self.complete(process, outcome)?);
         }
         Ok(())

@@ -5,7 +5,8 @@ mod phases;
 mod calls;
 mod events;
 mod backoff;
-mod checkpoints;
+mod recovery;
+mod services;
 mod suite;
 
 use std::collections::BTreeMap;
@@ -21,12 +22,11 @@ use rashomon_workloads::Workload;
 use super::clients::pool::ClientPool;
 use super::faults::Faults;
 use super::health::Baseline;
-use super::health::backlog::BacklogWatch;
 use super::measure::Meter;
 use super::observation::ExternalView;
 use super::observation::events::SeenEvents;
 use super::observation::invariants::Invariants;
-use super::observation::recovery::RecoveryWatch;
+use super::observation::outages::Outages;
 use super::record::HistoryLog;
 use super::record::reporter::Reporter;
 use super::{Load, Monitor, Sink};
@@ -51,8 +51,8 @@ pub struct Interpreter<'a> {
     backoff: backoff::Backoff,
     invariants: Invariants,
     baseline: Baseline,
-    recovery: RecoveryWatch,
-    backlog_watch: BacklogWatch,
+    recovery: recovery::RecoveryState,
+    outages: Outages,
     suite: suite::Suite,
     observation: ExternalView,
     events: SeenEvents,
@@ -86,7 +86,7 @@ impl<'a> Interpreter<'a> {
         workload.set_nodes(&|request| roles.serving(request));
         let timeouts = Timeouts {
             run: plan.time_limit,
-            // A slow start says little about how long failure detection takes.
+            // The default timeout says little about how long failure detection takes.
             recovery: if plan.system.recovery.is_adaptive {
                 rashomon_core::Recovery::PROGRAM.timeout
             } else {
@@ -97,7 +97,7 @@ impl<'a> Interpreter<'a> {
         let scheduler =
             FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng());
         Interpreter {
-            baseline: Baseline::new(plan, &roles),
+            baseline: Baseline::new(plan),
             faults: Faults::new(scheduler, nodes.clone(), &plan.system, roles),
             pool: ClientPool::new((0..plan.concurrency as u64).zip(nodes.iter().copied().cycle())),
             world,
@@ -111,8 +111,8 @@ impl<'a> Interpreter<'a> {
             load: Load::default(),
             backoff: backoff::Backoff::Undecided,
             invariants: Invariants::new(invariants, plan.system.controls),
-            recovery: RecoveryWatch::default(),
-            backlog_watch: BacklogWatch::default(),
+            recovery: recovery::RecoveryState::default(),
+            outages: Outages::default(),
             suite: suite::Suite::default(),
             observation: ExternalView::new(plan),
             events: SeenEvents::default(),

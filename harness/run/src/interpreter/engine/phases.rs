@@ -10,6 +10,7 @@ use rashomon_core::{Cause, NodeId, Point, Problem, Scenario, Time, Usage, Validi
 use rashomon_results::Ended;
 
 use super::Interpreter;
+use super::recovery::Status;
 use crate::interpreter::clients::mean_interval;
 use crate::interpreter::faults::breakpoints::seen_instead_of;
 use crate::interpreter::faults::first_start::FirstStarts;
@@ -37,7 +38,7 @@ impl Interpreter<'_> {
     /// The same, with the commands of a shell in place of the plan's operations and faults, if there is one.
     pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
         self.is_by_hand = shell.is_some();
-        let failure = self.phases(shell).err();
+        let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
         self.report_repetitions();
         let record = &mut self.reporter.record;
         if let Some(error) = &failure {
@@ -55,12 +56,7 @@ impl Interpreter<'_> {
             self.observation.report(&self.faults, &mut self.reporter);
         }
         self.faults.report_points(&mut self.reporter.record);
-        self.recovery.finish(
-            self.world.now(),
-            self.baseline.recovery_timeout,
-            &self.faults,
-            &mut self.reporter,
-        );
+        self.reporter.record.outages = self.outages.finish(self.world.now());
         (self.reporter.record, failure)
     }
 
@@ -73,6 +69,7 @@ impl Interpreter<'_> {
         {
             self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
         }
+        self.stop_observing_faults()?;
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
         self.reporter.observer.event(&Event::Phase(Phase::Draining));
         self.drain(&mut ())?;
@@ -101,7 +98,6 @@ impl Interpreter<'_> {
         }
         if self.plan.system.recovery.is_adaptive {
             self.baseline.adapt_timeout(self.reporter.record.totals.first_ok.unwrap_or(self.world.now()));
-            self.faults.scheduler.set_recovery_timeout(self.baseline.recovery_timeout);
         }
         self.world.set_recovery_timeout(self.baseline.recovery_timeout);
         self.baseline.fallbacks = health::learn_fallbacks(self)?;
@@ -121,7 +117,7 @@ impl Interpreter<'_> {
         };
         let waited = self.world.now().since(begun);
         // The system file may be wrong. The crash is the cause only if the cluster serves without it.
-        self.baseline = health::Baseline::new(self.plan, &self.faults.roles);
+        self.baseline = health::Baseline::new(self.plan);
         self.repeat_first_start()?;
         self.set_up_and_write()?;
         let text = format!("the system does not serve after a crash in its first start\n{reason}");
@@ -204,6 +200,7 @@ impl Interpreter<'_> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
+        self.gather_baseline()?;
         self.world.end_warm_up().map_err(InterpreterError::from)?;
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
@@ -224,9 +221,11 @@ impl Interpreter<'_> {
             (None, Some(usage)) => self.run_measured(start, usage),
             (None, None) => self.run_to_time_limit(),
         };
-        (self.reporter.record.totals.tested, self.last_ok) =
-            (Time::ZERO + self.world.now().since(start), None);
-        self.backlog_watch.release();
+        self.reporter.record.totals.tested = self.world.now().since(start).into();
+        let served = self.reporter.record.totals.served;
+        let result = result.and_then(|()| self.check_after_last_fault());
+        self.reporter.record.totals.served = served;
+        self.last_ok = None;
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             let seen = |point: &Point| seen_instead_of(&self.reporter.record, point);
@@ -286,14 +285,14 @@ impl Interpreter<'_> {
             None => self.run_and_recover(),
         };
         let (end, unsent) = (self.world.now(), self.workload.due());
+        self.close_timeline()?;
         // The latencies of open requests count too.
         self.drain(&mut ())?;
         let (mut meter, used) = (self.meter.take().unwrap_or_default(), self.world.usage());
         if is_all_steady {
             meter.end_steady_state(end, usage, used);
         }
-        let seen = meter.finish(end, unsent, used);
-        self.reporter.record.returns.clone_from(&seen.returns);
+        let seen = meter.finish(end, unsent, used, self.reporter.record.recoveries.clone());
         self.workload.set_mean(mean_interval(self.plan));
         let measurement = seen.measure();
         limits::check(&mut self.reporter, self.world, &seen, &measurement)?;
@@ -325,15 +324,12 @@ impl Interpreter<'_> {
         // Limits on outage and recovery alone need not wait for the late requests.
         let needs_all = |measure: Measure| measure.max_p99.is_some() || measure.limits().next().is_none();
         let must_catch_up = self.plan.measure.is_some_and(needs_all);
-        self.run_until_recovered(self.world.now() + self.baseline.recovery_timeout, must_catch_up)
+        self.run_until_recovered(self.world.now() + self.baseline.recovery_timeout, must_catch_up)?;
+        if self.is_recovering(Duration::ZERO) { self.check_after_last_fault() } else { Ok(()) }
     }
 
     fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
-        let is_back = &mut until(|run| {
-            run.world.ready() == run.world.running()
-                && run.meter.as_ref().is_some_and(|meter| meter.returns.is_complete())
-        });
-        self.run_clients(end.since(self.world.now()), is_back)?;
+        self.run_clients(end.since(self.world.now()), &mut until(|run| !run.is_recovering(Duration::ZERO)))?;
         let reconnect =
             if self.plan.kinds().iter().any(|kind| kind.is_link()) { RECONNECT } else { Duration::ZERO };
         self.await_calm(self.calm_from() + reconnect, end, must_catch_up)
@@ -341,7 +337,9 @@ impl Interpreter<'_> {
 
     fn await_calm(&mut self, since: Time, end: Time, must_catch_up: bool) -> Step {
         let is_calm = &mut until(|run| {
-            run.meter.as_ref().is_some_and(|meter| meter.is_calm(since, run.world.now()))
+            run.now() >= since + CALM
+                && !run.is_recovering(CALM)
+                && run.meter.as_ref().is_some_and(|meter| meter.is_serving(run.now()))
                 && (!must_catch_up || run.backlog() < TICK)
         });
         self.run_clients(end.since(self.world.now()), is_calm)
@@ -358,15 +356,14 @@ impl Interpreter<'_> {
         self.reporter.observer.event(&Event::Phase(Phase::Healing));
         self.heal_all()?;
         self.check_interruption()?;
-        if self.suite.has_failed {
-            return Err(Halt::Reported);
-        }
         if self.check_nodes().is_ok() && !self.reporter.observer.has_violation() {
             self.end_load().map(drop)?;
         }
         self.run_scenarios(Stage::BeforeFinalReads)?;
         self.await_backlog()?;
-        self.await_silent_connections()?;
+        if !self.has_given_up() {
+            self.await_silent_connections()?;
+        }
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
@@ -374,7 +371,13 @@ impl Interpreter<'_> {
         let first = self.history.next_index();
         let reads = health::final_reads(self, &[])
             .inspect(|_| self.reporter.record.final_reads = first..self.history.next_index());
-        self.reporter.record.is_complete = reads.is_ok() && self.reporter.record.crashed.is_empty();
+        // A known failure must not hide those of other trials, so these need a fresh cluster.
+        self.reporter.record.is_complete =
+            reads.is_ok() && self.check_nodes().is_ok() && !self.recovery.has_dropped_trials;
+        if self.recovery.status == Status::Failed && matches!(reads, Err(Halt::Failed(_))) {
+            // This is the failure that the recovery check has reported.
+            return Err(Halt::Reported);
+        }
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
         let has_writes = !self.is_exhausted && self.reporter.record.ended != Ended::Complete;
         let writes = has_writes.then(|| Load { is_unrecorded: true, ..Load::default() });

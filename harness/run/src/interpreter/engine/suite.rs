@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rashomon_core::TestCommand::{self, Load, Verify};
-use rashomon_core::{Cause, Class, Kind, Op, Process, Time, Value, Verdict};
+use rashomon_core::{Cause, Class, Kind, Op, Process, TestFailure, Time, Value, Verdict};
 use rashomon_results::{Ended, Note, NoteKind, VERIFY_FAILED, counted, failed_test};
 use rashomon_system_file::{CommandTemplate, excerpt};
 
@@ -25,7 +25,11 @@ const PAUSE: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
 /// The number of last lines that show why a command has failed.
 const LAST_LINES: usize = 20;
-const SKIPPED: &str = "exited with status 0, but got no reply from any node";
+/// The exit status with which a shell or a container reports a missing program.
+const NOT_FOUND: i32 = 127;
+/// How often `verify` must pass before the first fault.
+pub(super) const WARM_UP_PASSES: u64 = 2;
+pub(super) const SKIPPED: &str = "exited with status 0, but got no reply from any node";
 
 #[derive(Default)]
 pub(super) struct Suite {
@@ -39,25 +43,25 @@ pub(super) struct Suite {
     last_load: Time,
     /// Whether the first `load` had to be interrupted.
     is_endless: Option<bool>,
-    /// The number of faults before the last `verify`, and how often that has passed after a fault.
-    verified_faults: usize,
+    /// How often `verify` has passed since the warm-up.
     passes: u64,
     /// The faults after which `verify` passed only when it was repeated, and its first such failure.
     repeated: Vec<String>,
     first_failure: Option<String>,
-    /// Whether a checkpoint waits for `verify`.
-    pub(super) is_due: bool,
-    pub(super) has_failed: bool,
+    /// The latest failure of `verify`, and whether no attempt has passed since.
+    last_failure: String,
+    is_failing: bool,
+    /// Whether that failure is only that `verify` got no reply.
+    pub(super) has_skipped_tests: bool,
 }
 
 /// How a command ended, with the failed tests and the last lines of its output.
-fn shortened(command: TestCommand, failure: &str) -> String {
-    let lines: Vec<&str> = failure.lines().filter(|line| !line.trim().is_empty()).collect();
+fn shortened(command: TestCommand, failure: &TestFailure) -> String {
+    let lines: Vec<&str> = failure.output.lines().filter(|line| !line.trim().is_empty()).collect();
     let is_shown = |at: &usize| at + LAST_LINES >= lines.len() || failed_test(lines[*at]).is_some();
     let shown: Vec<String> =
-        (1..lines.len()).filter(is_shown).map(|at| format!("{:.300}", lines[at])).collect();
-    lines.first().copied().unwrap_or_default().to_owned()
-        + &excerpt(&format!("the end of {command}.log"), &shown)
+        (0..lines.len()).filter(is_shown).map(|at| format!("{:.300}", lines[at])).collect();
+    failure.ending.clone() + &excerpt(&format!("the end of {command}.log"), &shown)
 }
 
 impl<'a> Interpreter<'a> {
@@ -77,13 +81,13 @@ impl<'a> Interpreter<'a> {
         {
             last_load = self.load_once()?;
             if verify.is_some()
-                && let Err(failure) = self.verify_until_timeout(true)?
+                && let Err(failure) = self.await_first_pass()?
             {
-                return wrong(format!("fails {when}: it {failure}"));
+                return wrong(format!("fails {when}: it {}", shortened(Verify, &failure)));
             }
-            self.suite.verified_faults = self.reporter.record.faults.len();
         }
-        let last_load = last_load.err().map(|failure| format!(". It {failure}")).unwrap_or_default();
+        let last_load =
+            last_load.err().map(|failure| format!(". It {}", shortened(Load, &failure))).unwrap_or_default();
         if self.world.replies_to_clients().is_none() {
             let text = "vacuous: only the tun fabric shows whether the commands of [tests] reach a node";
             self.reporter.problem(Cause::Vacuous, text);
@@ -118,35 +122,27 @@ impl<'a> Interpreter<'a> {
         if is_due && self.suite.running.is_none() { self.start_test(Load) } else { Ok(()) }
     }
 
-    /// Whether a checkpoint must wait for `verify`. A measurement needs an even load, and has it only at the
-    /// end.
-    pub(super) fn needs_verify(&self) -> bool {
-        self.test_command(Verify).is_some()
-            && self.meter.is_none()
-            && self.suite.verified_faults < self.reporter.record.faults.len()
-    }
-
-    /// Runs `verify` between two trials, while the clients wait.
-    pub(super) fn verify_checkpoint(&mut self) -> Step {
+    /// Runs `verify` while the clients wait. Returns when it started, and whether it passed.
+    pub(super) fn verify_once(&mut self) -> Step<(Time, bool)> {
         self.drain(&mut ())?;
         let start = self.now();
-        self.faults.stop();
-        self.verify()?;
-        if self.suite.has_failed {
-            self.faults.scheduler.end_trials();
-            // Other trials need a fresh cluster, since this failure would hide theirs.
-            self.reporter.record.is_complete =
-                !self.plan.has_clients() && self.plan.kinds().len() == 1 && self.plan.system.roles.len() == 1;
-            return Ok(());
+        self.end_load().map(drop)?;
+        let has_passed = self.attempt_verify()?.is_ok();
+        self.suite.passes += u64::from(has_passed);
+        if self.last_ok.is_some() {
+            let totals = &mut self.reporter.record.totals;
+            totals.served = totals.served + self.world.now().since(start);
+            self.last_ok = Some(self.now());
         }
-        self.resume_load()?;
-        self.faults.proceed();
-        let (now, totals) = (self.now(), &mut self.reporter.record.totals);
-        (totals.served, self.last_ok) = (totals.served + now.since(start), Some(now));
-        Ok(())
+        Ok((self.suite.started.0, has_passed))
     }
 
-    /// Runs `verify` for the last time.
+    pub(super) fn report_failed_verify(&mut self, symptom: &str, waited: Duration) {
+        let text = format!("{symptom}. It {}", self.suite.last_failure);
+        self.fail(CHECK, Failure::liveness(VERIFY_FAILED, waited, &text));
+    }
+
+    /// Adds the row of the tests to the verdict, after the last check has passed.
     pub(super) fn end_tests(&mut self) -> Step {
         if self.check_nodes().is_err() || self.reporter.observer.has_violation() {
             return Ok(());
@@ -154,16 +150,12 @@ impl<'a> Interpreter<'a> {
         if self.test_command(Verify).is_none() {
             return self.check_load();
         }
-        self.verify()?;
-        if self.suite.has_failed {
-            return Err(Halt::Reported);
-        }
         if self.is_by_hand {
             self.reporter.record.operations.count(true);
         }
         let summary = format!(
-            "`verify` passed at the start and at {}",
-            counted(self.suite.passes, "checkpoint", "checkpoints")
+            "`verify` passed at the start, and {} later",
+            counted(self.suite.passes, "time", "times")
         );
         self.reporter
             .record
@@ -200,68 +192,48 @@ impl<'a> Interpreter<'a> {
         self.report(Report::Note(Note { kind: NoteKind::Repeated, text, excerpt: lines.collect() }));
     }
 
-    fn verify(&mut self) -> Step {
-        self.end_load().map(drop)?;
-        let start = self.now();
-        self.suite.verified_faults = self.reporter.record.faults.len();
-        match self.verify_until_timeout(false)? {
-            Ok(()) => self.suite.passes += 1,
-            Err(failure) if failure == SKIPPED => {
-                self.suite.has_failed = true;
-                self.reporter
-                    .problem(Cause::Inconclusive, &format!("inconclusive: `verify` {SKIPPED} any more"));
-            }
-            Err(failure) => {
-                let waited = self.now().since(start);
-                let text = format!(
-                    "`verify` kept failing for {} s (`recovery-timeout`). It {failure}",
-                    waited.as_secs()
-                );
-                self.suite.has_failed = true;
-                self.fail(CHECK, Failure::liveness(VERIFY_FAILED, waited, &text));
-            }
-        }
-        Ok(())
-    }
-
-    /// Repeats `verify` until it passes, or until an attempt fails that began after the recovery timeout.
-    fn verify_until_timeout(&mut self, is_warm_up: bool) -> Step<Result<(), String>> {
-        let end = self.calm_from() + self.plan.system.settle + self.baseline.recovery_timeout;
-        let mut first = None;
-        loop {
-            self.start_test(Verify)?;
-            let Some(Err(failure)) = self.await_test(Time::MAX)? else { break };
-            // A shell and a container report a missing program in this way.
-            if self.suite.started.0 >= end || is_warm_up && failure.starts_with("exited with status 127") {
+    /// Repeats `verify` in the warm-up until it passes, or until an attempt fails that began after the timeout.
+    fn await_first_pass(&mut self) -> Step<Result<(), TestFailure>> {
+        let end = self.now() + self.plan.system.settle + self.baseline.warm_up_timeout;
+        while let Err(failure) = self.attempt_verify()? {
+            if self.suite.started.0 >= end || failure.status == Some(NOT_FOUND) {
                 return Ok(Err(failure));
             }
-            if first.is_none() {
-                let how = if is_warm_up { &failure } else { failure.lines().next().unwrap_or_default() };
-                self.report(Report::Warning(format!("`verify` does not pass yet: it {how}")));
-                first = Some(failure);
-            }
-            self.wait(PAUSE)?;
-            if is_warm_up {
-                // The system may not have been ready for the data that `verify` expects.
-                self.load_once().map(drop)?;
-            }
-        }
-        if let Some(failure) = first {
-            let started = self.suite.started.0;
-            let fault = self.reporter.record.faults.last_mut().filter(|_| !is_warm_up);
-            let when = fault.map_or("before any fault".to_owned(), |fault| {
-                fault.caught_up = fault.caught_up.max(Some(started));
-                format!("after `{}`", fault.text)
-            });
-            self.suite.first_failure.get_or_insert(failure);
-            if !self.suite.repeated.contains(&when) {
-                self.suite.repeated.push(when);
-            }
+            // The system may not have been ready for the data that `verify` expects.
+            self.load_once().map(drop)?;
         }
         Ok(Ok(()))
     }
 
-    fn load_once(&mut self) -> Step<Result<(), String>> {
+    /// Runs `verify` once, and keeps track of its repetitions.
+    fn attempt_verify(&mut self) -> Step<Result<(), TestFailure>> {
+        let was_failing = self.suite.is_failing;
+        if was_failing {
+            self.wait(PAUSE)?;
+        }
+        self.start_test(Verify)?;
+        let result = self.await_test(Time::MAX)?.expect("the wait has no limit");
+        self.suite.is_failing = result.is_err();
+        let start = self.record().totals.start;
+        let fault = self.record().faults.last().filter(|fault| start > Time::ZERO && fault.from >= start);
+        let is_before_faults = fault.is_none();
+        let when = fault.map_or("before any fault".to_owned(), |fault| format!("after `{}`", fault.text));
+        let is_new = !self.suite.repeated.contains(&when);
+        if let Err(failure) = &result {
+            self.suite.last_failure = shortened(Verify, failure);
+            self.suite.has_skipped_tests = failure.status == Some(0);
+            if !was_failing && is_new {
+                let how = if is_before_faults { &self.suite.last_failure } else { &failure.ending };
+                self.report(Report::Warning(format!("`verify` does not pass yet: it {how}")));
+            }
+        } else if was_failing && is_new {
+            self.suite.first_failure.get_or_insert_with(|| self.suite.last_failure.clone());
+            self.suite.repeated.push(when);
+        }
+        Ok(result)
+    }
+
+    fn load_once(&mut self) -> Step<Result<(), TestFailure>> {
         self.resume_load()?;
         if self.suite.running.is_none() && self.test_command(Load).is_some() {
             self.start_test(Load)?;
@@ -271,8 +243,8 @@ impl<'a> Interpreter<'a> {
 
     /// Starts a `load` that is known to reach a node, and waits until it does. A tool may need seconds for
     /// that.
-    fn resume_load(&mut self) -> Step {
-        if !self.suite.answered.contains(&Load) {
+    pub(super) fn resume_load(&mut self) -> Step {
+        if !self.suite.answered.contains(&Load) || self.suite.running.is_some() {
             return Ok(());
         }
         self.start_test(Load)?;
@@ -285,7 +257,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Lets `load` end by itself if it does that, since `verify` may need its last output.
-    pub(super) fn end_load(&mut self) -> Step<Result<(), String>> {
+    pub(super) fn end_load(&mut self) -> Step<Result<(), TestFailure>> {
         if self.suite.running.is_none() {
             return Ok(Ok(()));
         }
@@ -314,7 +286,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Waits for the result of the command. After a crash or a violation, that would add nothing.
-    fn await_test(&mut self, until: Time) -> Step<Option<Result<(), String>>> {
+    fn await_test(&mut self, until: Time) -> Step<Option<Result<(), TestFailure>>> {
         loop {
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Ended(Ended::Violation));
@@ -328,7 +300,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    fn poll_test(&mut self) -> Fallible<Option<Result<(), String>>> {
+    fn poll_test(&mut self) -> Fallible<Option<Result<(), TestFailure>>> {
         let Some(((command, _), mut result)) = self.suite.running.zip(self.world.test_result()) else {
             return Ok(None);
         };
@@ -337,16 +309,16 @@ impl<'a> Interpreter<'a> {
             self.suite.answered.push(command);
         } else if command == Verify && result.is_ok() && was_answered && !has_reply {
             // Some suites skip their tests if the server is away.
-            result = Err(SKIPPED.to_owned());
+            result = Err(TestFailure { status: Some(0), ending: SKIPPED.to_owned(), output: String::new() });
         }
         if command == Load && has_reply {
             self.suite.last_load = self.suite.started.0;
         }
         let is_ok = result.is_ok() || command == Load && has_reply;
-        let end = result.as_ref().err().and_then(|failure| failure.lines().next());
+        let end = result.as_ref().err().map(|failure| failure.ending.as_str());
         self.record_test(if is_ok { Kind::Ok } else { Kind::Info }, end)?;
         self.suite.running = None;
-        Ok(Some(result.map_err(|failure| shortened(command, &failure))))
+        Ok(Some(result))
     }
 
     /// Without clients, the commands are the operations of the history.

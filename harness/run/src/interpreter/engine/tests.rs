@@ -1,5 +1,7 @@
 //! The interpreter against a fake world: each rule of the design on its own.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -9,6 +11,7 @@ use rashomon_core::{
     Value, WorldError,
 };
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
+use rashomon_results::measurement::{Metric, Reading};
 use rashomon_results::{Ended, ScheduleEntry, StoreError};
 use rashomon_systems::raft;
 use rashomon_workloads::Register;
@@ -31,6 +34,8 @@ struct FakeWorld {
     events: Vec<(Time, WorldEvent)>,
     calls: Vec<(Time, Call)>,
     log: Vec<String>,
+/// The number of faults so far.
+injected: Rc<Cell<u32>>,
     healable: bool,
     /// n2 has an unanswered request until this time.
     answered_at: Time,
@@ -45,6 +50,7 @@ impl FakeWorld {
             events: Vec::new(),
             calls: Vec::new(),
             log: Vec::new(),
+injected: Rc::default(),
             healable: true,
             answered_at: Time::ZERO,
         }
@@ -69,7 +75,8 @@ impl World for FakeWorld {
     }
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
-        self.log.push(format!("inject {} {disruption}", id.0));
+        self.injected.update(|count| count + 1);
+self.log.push(format!("inject {} {disruption}", id.0));
         Ok(())
     }
 
@@ -402,7 +409,7 @@ fn a_failed_recovery_is_inconclusive_after_clocks_were_set_back() {
         });
         interpret(&plan, &mut world, vec![]).0
     };
-    assert_eq!(anomalies(&after("pause"))[0], "unreadable");
+    assert_eq!(anomalies(&after("pause"))[0], "slow-recovery");
     let record = after("clock");
     assert_eq!((anomalies(&record).len(), verdict(&record).problems[0].cause), (0, Cause::Inconclusive));
 }
@@ -501,16 +508,16 @@ fn crashes_invalid_output_and_violations_are_kept() {
 
 #[test]
 fn a_slow_recovery_is_a_violation_even_if_the_system_is_healthy_at_the_end() {
-    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":10,
+    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":100,
         "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#;
     let down_until = |end: u32| {
         let mut world = FakeWorld::new(move |now, call| {
-            let is_down = (MS * 1500..MS * end).contains(&now.since(Time::ZERO));
+            let is_down = (MS * 2500..MS * end).contains(&now.since(Time::ZERO));
             Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
         });
         anomalies(&interpret(&plan(text), &mut world, vec![]).0).join(" ")
     };
-    assert_eq!([down_until(31_000), down_until(35_000)], ["", "slow-recovery"]);
+    assert_eq!([down_until(32_000), down_until(35_000)], ["", "slow-recovery"]);
 }
 
 #[test]
@@ -547,11 +554,62 @@ fn each_step_that_never_fires_is_a_problem() {
 
 #[test]
 fn a_lasting_clock_fault_does_not_make_a_slow_recovery_valid() {
-    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":10,"nemesis":{"script":[
+    let text = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"50s","rate":100,"nemesis":{"script":[
         {"at":"500ms","do":{"fault":"clock"}}, {"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#;
     let mut world = FakeWorld::new(|now, call| {
-        let is_down = (MS * 1500..MS * 35_000).contains(&now.since(Time::ZERO));
+        let is_down = (MS * 2500..MS * 35_000).contains(&now.since(Time::ZERO));
         Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
     });
     assert_eq!(interpret(&plan(text), &mut world, vec![]).0.problems[0].cause, Cause::Inconclusive);
+}
+
+/// A run in which requests fail from the first fault until the second, if `is_broken` selects their number.
+fn run_until_repaired(plan: &str, is_broken: fn(u64, &Call) -> bool) -> Record {
+    let mut world = FakeWorld::new(|_, _| None);
+    let injected = Rc::clone(&world.injected);
+    let mut count = 0;
+    world.answer = Box::new(move |_, call| {
+        count += 1;
+        let hangs = injected.get() == 1 && is_broken(count, call);
+        Some(if hangs { (MS * 1000, Outcome::Fail("timed out".into())) } else { (MS, reply(call)) })
+    });
+    let plan = self::plan(&format!(r#"{{"version":1,"system":"raft","black-box":true,"rate":100,{plan}}}"#));
+    interpret(&plan, &mut world, vec![]).0
+}
+
+#[test]
+fn a_time_limit_drops_trials_and_never_a_check() {
+    let flaws: [fn(u64, &Call) -> bool; 3] =
+        [|_, _| true, |count, _| count % 8 == 0, |_, call| call.nodes[0] == NodeId(3) && !call.read_only];
+    for flaw in flaws {
+        for seconds in [2, 6, 20] {
+            let plan = format!(r#""time-limit":"{seconds}s","nemesis":{{"kinds":["kill","pause"]}}"#);
+            let record = run_until_repaired(&plan, flaw);
+            assert_eq!(anomalies(&record), ["slow-recovery"], "{seconds} s");
+            assert_eq!(record.faults.len(), 1, "the next fault would repair the system");
+        }
+    }
+}
+
+#[test]
+fn requests_that_fail_during_a_fault_do_not_make_a_run_vacuous() {
+    let plan = r#""time-limit":"400s","nemesis":{"script":[
+        {"at":"10ms","do":{"fault":"kill"}}, {"at":"399900ms","do":{"fault":"kill"}}]}"#;
+    assert_eq!(verdict(&run_until_repaired(plan, |_, _| true)).problems, []);
+}
+
+#[test]
+fn the_measurement_and_the_table_of_services_both_count_a_relapse() {
+    let plan = plan(r#"{"version":1,"system":"raft","black-box":true,"time-limit":"15s","rate":100,"measure":{},
+        "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#);
+    let mut world = FakeWorld::new(|now, call| {
+        let is_down = (MS * 5000..MS * 9000).contains(&now.since(Time::ZERO));
+        Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
+    });
+    let (record, _) = interpret(&plan, &mut world, vec![]);
+    let roles = Roles::assign(&plan.system.roles, &world.nodes).unwrap();
+    let table = crate::verdict::services::table(&record, &plan, &roles, &[], &[]);
+    let length = table.cells[0].recovery.unwrap().since(Time::ZERO);
+    assert_eq!(record.measurement.unwrap().readings[&Metric::Recovery], Reading::time(length));
+    assert!((MS * 5500..MS * 7000).contains(&length), "{length:?}");
 }

@@ -229,11 +229,6 @@ impl Faults {
         self.stopped = true;
     }
 
-    /// Lets a stopped nemesis go on.
-    pub(super) fn proceed(&mut self) {
-        self.stopped = false;
-    }
-
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
     pub(super) fn resume(&mut self, now: Time) -> bool {
         self.stopped = !self.scheduler.resume(now, self.unused_id());

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Time};
 
-use super::{after, evidence, of_operation};
+use super::{after, evidence, of_operation, report_rate_limit};
 use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, serving};
 
@@ -28,6 +29,7 @@ struct Reader {
     last_ok: Time,
     /// The last completion, if it was not `ok`.
     failed: Option<Op>,
+    timeline: Timeline,
     /// Since when its reads are [behind](rashomon_workloads::Workload::is_behind) without progress.
     behind: Option<Time>,
 }
@@ -40,15 +42,8 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let (mut done, mut last_done) = (0, start);
     loop {
         let now = run.now();
-        // With very many keys, reads that make progress go on after the timeout.
-        let is_stuck = |reader: &Reader| {
-            reader.failed.is_some() && now >= (start + timeout).max(reader.last_ok + timeout / 2)
-        };
         for (thread, reader) in &mut readers {
-            if reader.due.take_if(|due| *due <= now).is_some()
-                && !is_stuck(reader)
-                && now < last_done + timeout * MAX_TIMEOUTS
-            {
+            if reader.due.take_if(|due| *due <= now).is_some() && now < last_done + timeout * MAX_TIMEOUTS {
                 let read = Invocation { node: Some(reader.node), ..reader.left[0].clone() };
                 run.invoke(*thread, read, reader.fallback)?;
             }
@@ -60,24 +55,35 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         }
         let Some(completed) = run.next_completion(due.unwrap_or(Time::MAX))? else { continue };
         let reader = readers.get_mut(&completed.open.thread).expect("only final reads are open now");
+        let span = completed.open.invoked..completed.op.time;
+        let error = completed.error();
         if advance(run, reader, completed) {
-            (done, last_done) = (done + 1, last_done.max(run.now()));
+            done += 1;
+            last_done = last_done.max(run.now());
+        }
+        let result = if reader.failed.is_some() { error } else { SampleResult::Ok };
+        reader.timeline.add(&Signal::FinalReads(reader.home), span, result);
+        if result.is_error() && (run.has_given_up() || judge(&reader.timeline).outage().is_some()) {
+            reader.due = None;
         }
     }
     run.drain(&mut ())?;
     let missing: usize = readers.values().map(|reader| reader.left.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
-    for reader in readers.values() {
+    for reader in readers.into_values() {
         let Some(op) = &reader.failed else { continue };
         let (waited, home) = (op.time.since(reader.last_ok), reader.home);
-        let text = format!(
-            "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}{}",
+        let symptom = format!(
+            "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}",
             op.f,
             waited.as_secs_f64(),
             after(killed),
             timeout_key(run.plan()),
-            evidence(run, &reader.left[0], op)
         );
+        let judgement = judge(&reader.timeline);
+        run.store_timeline(reader.timeline, judgement.clone())?;
+        report_rate_limit(run, &judgement, &symptom)?;
+        let text = symptom + &evidence(run, &reader.left[0], op);
         let failure = Failure::liveness("unreadable", waited, &text).shown_by(op);
         return Err(of_operation(failure, run, &reader.left[0]).into());
     }
@@ -94,6 +100,9 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
 fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Reader> {
     let reads = vec![run.workload().final_reads(); run.plan().system.recovery.passes].concat();
     let (now, mut readers) = (run.now(), BTreeMap::new());
+    let timeout = run.baseline().recovery_timeout;
+    // With very many keys, reads go on long after the timeout. A single key may then need a failover.
+    let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
     let nodes: Vec<NodeId> = run.nodes().iter().copied().filter(|node| !killed.contains(node)).collect();
     for node in nodes {
         let is_served =
@@ -101,6 +110,8 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
         let left: VecDeque<Invocation> = reads.iter().filter(is_served).cloned().collect();
         if !left.is_empty() {
             let fallback = run.baseline().fallback(node);
+            let mut timeline = Timeline::new(run.calm_from(), limits);
+            timeline.require(Signal::FinalReads(node), Tally::default());
             readers.insert(
                 run.new_client(node),
                 Reader {
@@ -111,6 +122,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
                     due: Some(now),
                     last_ok: now,
                     failed: None,
+                    timeline,
                     behind: None,
                 },
             );

@@ -4,7 +4,6 @@
 //! The warm-up learns the [`Baseline`], and the system's [`Recovery`](rashomon_core::Recovery) sets the
 //! limits. A check keeps no state in the run, so it can also take place in the middle of one.
 
-pub(super) mod backlog;
 pub(super) mod selectors;
 mod warm_up;
 mod reach;
@@ -15,26 +14,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, NodeId, Op, Roles, Time, Value};
+use rashomon_core::recovery::{Doubt, Judgement};
+use rashomon_core::{Cause, Fallback, NodeId, Op, Recovery, Time, Value};
 
 use super::record::failure::node_of;
-use super::{Failure, Interpreter, Load, Report, Step, TICK, names};
+use super::{Failure, Halt, Interpreter, Load, Report, Step, TICK, names};
 use crate::plan::Plan;
 pub(super) use final_reads::final_reads;
 use selectors::Selectors;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
-use writes::{Writes, await_write};
+use writes::Writes;
+pub(super) use writes::await_write;
 
 /// Timeout for recovery invariants, pending requests and membership changes: several times the longest
 /// timeout of a system whose options are within their ranges.
 pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 /// The default timeout is at least this multiple of the time that the first start took.
 const FIRST_STARTS: u32 = 2;
+/// Explains a failure that has [`Doubt::RateLimit`].
+pub(super) const RATE_LIMIT: &str = "A rate limit may explain that, since the replies had status 429. If the program has one, \
+    raise it for the test or lower the --rate. Otherwise this is a bug";
 
 /// What the system has shown that it can do. A healthy system still does it.
 pub(crate) struct Baseline {
     /// How long the system may take to recover.
     pub(super) recovery_timeout: Duration,
+    /// How long the warm-up waits for a first success.
+    pub(super) warm_up_timeout: Duration,
     /// When the latest first start began.
     pub(super) first_start: Time,
     pub(super) writes: Writes,
@@ -44,12 +50,20 @@ pub(crate) struct Baseline {
 }
 
 impl Baseline {
-    pub(super) fn new(plan: &Plan, roles: &Roles) -> Baseline {
-        let (recovery_timeout, writes) = (plan.system.recovery.timeout, Writes::new(plan, roles));
+    pub(super) fn new(plan: &Plan) -> Baseline {
+        let recovery_timeout = plan.system.recovery.timeout;
+        let warm_up_timeout = match plan.system.kind.program() {
+            // No fault has opened a circuit breaker yet, so a wrong system file can be reported sooner.
+            Some(program) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
+                program.start_timeout.max(Recovery::PROGRAM.timeout)
+            }
+            _ => recovery_timeout,
+        };
         Baseline {
             recovery_timeout,
+            warm_up_timeout,
             first_start: Time::ZERO,
-            writes,
+            writes: Writes::new(plan),
             selectors: Selectors::default(),
             fallbacks: BTreeMap::new(),
         }
@@ -80,10 +94,7 @@ pub(super) fn check<'a>(
     check_recovery(run, Duration::ZERO, &[])?;
     let reads = reads?;
     after_reads(run)?;
-    let write = writes.map_or(Ok(""), |load| await_write(run, load))?;
-    if let Some(load) = writes {
-        run.with_load(load.clone(), Interpreter::await_backlog)?;
-    }
+    let write = run.check_at_end(writes)?;
     await_answers(run, run.plan().system.deadline(RECOVERY))?;
     if !run.plan().has_clients() {
         return Ok("every node runs".to_owned());
@@ -119,6 +130,13 @@ pub(super) fn await_answers(run: &mut Interpreter<'_>, timeout: Duration) -> Ste
     Ok(())
 }
 
+/// Ends a check without a violation if a rate limit may explain its failure.
+fn report_rate_limit(run: &mut Interpreter<'_>, judgement: &Judgement, symptom: &str) -> Step {
+    let Judgement::NoEvidence(_, Doubt::RateLimit) = judgement else { return Ok(()) };
+    run.report(Report::Problem(Cause::Inconclusive, format!("inconclusive: {symptom}. {RATE_LIMIT}")));
+    Err(Halt::Reported)
+}
+
 pub(super) fn request_line(run: &Interpreter<'_>, invocation: &Invocation) -> String {
     let request = Value::Object(run.workload().request(invocation).body);
     let form = if run.plan().value_size().is_some() { ", with values as strings (`value-size`)" } else { "" };
@@ -132,7 +150,7 @@ pub(super) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) 
     format!(
         "\n{}\nerror:   {}{output}",
         request_line(run, invocation),
-        op.error.as_deref().unwrap_or_default()
+        op.error.as_deref().unwrap_or("the node did not execute the request")
     )
 }
 

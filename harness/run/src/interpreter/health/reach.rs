@@ -70,7 +70,7 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
 }
 
 fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
-    let (end, mut is_first) = (run.now() + run.baseline().recovery_timeout, true);
+    let (end, mut is_first) = (run.now() + run.baseline().warm_up_timeout, true);
     loop {
         run.invoke(thread, request.clone(), Fallback::Always)?;
         let op = await_open(run)?.pop().expect("one operation was open").op;

@@ -90,7 +90,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
         if crate::custom::of(run.plan()).is_some() { Vec::new() } else { run.workload().final_reads() };
     let Some(read) = reads.into_iter().find(is_suitable) else { return Ok(()) };
     let (body, start) = (run.workload().request(&read).body, run.now());
-    let (timeout, mut has_warned) = (run.baseline().recovery_timeout, false);
+    let (timeout, mut has_warned) = (run.baseline().warm_up_timeout, false);
     while !run.record().has_failed {
         let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
         clients::decode_values(run.plan(), &mut outcome);

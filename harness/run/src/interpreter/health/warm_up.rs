@@ -31,9 +31,9 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     if let Some((program, _)) = crate::custom::of(run.plan()).filter(|(_, workload)| !workload.has_rules()) {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
-    let timeout = run.baseline().recovery_timeout;
+    let timeout = run.baseline().warm_up_timeout;
     let (end, mut pause, mut last) = (run.now() + timeout, MAX_PAUSE / 64, String::new());
-    while run.baseline().writes.nodes.is_empty()
+    while !run.baseline().writes.has_any()
         && (run.baseline().writes.is_tried || run.record().totals.ok < READS)
         && run.record().checks.is_empty()
         && !run.record().has_failed
@@ -62,7 +62,7 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
 
 /// Waits until the empty cluster serves. Unlike the usual warm-up, this stores nothing.
 pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
-    let end = run.now() + run.baseline().recovery_timeout;
+    let end = run.now() + run.baseline().warm_up_timeout;
     let workload = run.workload();
     let read = workload.final_reads().first().map(|read| workload.request(read).body);
     while let Some(body) = read.clone().filter(|_| run.now() < end && run.record().crashed.is_empty()) {

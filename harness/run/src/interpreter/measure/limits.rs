@@ -25,7 +25,10 @@ pub(crate) fn check(
         let (found, allowed) =
             (format!("{} {}", metric.label(), metric.show(reading)), metric.show(Reading::time(limit)));
         // A recovery that the next fault cut short is in time if service returned despite that fault.
-        let is_in_time = |recovery: &Recovery| recovery.served_after.is_some_and(|time| time <= limit);
+        let is_in_time = |recovery: &Recovery| {
+            let mut ends = seen.recoveries.iter().filter_map(|later| later.recovered);
+            ends.any(|end| (recovery.healed..=recovery.healed + limit).contains(&end))
+        };
         if reading.value > Reading::time(limit).value {
             let text = format!("{found}, above the limit of {allowed}");
             let deadline = Deadline::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
@@ -36,7 +39,7 @@ pub(crate) fn check(
             )?;
         } else if !reading.lower_bound {
             reporter.conclude(world, name, Ok(format!("{found}, within the limit of {allowed}")))?;
-        } else if metric == Metric::Recovery && seen.recoveries().iter().all(is_in_time) {
+        } else if metric == Metric::Recovery && seen.recoveries.iter().all(is_in_time) {
             reporter.conclude(
                 world,
                 name,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage};
-use rashomon_results::measurement::{Observations, Request, stall};
+use rashomon_results::measurement::{Observations, Recovery, Request, stall};
 use rashomon_workloads::Workload;
 
 use super::Completed;
@@ -21,7 +21,7 @@ use returns::Returns;
 
 /// The longest time under load before the steady state.
 pub(super) const MAX_WARM_UP: Duration = Duration::from_secs(10);
-/// For how long a system must serve clients, with all nodes ready, before the measurement ends.
+/// For how long the measurement goes on after the recovery.
 pub(super) const CALM: Duration = Duration::from_secs(1);
 /// Extra measurement time after a link fault. A node may disturb the others only once it has reconnected.
 pub(super) const RECONNECT: Duration = Duration::from_secs(2);
@@ -39,8 +39,7 @@ pub(super) struct Meter {
     active: BTreeMap<FaultId, (usize, Vec<NodeId>)>,
     pub(super) returns: Returns,
     leader_changes: Option<u64>,
-    /// The first and the last success since the last stall.
-    served: (Time, Time),
+    last_ok: Time,
     /// Whether the last write that ended has not succeeded. Mismatches are ignored.
     writes_fail: bool,
     /// Whether the last completed read did not succeed.
@@ -60,14 +59,20 @@ impl Meter {
     }
 
     /// `unsent` is when the first request that was not sent was due.
-    pub(super) fn finish(self, end: Time, unsent: Option<Time>, used: Usage) -> Observations {
-        Observations { end, unsent, returns: self.returns.finish(), memory: used.memory, ..self.seen }
+    pub(super) fn finish(
+        self,
+        end: Time,
+        unsent: Option<Time>,
+        used: Usage,
+        recoveries: Vec<Recovery>,
+    ) -> Observations {
+        Observations { end, unsent, recoveries, memory: used.memory, ..self.seen }
     }
 
     /// Records which node has executed an operation.
-    pub(super) fn observe_node(&mut self, completed: &Completed, workload: &dyn Workload, now: Time) {
+    pub(super) fn observe_node(&mut self, completed: &Completed, workload: &dyn Workload) {
         let Completed { open, answered: Some(node), .. } = completed else { return };
-        self.returns.served(*node, now);
+        self.returns.served(*node);
         if self.seen.faults.is_empty() {
             self.returns.learn(open.first, *node);
         }
@@ -99,9 +104,7 @@ impl Meter {
             *fail = !request.is_ok;
         }
         if request.is_ok {
-            let (first, last) = self.served;
-            self.served =
-                (if op.time.since(last) > stall(self.seen.rate) { op.time } else { first }, op.time);
+            self.last_ok = op.time;
         }
     }
 
@@ -118,7 +121,7 @@ impl Meter {
             }
             FaultCommand::Heal { id } => {
                 if let Some((position, nodes)) = self.active.remove(id) {
-                    self.returns.expect(&nodes, before.time);
+                    self.returns.expect(&nodes);
                     self.seen.faults[position].1 = Some(after.time);
                 }
             }
@@ -135,16 +138,13 @@ impl Meter {
         }
     }
 
-    /// Whether reads and writes have succeeded for a while after `since` and until just now, and none is
-    /// stuck.
-    pub(super) fn is_calm(&self, since: Time, now: Time) -> bool {
-        let (first, last) = self.served;
+    /// Whether a request has just succeeded, and none is stuck. A measurement that ends now has no open outage.
+    pub(super) fn is_serving(&self, now: Time) -> bool {
         let is_recent =
             |position: &usize| now.since(self.seen.requests[*position].sent) < stall(self.seen.rate);
-        last.since(first.max(since)) >= CALM
-            && !self.writes_fail
+        !self.writes_fail
             && !self.reads_fail
-            && now.since(last) < Duration::from_millis(1)
+            && now.since(self.last_ok) < Duration::from_millis(1)
             && self.open.values().all(is_recent)
     }
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Call, Fallback, NodeId, Outcome, Roles, Time, World};
-use rashomon_results::measurement::NodeReturn;
 
 use crate::interpreter::clients::pool::ClientPool;
 use crate::interpreter::health::Baseline;
@@ -20,9 +19,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(crate) struct Returns {
-    done: Vec<NodeReturn>,
-    /// The nodes that are not back yet, and when their faults ended.
-    pending: Vec<(NodeId, Time)>,
+    /// The nodes that are not back yet.
+    pending: BTreeSet<NodeId>,
     /// The nodes that executed requests before the first fault, the number of these requests, and how many of
     /// them were sent to another node first.
     servers: BTreeSet<NodeId>,
@@ -41,12 +39,12 @@ struct Reader {
 }
 
 impl Returns {
-    pub(crate) fn expect(&mut self, nodes: &[NodeId], healed: Time) {
-        self.pending.extend(nodes.iter().map(|node| (*node, healed)));
+    pub(crate) fn expect(&mut self, nodes: &[NodeId]) {
+        self.pending.extend(nodes);
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.pending.is_empty()
+    pub(crate) fn is_pending(&self, node: NodeId) -> bool {
+        self.pending.contains(&node)
     }
 
     /// Records a request before the first fault.
@@ -56,9 +54,8 @@ impl Returns {
         self.referred += u64::from(first != executed_by);
     }
 
-    pub(crate) fn served(&mut self, node: NodeId, now: Time) {
-        let back = self.pending.extract_if(.., |(other, _)| *other == node);
-        self.done.extend(back.map(|(_, healed)| NodeReturn { node, healed, served: Some(now) }));
+    pub(crate) fn served(&mut self, node: NodeId) {
+        self.pending.remove(&node);
     }
 
     /// Checks the nodes whose return the workload would not show.
@@ -72,7 +69,7 @@ impl Returns {
         let now = world.now();
         let all_execute =
             self.referred * 10 < self.executed && self.servers.len() >= world.nodes().len().min(2);
-        for (node, _) in self.pending.clone() {
+        for node in self.pending.clone() {
             if all_execute && self.servers.contains(&node) || !world.ready().contains(&node) {
                 continue;
             }
@@ -81,7 +78,7 @@ impl Returns {
             let Some(read) =
                 self.read.as_ref().filter(|_| nodes.contains(&node) && fallback != Fallback::Always)
             else {
-                self.served(node, now);
+                self.served(node);
                 continue;
             };
             let reader = self.readers.entry(node).or_insert_with(|| Reader {
@@ -108,14 +105,8 @@ impl Returns {
         if let Some((&node, reader)) = self.readers.iter_mut().find(|(_, reader)| reader.process == process) {
             reader.due = now + PAUSE;
             if matches!(outcome, Outcome::Ok(..)) {
-                self.served(node, now);
+                self.served(node);
             }
         }
-    }
-
-    pub(crate) fn finish(self) -> Vec<NodeReturn> {
-        let pending =
-            self.pending.into_iter().map(|(node, healed)| NodeReturn { node, healed, served: None });
-        self.done.into_iter().chain(pending).collect()
     }
 }

@@ -4,11 +4,10 @@
 //! [`both_sides`](crate::Plan::both_sides), half of them stay on the side of their own node. And each node
 //! has a *reader*, which reads back from that node the writes that another node has just acknowledged.
 
-mod error_rate;
 pub(super) mod events;
 pub(super) mod invariants;
 mod leader;
-pub(super) mod recovery;
+pub(super) mod outages;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -11,10 +11,10 @@ use rashomon_core::{
     Anomaly, AnyProbe, Assertion, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity,
     Value, Verdict, Violation,
 };
-use rashomon_results::measurement::{Measurement, NodeReturn};
+use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::{
-    Coverage, Ended, ErrorTally, HistoryWriter, Note, NoteKind, PointCoverage, ScheduleEntry, ScheduleWriter,
-    SeenControl, StoreError, Totals,
+    Coverage, Ended, ErrorTally, HistoryWriter, JudgedTimeline, Note, NoteKind, PointCoverage,
+    RecoveryWriter, ScheduleEntry, ScheduleWriter, SeenControl, StoreError, Totals,
 };
 
 use super::{MAX_KEPT, TICK};
@@ -30,6 +30,14 @@ pub trait Sink {
     fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError>;
     /// Records a probe. The default ignores it.
     fn probe(&mut self, _at: Time, _node: NodeId, _probe: &AnyProbe) {}
+    /// Whether [`Sink::recovery`] keeps anything. If not, a run takes only the samples that its verdict needs.
+    fn stores_recoveries(&self) -> bool {
+        false
+    }
+    /// Writes the samples of a recovery. The default ignores them.
+    fn recovery(&mut self, _timeline: &JudgedTimeline) -> Result<(), StoreError> {
+        Ok(())
+    }
     /// Writes everything that is still buffered.
     fn flush(&mut self) -> Result<(), StoreError>;
 }
@@ -76,6 +84,8 @@ pub struct Files {
     pub history: HistoryWriter,
     /// `schedule.jsonl`.
     pub schedule: ScheduleWriter,
+    /// `recovery.jsonl`.
+    pub recovery: RecoveryWriter,
     /// The probes from which `state.json` is built at the end.
     pub state: StateRecorder,
 }
@@ -87,6 +97,14 @@ impl Sink for Files {
 
     fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError> {
         self.schedule.write(entry)
+    }
+
+    fn stores_recoveries(&self) -> bool {
+        true
+    }
+
+    fn recovery(&mut self, timeline: &JudgedTimeline) -> Result<(), StoreError> {
+        self.recovery.write(timeline)
     }
 
     fn probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
@@ -118,7 +136,8 @@ pub struct Record {
     /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
     /// operation.
     pub(crate) closing: Option<[Late; 2]>,
-    /// The operations from the end of the warm-up to the time limit, and the writes among them.
+    /// The operations from the end of the warm-up to the time limit, and the writes among them. Failures that
+    /// a recovery check covers are left out.
     pub(crate) operations: Work,
     pub(crate) writes: Work,
     /// The number of messages between nodes, if it is known.
@@ -137,8 +156,8 @@ pub struct Record {
     pub totals: Totals,
     /// The measurement, if the plan requests one.
     pub measurement: Option<Box<Measurement>>,
-    /// When the nodes of each fault served again, in a measured run.
-    pub(crate) returns: Vec<NodeReturn>,
+    /// When the system recovered from each fault.
+    pub(crate) recoveries: Vec<Recovery>,
     /// The names of the operations that were writes.
     pub(crate) write_operations: Vec<String>,
     /// What each requested kind of fault did.
@@ -190,7 +209,7 @@ impl Record {
             points: PointCoverage::default(),
             silent: Vec::new(),
             measurement: None,
-            returns: Vec::new(),
+            recoveries: Vec::new(),
             write_operations: Vec::new(),
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),
@@ -240,13 +259,10 @@ impl Record {
     }
 
     /// Counts an operation that has ended between the warm-up and the time limit.
-    pub(super) fn count_work(&mut self, op: &Op, is_write: bool, is_answered: bool) {
+    pub(super) fn count_work(&mut self, is_write: bool, is_answered: bool) {
         self.operations.count(is_answered);
         if is_write {
             self.writes.count(is_answered);
-            if !self.write_operations.contains(&op.f) {
-                self.write_operations.push(op.f.clone());
-            }
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::{Cause, Kind, NodeId, Op, Time};
 
 use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, Watcher};
@@ -97,18 +98,29 @@ pub(super) fn await_service(run: &mut Interpreter<'_>, after: &str) -> Step {
 }
 
 /// Runs the clients until they have been served for `duration`. Service must begin within `grace`.
+///
+/// A scenario tolerates no error at all, so each round of this length is one sample.
 pub(super) fn await_service_for(
     run: &mut Interpreter<'_>,
     duration: Duration,
     grace: Duration,
     after: &str,
 ) -> Step {
-    let recovered = run.calm_from() + grace;
+    let timeout = run.calm_from().since(run.now()) + grace;
+    let mut timeline =
+        Timeline::new(run.now(), Limits { min_failure: Duration::ZERO, ..Limits::new(timeout) });
+    timeline.require(Signal::Scenario, Tally::default());
     loop {
-        let is_last = run.now() >= recovered;
-        match expect_service(run, duration, &[], &format!("more than {grace:?} after {after}")) {
-            Err(Halt::Failed(_)) if !is_last => {}
-            result => return result,
+        let start = run.now();
+        let result = expect_service(run, duration, &[], &format!("more than {grace:?} after {after}"));
+        if !matches!(result, Ok(()) | Err(Halt::Failed(_))) {
+            return result;
+        }
+        timeline.add(&Signal::Scenario, start..run.now(), SampleResult::of(result.is_ok()));
+        let judgement = judge(&timeline);
+        if !matches!(judgement, Judgement::Pending(_)) {
+            run.store_timeline(timeline, judgement)?;
+            return result;
         }
     }
 }

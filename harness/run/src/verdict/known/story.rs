@@ -132,11 +132,10 @@ impl Triage<'_> {
         (!sentences.is_empty()).then(|| sentences.concat() + advice + tcp)
     }
 
-    /// Names a request that has not succeeded since the last suspect, not even in the final check.
+    /// Names a request that has not succeeded since the last suspect.
     fn lasting_failure(&self, all: &[&Occurrence], suspects: &[&InjectedFault]) -> Option<String> {
         let since = suspects.iter().map(|fault| fault.until).max()?;
-        let is_final = |found: &&&Occurrence| matches!(&*found.anomaly.name, "unreadable" | "unwritable");
-        let anomaly = &all.iter().find(is_final)?.anomaly;
+        let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
         let (operation, request): (String, String) =
             (detail(anomaly, "operation")?, detail(anomaly, "request")?);
         let mut later = self.history.ops().iter().rev().take_while(|op| op.time > since);

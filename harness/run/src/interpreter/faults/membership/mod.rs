@@ -155,7 +155,7 @@ impl Membership {
         let open = self.open.remove(position);
         let node = open.change.node();
         self.next_try = now + RETRY;
-        self.error = if let Outcome::Info(reason) = outcome { Some(reason.clone()) } else { None };
+        self.error = if let Outcome::Info(reason) = outcome { Some(reason.text.clone()) } else { None };
         match outcome {
             Outcome::Ok(..) => {
                 self.known.insert(node, Some(matches!(open.change, MembershipChange::Add(_))));

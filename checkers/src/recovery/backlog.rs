@@ -1,0 +1,23 @@
+//! Acknowledged work must become visible. A long queue needs time, so only a lack of progress is a failure.
+
+use super::{SampleResult, Series, State, Timeline, new_outage};
+
+pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
+    let limit = timeline.limits.timeout.saturating_add(timeline.limits.settle);
+    let mut caught_up = None;
+    let mut is_behind = true;
+    for sample in series.samples.iter().filter(|sample| sample.end >= timeline.healed) {
+        let last_progress = sample.start.max(timeline.healed);
+        is_behind = sample.result != SampleResult::Ok;
+        if !is_behind {
+            // Some work is always under way, so a later backlog is no relapse.
+            caught_up.get_or_insert(sample.end);
+        } else if sample.end.since(last_progress) >= limit {
+            return State::Missed(new_outage(series, last_progress));
+        }
+    }
+    match caught_up {
+        Some(time) if !is_behind => State::Working(time),
+        _ => State::Open(new_outage(series, timeline.healed)),
+    }
+}

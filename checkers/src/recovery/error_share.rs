@@ -1,0 +1,151 @@
+//! Errors must be no more frequent than before the first fault.
+//!
+//! The *window* is the later half of the samples since the service came back. It grows while errors go on, so
+//! a system that stays broken cannot pass with a lucky series. It reaches back at most
+//! [`min_failure`](super::Limits::min_failure), so old successes do not hide a relapse.
+
+use rashomon_core::Time;
+
+use super::{
+    CHANCE, Outage, Sample, SampleResult, Series, Signal, State, Tally, Timeline, allowed_share, is_overdue,
+    new_outage,
+};
+
+/// The window of `verify` once an attempt has failed.
+const VERIFY_WINDOW: u64 = 10;
+/// A slow system has enough samples if they fill one in this many places of the window.
+const SLOW_DIVISOR: u64 = 4;
+
+/// The time during which the window has had too many errors.
+struct BadPeriod {
+    outage: Outage,
+    /// The highest number of errors so far beyond the allowed share. Later errors that stay below this peak
+    /// are as rare as before the fault.
+    peak_excess: f64,
+}
+
+pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
+    let start = if series.signal == Signal::Verify { timeline.healed } else { service_start(timeline) };
+    let samples: Vec<&Sample> = (series.samples.iter())
+        .filter(|sample| sample.start >= start)
+        .skip_while(|sample| sample.result != SampleResult::Ok)
+        .collect();
+    let Some(first) = samples.first() else { return State::Open(new_outage(series, timeline.healed)) };
+    let size = window_size(timeline, series);
+    let allowed = allowed_share(series.baseline);
+
+    let mut window = Window::default();
+    let mut bad: Option<BadPeriod> = None;
+    let mut working_since = timeline.healed;
+    for (position, sample) in samples.iter().enumerate() {
+        window.advance(&samples[..=position], size, sample.end - timeline.limits.min_failure);
+        if window.results.share() <= allowed {
+            bad = None;
+            continue;
+        }
+        let period = bad
+            .get_or_insert_with(|| BadPeriod { outage: new_outage(series, sample.start), peak_excess: 0.0 });
+        period.outage.results.add(sample.result, sample.count);
+        let results = period.outage.results;
+        let excess = results.errors as f64 - allowed * results.total as f64;
+        if excess > period.peak_excess && differs_beyond_chance(series.baseline, results) {
+            if is_overdue(timeline, &period.outage, sample.start) {
+                return State::Missed(period.outage.clone());
+            }
+            working_since = samples.get(position + 1).unwrap_or(sample).end;
+        }
+        period.peak_excess = period.peak_excess.max(excess);
+    }
+    match bad {
+        Some(period) => State::Open(period.outage),
+        None if has_enough_samples(timeline, series, first.start, window.seen) => {
+            State::Working(working_since)
+        }
+        None => State::Open(new_outage(series, first.start)),
+    }
+}
+
+/// When the last node or operation that was down after the fault came back. Until then, errors are expected.
+pub(super) fn service_start(timeline: &Timeline) -> Time {
+    let back = |series: &Series| {
+        let mut samples = series.samples.iter().filter(|sample| sample.start >= timeline.healed);
+        if !samples.next()?.result.is_error() {
+            return None;
+        }
+        samples.find(|sample| sample.result == SampleResult::Ok).map(|sample| sample.start)
+    };
+    (timeline.series.iter())
+        .filter(|series| series.signal.is_of_requests() || matches!(series.signal, Signal::Ready(_)))
+        .filter_map(back)
+        .fold(timeline.healed, Time::max)
+}
+
+/// The smallest number of results in the window.
+fn window_size(timeline: &Timeline, series: &Series) -> u64 {
+    let has_error = series.samples.iter().any(|sample| sample.result.is_error());
+    match series.signal {
+        Signal::Verify if has_error => VERIFY_WINDOW,
+        Signal::Verify => 1,
+        _ => timeline.limits.window,
+    }
+}
+
+/// Whether `count` results from the time `first` on show the share of errors.
+fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: u64) -> bool {
+    let size = window_size(timeline, series);
+    let elapsed = timeline.until.since(first);
+    let is_slow = elapsed >= timeline.limits.sampling_time;
+    // A workload may send hardly any requests, but `verify` can always be repeated.
+    let is_out_of_requests = series.signal == Signal::Requests
+        && (timeline.is_closed || is_slow && elapsed >= timeline.limits.timeout);
+    count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests
+}
+
+/// The latest samples.
+#[derive(Default)]
+struct Window {
+    /// The position of its oldest sample.
+    oldest: usize,
+    results: Tally,
+    /// The number of results so far, with those that have left the window.
+    seen: u64,
+}
+
+impl Window {
+    /// Takes in the last of `samples`. Then drops samples of the earlier half, and those that ended before
+    /// `horizon`, as long as `size` results remain.
+    fn advance(&mut self, samples: &[&Sample], size: u64, horizon: Time) {
+        let [earlier @ .., newest] = samples else { return };
+        self.results.add(newest.result, newest.count);
+        self.seen += u64::from(newest.count);
+        for oldest in &earlier[self.oldest..] {
+            let remaining = self.results.total - u64::from(oldest.count);
+            let is_old = remaining >= self.seen / 2 || oldest.end < horizon;
+            if remaining < size || !is_old {
+                break;
+            }
+            self.oldest += 1;
+            self.results.total = remaining;
+            if oldest.result.is_error() {
+                self.results.errors -= u64::from(oldest.count);
+            }
+        }
+    }
+}
+
+/// Whether two different error rates explain the results far better than a common one: a likelihood-ratio
+/// test. A program that always fails 3% of its requests may well have had a baseline without errors.
+fn differs_beyond_chance(before: Tally, after: Tally) -> bool {
+    let together = Tally {
+        total: before.total.saturating_add(after.total),
+        errors: before.errors.saturating_add(after.errors),
+    };
+    log_likelihood(together) - log_likelihood(before) - log_likelihood(after) < CHANCE.ln()
+}
+
+/// The logarithm of the probability of these results, at their own error rate.
+fn log_likelihood(results: Tally) -> f64 {
+    let counts = [results.errors, results.total.saturating_sub(results.errors)];
+    let term = |count: u64| count as f64 * (count as f64 / results.total as f64).ln();
+    counts.into_iter().filter(|count| *count > 0).map(term).sum()
+}

@@ -1,0 +1,128 @@
+//! Decides whether a system has recovered from a fault: whether it is as good as before the first one.
+//!
+//! [`judge`] is a pure function of a [`Timeline`]. A run gathers the samples, and asks this function between
+//! trials, at its end, and for every time of recovery that it reports. The rules are:
+//!
+//! - Each signal works again, and keeps working (`streaks`).
+//! - Errors of requests and of `verify` are no more frequent than before (`error_share`).
+//! - Acknowledged work becomes visible (`backlog`).
+//!
+//! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
+//! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
+//!
+//! ```
+//! use std::time::Duration;
+//! use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
+//!
+//! let time = |seconds| Duration::from_secs(seconds).into();
+//! let mut timeline = Timeline::new(time(0), Limits::new(Duration::from_secs(90)));
+//! timeline.require(Signal::Requests, Tally { total: 100, errors: 0 });
+//! for second in 0..100 {
+//!     timeline.add(&Signal::Requests, time(second)..time(second), SampleResult::of(second >= 60));
+//! }
+//! assert_eq!(judge(&timeline), Judgement::At(time(60)));
+//! ```
+
+mod streaks;
+mod error_share;
+mod backlog;
+
+#[cfg(test)]
+mod tests;
+
+use rashomon_core::Time;
+pub use rashomon_core::recovery::{
+    Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,
+};
+
+/// The share of errors may be this multiple of the baseline's, plus [`ERROR_MARGIN`].
+const ERROR_FACTOR: f64 = 1.5;
+const ERROR_MARGIN: f64 = 0.02;
+/// Errors count against a system only if they are less likely than this to be chance.
+const CHANCE: f64 = 0.001;
+/// A run waits for a decision for this multiple of the timeout.
+const MAX_TIMEOUTS: u32 = 2;
+
+/// What one rule says about one signal.
+enum State {
+    /// The signal has worked since this time.
+    Working(Time),
+    /// It fails, or lacks samples.
+    Open(Outage),
+    Missed(Outage),
+}
+
+/// Judges the whole time since the faults of a timeline have ended, so a relapse counts.
+pub fn judge(timeline: &Timeline) -> Judgement {
+    let judgement = apply_rules(timeline);
+    let Some(outage) = judgement.outage() else { return judgement };
+    // A rate limit may explain a failure if the signal would pass without the requests that were throttled.
+    let mut unlimited = timeline.clone();
+    for sample in unlimited.series.iter_mut().flat_map(|series| &mut series.samples) {
+        if sample.result == SampleResult::Throttled {
+            sample.result = SampleResult::Ok;
+        }
+    }
+    match apply_rules(&unlimited) {
+        Judgement::At(_) | Judgement::Pending(_) => Judgement::NoEvidence(outage.clone(), Doubt::RateLimit),
+        failure => failure,
+    }
+}
+
+fn apply_rules(timeline: &Timeline) -> Judgement {
+    let mut recovered = timeline.healed;
+    let mut first_open = None;
+    for series in &timeline.series {
+        let states = match series.signal {
+            Signal::Backlog | Signal::BacklogAt(_) => vec![backlog::judge(timeline, series)],
+            Signal::Requests | Signal::Verify => {
+                vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
+            }
+            _ => vec![streaks::judge(timeline, series)],
+        };
+        for state in states {
+            match state {
+                State::Working(since) => recovered = recovered.max(since),
+                State::Open(outage) => first_open = first_open.or(Some((series, outage))),
+                State::Missed(outage) => return Judgement::Missed(outage),
+            }
+        }
+    }
+    match first_open {
+        None => Judgement::At(recovered),
+        Some((series, outage)) if has_waited_enough(timeline, series, &outage) => {
+            Judgement::NoEvidence(outage, Doubt::Undecided)
+        }
+        Some((_, outage)) => Judgement::Pending(outage.signal),
+    }
+}
+
+fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &Outage) -> bool {
+    let Some(awaited) = timeline.awaited else { return false };
+    let Limits { timeout, settle, sampling_time, .. } = timeline.limits;
+    let limit = timeout.saturating_add(settle).max(sampling_time).saturating_mul(MAX_TIMEOUTS);
+    let end = awaited.max(outage.since) + limit;
+    if series.signal == Signal::Verify {
+        // One attempt may take minutes, so attempts go on for as long as they pass.
+        return series.samples.last().is_some_and(|last| last.result.is_error() && last.start >= end);
+    }
+    timeline.until >= end
+}
+
+/// The highest share of errors that is as good as the baseline's.
+fn allowed_share(baseline: Tally) -> f64 {
+    baseline.share() * ERROR_FACTOR + ERROR_MARGIN
+}
+
+/// Whether an outage that still lasts at this time has lasted too long.
+fn is_overdue(timeline: &Timeline, outage: &Outage, at: Time) -> bool {
+    let mut deadline = timeline.healed + timeline.limits.timeout;
+    if outage.signal == Signal::Verify {
+        deadline = deadline + timeline.limits.settle;
+    }
+    at >= deadline && at.since(outage.since) >= timeline.limits.min_failure
+}
+
+fn new_outage(series: &Series, since: Time) -> Outage {
+    Outage { signal: series.signal.clone(), since, results: Tally::default() }
+}

@@ -1,0 +1,79 @@
+//! A signal must work again after the fault, and then not fail many times in a row.
+
+use super::{
+    CHANCE, Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage,
+};
+
+pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
+    let healed = timeline.healed;
+    let mut working_since = healed;
+    let mut has_worked = false;
+    let mut streak: Option<Outage> = None;
+    for sample in series.samples.iter().filter(|sample| sample.end >= healed) {
+        let start = sample.start.max(healed);
+        if sample.result == SampleResult::Ok && !has_worked {
+            // A request may block until the system is back, instead of failing.
+            let blocked = new_outage(series, start);
+            if series.signal.is_of_requests()
+                && !is_overdue(timeline, &new_outage(series, healed), start)
+                && is_overdue(timeline, &blocked, sample.end)
+            {
+                return State::Missed(blocked);
+            }
+        }
+        if sample.start < healed {
+            // This request met the fault. It only shows for how long its client had to wait.
+            if !has_worked {
+                working_since = working_since.max(sample.end);
+            }
+            continue;
+        }
+        match sample.result {
+            SampleResult::Ok => {
+                if streak.take().is_some_and(|streak| !has_worked || is_beyond_chance(series, &streak)) {
+                    working_since = sample.end;
+                } else if !has_worked {
+                    // The time until the workload sent this request is not the system's.
+                    working_since = working_since.max(healed + sample.end.since(sample.start));
+                }
+                has_worked = true;
+            }
+            SampleResult::Declined if has_worked => {}
+            SampleResult::Declined | SampleResult::Error | SampleResult::Throttled => {
+                let streak = streak.get_or_insert_with(|| new_outage(series, sample.start));
+                streak.results.add(SampleResult::Error, sample.count);
+                if is_overdue(timeline, streak, sample.start) && is_beyond_chance(series, streak) {
+                    return State::Missed(streak.clone());
+                }
+            }
+        }
+    }
+    match streak {
+        Some(streak) if !has_worked || is_beyond_chance(series, &streak) => State::Open(streak),
+        None if !has_worked && needs_sample(timeline, &series.signal) => {
+            State::Open(new_outage(series, healed))
+        }
+        _ => State::Working(working_since),
+    }
+}
+
+/// Whether a system that is as good as before would hardly have so many errors in a row. Only requests may
+/// fail by chance.
+fn is_beyond_chance(series: &Series, streak: &Outage) -> bool {
+    // Even if most requests failed before the fault, some must succeed.
+    let share = allowed_share(series.baseline).min(series.baseline.share().midpoint(1.0));
+    !series.signal.is_of_requests() || share.powf(streak.results.errors as f64) < CHANCE
+}
+
+/// Whether a signal without any sample keeps the recovery open.
+fn needs_sample(timeline: &Timeline, signal: &Signal) -> bool {
+    match signal {
+        // A workload may send an operation rarely, or only at its start.
+        Signal::Operation(_) | Signal::OperationAt(..) | Signal::Writes => {
+            !timeline.is_closed
+                && timeline.until
+                    < super::error_share::service_start(timeline) + timeline.limits.sampling_time
+        }
+        _ => true,
+    }
+}

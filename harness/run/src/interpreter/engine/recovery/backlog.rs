@@ -1,0 +1,175 @@
+//! Samples acknowledged work that is not visible yet, such as the jobs in a queue.
+//!
+//! Under load some work is always under way. So a system has caught up when it shows all work up to the first
+//! write after the fault. A check then stops the clients, and waits for the rest.
+
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
+use rashomon_core::generator::Invocation;
+use rashomon_core::{Fallback, NodeId, Time, Value};
+
+use super::{Interpreter, POLL};
+use crate::interpreter::{Completed, Fallible};
+
+/// The pause between two reads of a key grows from the first of these to the second.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct BacklogReader {
+    pub(super) clients: ClientState,
+    /// When the first write after the fault was acknowledged.
+    first_write: Option<Time>,
+    thread: Option<usize>,
+    /// When the last read was sent, and that read.
+    last_read: Option<(Time, Invocation)>,
+    /// Whether the run has stopped waiting for some work, and leaves it to the checkers.
+    pub(super) has_missing_work: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum ClientState {
+    #[default]
+    Running,
+    /// The backlog has stood still for the timeout, and now gets its `settle` time without new work.
+    Settling,
+    /// A check waits until the backlog is empty.
+    Stopped,
+}
+
+impl BacklogReader {
+    /// Lets clients go on.
+    pub(super) fn release(&mut self) {
+        self.clients = ClientState::Running;
+    }
+}
+
+impl Interpreter<'_> {
+    /// Whether clients must send no new work.
+    pub(crate) fn holds_clients(&self) -> bool {
+        self.recovery.backlog.clients != ClientState::Running
+    }
+
+    /// Whether some acknowledged work is not visible yet.
+    pub(crate) fn has_backlog(&mut self) -> bool {
+        self.workload.inner_mut().backlog().is_some_and(|backlog| !backlog.is_empty())
+    }
+
+    /// How long a final read is repeated while it is behind.
+    pub(crate) fn catch_up_time(&self) -> Duration {
+        // A new finding needs no second wait.
+        let has_waited = self.recovery.backlog.has_missing_work && self.reporter.known.is_empty();
+        if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
+    }
+
+    /// Prepares for a new timeline. Returns whether that must watch a backlog.
+    pub(super) fn reset_backlog(&mut self) -> bool {
+        let Some(backlog) = self.workload.inner_mut().backlog() else { return false };
+        backlog.set_canary(Vec::new());
+        // Missing work is a finding already, and new work behind it would be a second one.
+        !(self.recovery.backlog.has_missing_work && self.load.is_unrecorded)
+    }
+
+    /// Requires each node that serves reads itself to show the latest write, if that is newer than the fault.
+    pub(super) fn choose_canary(&mut self) {
+        let (Some(timeline), Some(backlog)) =
+            (&mut self.recovery.timeline, self.workload.inner_mut().backlog())
+        else {
+            return;
+        };
+        if backlog.canary().is_some()
+            || backlog.newest() <= Some(timeline.healed)
+            || timeline.series(&Signal::Backlog).is_none()
+        {
+            return;
+        }
+        let mut nodes = self.nodes.clone();
+        nodes.retain(|node| self.baseline.fallback(*node) == Fallback::Never);
+        let now = self.world.now();
+        for &node in &nodes {
+            timeline.require(Signal::BacklogAt(node), Tally::default());
+            timeline.add(&Signal::BacklogAt(node), now..now, SampleResult::Error);
+        }
+        backlog.set_canary(nodes);
+    }
+
+    /// Records whether the system is behind, and reads the work that is overdue.
+    pub(super) fn sample_backlog(&mut self) -> Fallible {
+        let (Some(timeline), Some(backlog)) =
+            (&mut self.recovery.timeline, self.workload.inner_mut().backlog())
+        else {
+            return Ok(());
+        };
+        let now = self.world.now();
+        let healed = timeline.healed;
+        let reader = &mut self.recovery.backlog;
+        let has_first_write = reader.first_write > Some(healed);
+        if !has_first_write && backlog.newest() > Some(healed) {
+            reader.first_write = backlog.newest();
+            self.choose_canary();
+            return self.sample_backlog();
+        }
+        let is_stopped = reader.clients == ClientState::Stopped;
+        let progress = backlog.oldest().map_or(now, |oldest| oldest.max(healed).max(backlog.progress()));
+        let is_behind = backlog.oldest().is_some_and(|oldest| {
+            let is_old = !has_first_write || Some(oldest) <= reader.first_write;
+            is_stopped || is_old || now.since(progress) >= timeline.limits.min_failure
+        });
+        if !is_stopped {
+            // Requests that still fail must go on, since they are the better evidence.
+let is_serving = self.recovery.judgement == Some(Judgement::Pending(Signal::Backlog));
+let is_overdue = is_serving && now.since(progress) >= timeline.limits.timeout;
+            reader.clients = if is_overdue { ClientState::Settling } else { ClientState::Running };
+        }
+        for &node in &self.nodes {
+            if backlog.canary().is_none_or(|canary| !canary.nodes.contains(&node)) {
+                timeline.add(&Signal::BacklogAt(node), now..now, SampleResult::Ok);
+            }
+        }
+
+        let pause = (now.since(timeline.awaited.unwrap_or(healed)) / 8).clamp(MIN_PAUSE, MAX_PAUSE);
+        let mut due = None;
+        if is_behind && let Some((last_read, key)) = backlog.next_read() {
+            // Only reads of all waiting keys show that there was no progress.
+            timeline.add(&Signal::Backlog, progress..last_read.max(progress), SampleResult::Error);
+            due = (now >= last_read + pause).then(|| (key.cloned(), None));
+        } else if has_first_write || is_stopped {
+            timeline.add(&Signal::Backlog, now..now, SampleResult::Ok);
+        }
+        if let Some(canary) = backlog.canary().filter(|canary| canary.shown.is_some()) {
+            due = due.or(Some((canary.key.clone(), Some(canary.nodes[0]))));
+        }
+        due.map_or(Ok(()), |(key, node)| self.read_backlog(key, node, pause))
+    }
+
+    /// Reads a key at this node, or else at any node. A node is asked again only after `pause`.
+    fn read_backlog(&mut self, key: Option<String>, node: Option<NodeId>, pause: Duration) -> Fallible {
+        let now = self.now();
+        let read =
+            Invocation { f: self.workload().backlog_operation().into(), key, value: Value::Null, node };
+        let reader = &mut self.recovery.backlog;
+        let thread = *reader.thread.get_or_insert_with(|| self.pool.add_thread(self.nodes[0]));
+        // A key whose read has failed is still the next one.
+        let pause = if node.is_some() { pause } else { POLL };
+        let is_too_soon =
+            reader.last_read.as_ref().is_some_and(|(at, last)| *last == read && now < *at + pause);
+        if is_too_soon || self.pool.is_busy(thread) {
+            return Ok(());
+        }
+        reader.last_read = Some((now, read.clone()));
+        self.call(thread, read, if node.is_some() { Fallback::Never } else { Fallback::Always })
+    }
+
+    /// Records a read that has not found the canary at its node.
+    pub(super) fn sample_canary(&mut self, completed: &Completed) {
+        if self.recovery.backlog.thread == Some(completed.open.thread)
+            && let Some(node) = completed.open.invocation.node
+            && let Some(canary) = self.workload.inner_mut().backlog().and_then(|backlog| backlog.canary())
+            && let Some(shown) = canary.shown
+            && canary.nodes.contains(&node)
+        {
+            self.sample(Signal::BacklogAt(node), shown..completed.op.time, completed.error());
+        }
+    }
+}

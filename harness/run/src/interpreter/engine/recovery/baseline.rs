@@ -1,0 +1,119 @@
+//! How well each signal worked before the first fault.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
+use rashomon_results::{Note, NoteKind};
+
+use super::{Interpreter, POLL, Stage};
+use crate::interpreter::clients::mean_interval;
+use crate::interpreter::{Report, Step, until};
+
+/// The number of requests before the first fault.
+const REQUESTS: u64 = 100;
+/// A slow system has a smaller baseline. It gets as long as the run's time limit, within these bounds.
+const MIN_TIME: Duration = Duration::from_secs(5);
+const MAX_TIME: Duration = Duration::from_secs(15);
+/// Each node must execute an operation if at most one in this many requests has failed or was passed on.
+const MAX_PASSED_ON: u64 = 10;
+
+#[derive(Debug, Default)]
+pub(super) struct SignalBaseline(BTreeMap<Signal, Tally>);
+
+impl SignalBaseline {
+    pub(super) fn add(&mut self, signal: Signal, result: SampleResult) {
+        self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
+    }
+
+    fn of(&self, signal: &Signal) -> Tally {
+        self.0.get(signal).copied().unwrap_or_default()
+    }
+
+    /// The signals that have worked, and so must work after a fault.
+    pub(super) fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
+        self.0.iter().map(|(signal, results)| (signal, *results)).filter(|(signal, results)| match signal {
+            Signal::OperationAt(name, _) => self.is_executed_everywhere(name),
+            _ => has_worked(*results),
+        })
+    }
+
+    /// Whether the nodes execute an operation themselves. If only a leader or the owner of a key does, any
+    /// node may pass it on after a fault.
+    fn is_executed_everywhere(&self, operation: &str) -> bool {
+        let by_node: Vec<Tally> = (self.0.iter())
+            .filter(|(signal, _)| matches!(signal, Signal::OperationAt(name, _) if name == operation))
+            .map(|(_, results)| *results)
+            .collect();
+        let total: u64 = by_node.iter().map(|results| results.total).sum();
+        let errors: u64 = by_node.iter().map(|results| results.errors).sum();
+        by_node.len() > 1 && by_node.into_iter().all(has_worked) && errors.max(1) * MAX_PASSED_ON <= total
+    }
+}
+
+fn has_worked(results: Tally) -> bool {
+    results.errors < results.total
+}
+
+impl Interpreter<'_> {
+    /// Begins the baseline, and delays the first fault until it has enough samples.
+    pub(crate) fn gather_baseline(&mut self) -> Step {
+        let is_reported = self.plan.measure.is_some() || self.history.sink().stores_recoveries();
+        if self.enforces_recovery() || is_reported && !self.is_by_hand {
+            self.recovery.stage = Stage::Baseline;
+        }
+        if !self.enforces_recovery() {
+            return Ok(());
+        }
+        // The work on a user's input must not be done before the first fault.
+        if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
+            let is_enough = &mut until(|run| run.recovery.baseline.of(&Signal::Requests).total >= REQUESTS);
+self.workload.set_mean(mean_interval(self.plan));
+            self.run_clients(self.plan.time_limit.clamp(MIN_TIME, MAX_TIME), is_enough)?;
+            self.drain(&mut ())?;
+        }
+        self.gather_health_checks()
+    }
+
+    /// Waits until each health check has passed once more since its node got ready.
+    fn gather_health_checks(&mut self) -> Step {
+        let end = self.now() + MIN_TIME;
+        for node in self.world.check_health() {
+            let signal = Signal::Health(node);
+            while !has_worked(self.recovery.baseline.of(&signal)) && self.world.check_health().contains(&node)
+            {
+                if self.recovery.baseline.of(&signal).errors > 0 && self.now() >= end {
+                    let text =
+                        format!("the {signal} fails before any fault, so a recovery does not require it");
+                    self.report(Report::Note(Note::new(NoteKind::Scope, text)));
+                    break;
+                }
+                self.wait(POLL)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_node_must_execute_an_operation_only_if_all_nodes_did() {
+        // For each node: the requests that it was sent, and those that it passed on.
+        let required = |nodes: &[(u64, u64)]| {
+            let signals = (1..).zip(nodes).map(|(node, &(total, errors))| {
+                (Signal::OperationAt("write".into(), NodeId(node)), Tally { total, errors })
+            });
+            SignalBaseline(signals.collect()).required().count()
+        };
+        assert_eq!(required(&[(10, 0), (10, 1), (10, 0)]), 3);
+        assert_eq!(required(&[(30, 0), (1, 1)]), 0, "a leader");
+        assert_eq!(required(&[(30, 0)]), 0, "only the leader was asked");
+        assert_eq!(required(&[(10, 5), (10, 4)]), 0, "shards");
+        assert_eq!(required(&[(1, 0), (1, 0)]), 0, "too few requests");
+    }
+}

@@ -1,0 +1,229 @@
+//! The checks that wait for a judgement: between trials, after the last fault, and at the end of a run.
+
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
+use rashomon_core::{TestCommand, Time};
+
+use super::backlog::ClientState;
+use super::{Interpreter, POLL, Requests, Stage, Status};
+use crate::interpreter::engine::suite::WARM_UP_PASSES;
+use crate::interpreter::{Halt, Load, Report, Step, health};
+use crate::nemesis::ClosedLoop;
+
+/// The mean time between two requests of a check that needs only one success of each operation.
+const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
+/// A check that takes longer than this says what it waits for.
+const NOTICE_AFTER: Duration = Duration::from_secs(10);
+/// After a check has emptied the backlog, the next fault waits for so many open writes, but no longer than
+/// [`REFILL_TIME`]. Otherwise no fault would hit an open job.
+const REFILL: usize = 3;
+const REFILL_TIME: Duration = Duration::from_millis(600);
+
+/// Whether a check includes the command `verify`, if the system has one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verify {
+    Run,
+    Skip,
+}
+
+impl Interpreter<'_> {
+    /// Checks the recovery if a closed loop waits for that. The next trial begins only if the check passes.
+    pub(crate) fn check_between_trials(&mut self) -> Step {
+        let is_due = self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint);
+        if !is_due || self.recovery.is_checking || self.faults.is_stopped() {
+            return Ok(());
+        }
+        self.while_checking(|run| {
+            run.check_under_load()?;
+            if run.faults.has_none_left() {
+                return Ok(());
+            }
+            run.reporter.record.checkpoints.push(run.world.now());
+            run.resume_load()?;
+            let end = run.now() + REFILL_TIME;
+            while run.now() < end
+                && run.workload.inner_mut().backlog().is_some_and(|backlog| backlog.len() < REFILL)
+            {
+                run.run_clients(POLL, &mut ())?;
+            }
+            if !run.faults.has_none_left() {
+                run.faults.scheduler.pass_checkpoint(run.world.now());
+            }
+            Ok(())
+        })
+    }
+
+    /// Completes the recovery that is under way at the time limit.
+    ///
+    /// If a script still has an active fault, the final reads come first, since new writes could hide a loss.
+    /// The check at the end of the run then does this work.
+    pub(crate) fn check_after_last_fault(&mut self) -> Step {
+        let has_trials = self.faults.scheduler.closed_loop().is_some();
+        if !self.is_after_first_fault()
+            || self.recovery.timeline.is_none()
+            || self.is_exhausted
+            || self.faults.has_none_left()
+            || !has_trials && self.faults.quiet_since().is_none()
+        {
+            return Ok(());
+        }
+        self.faults.stop();
+        self.faults.breakpoints.replace(Vec::new(), self.world)?;
+        self.heal_all()?;
+        self.while_checking(Self::check_under_load)
+    }
+
+    fn check_under_load(&mut self) -> Step {
+        let is_first = self.recovery.stage == Stage::Baseline;
+        if self.recovery.timeline.is_none() {
+            // The first fault must not get the blame for what fails already.
+            self.open_timeline(if is_first { Requests::OneOfEach } else { Requests::Window })?;
+        }
+        // A measurement needs an even load, so it has `verify` only at the end.
+        self.await_judgement(if is_first || self.meter.is_some() { Verify::Skip } else { Verify::Run })
+    }
+
+    /// Waits until acknowledged work is visible, or will not become so. Fails if final reads would mistake
+    /// the backlog for a loss.
+    pub(crate) fn await_backlog(&mut self) -> Step {
+        if self.has_backlog() && !self.has_given_up() && self.recovery.status != Status::Undecided {
+            self.open_timeline(Requests::None)?;
+            self.while_checking(|run| run.await_judgement(Verify::Skip))?;
+            self.close_timeline()?;
+            self.drain(&mut ())?;
+        }
+        if self.has_backlog() { Err(Halt::Reported) } else { Ok(()) }
+    }
+
+    /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure
+    /// that may be known, the system gets more time, so that the remaining checks take place.
+    pub(crate) fn has_given_up(&self) -> bool {
+        let may_be_known = !self.reporter.known.is_empty() && !self.reporter.observer.has_violation();
+        self.recovery.status == Status::Failed && (!may_be_known || self.recovery.has_dropped_trials)
+    }
+
+    /// The check after the final reads. Clients run under `load`, if the workload has more to send. Returns
+    /// the end of a sentence about new writes.
+    pub(crate) fn check_at_end(&mut self, load: Option<&Load>) -> Step<&'static str> {
+        if self.has_given_up() || self.recovery.status == Status::Undecided {
+            return Err(Halt::Reported);
+        }
+        let requests = match self.recovery.status {
+            _ if load.is_none() || !self.enforces_recovery() => Requests::None,
+            Status::Recovered => Requests::OneOfEach,
+            Status::Unchecked | Status::Undecided | Status::Failed => Requests::Window,
+        };
+        let mut has_written = false;
+        if let (Requests::None, Some(load)) = (requests, load) {
+            has_written = health::await_write(self, load)?;
+        }
+        if requests != Requests::None || self.plan.system.kind.is_program() {
+            let interval = (requests == Requests::OneOfEach).then_some(BRIEF_INTERVAL);
+            self.with_load(Load { interval, is_unrecorded: true, ..Load::default() }, |run| {
+                run.open_timeline(requests)?;
+                run.while_checking(|run| run.await_judgement(Verify::Run))?;
+                run.drain(&mut ())?;
+                let timeline = run.recovery.timeline.as_ref().ok_or(Halt::Reported)?;
+                has_written |=
+                    timeline.series(&Signal::Writes).is_some_and(|series| !series.samples.is_empty());
+                Ok(run.close_timeline()?)
+            })?;
+        }
+        Ok(match crate::custom::of(self.plan) {
+            _ if !has_written => "",
+            Some(_) => ", and a new write was answered",
+            None => ", and a new write",
+        })
+    }
+
+    fn while_checking(&mut self, steps: impl FnOnce(&mut Self) -> Step) -> Step {
+        assert!(!self.recovery.is_checking, "checks are not nested");
+        self.recovery.is_checking = true;
+        let result = steps(self);
+        self.recovery.is_checking = false;
+        result
+    }
+
+    /// Gathers samples until the current timeline shows a recovery, or has ended with a failure.
+    fn await_judgement(&mut self, verify: Verify) -> Step {
+        let result = self.gather_samples(verify);
+        self.recovery.backlog.release();
+        if let Some(timeline) = &mut self.recovery.timeline {
+            timeline.awaited = None;
+            if result.is_ok() && (timeline.series(&Signal::Requests).is_some() || verify == Verify::Run) {
+                self.recovery.status = Status::Recovered;
+            }
+        }
+        result
+    }
+
+    /// Clients run until the nodes serve as before. Then they stop, the backlog drains, and `verify` runs.
+    fn gather_samples(&mut self, verify: Verify) -> Step {
+        let mut needs_verify = verify == Verify::Run && self.plan.test_command(TestCommand::Verify).is_some();
+        let mut served_since = None;
+let mut notice_due = self.now() + NOTICE_AFTER;
+        self.restart_wait();
+        loop {
+            if self.check_nodes().is_err() {
+                return Err(Halt::Reported);
+            }
+            let Some(timeline) = &self.recovery.timeline else { return Ok(()) };
+            let has_requests = timeline.series(&Signal::Requests).is_some();
+            let is_stopped = self.recovery.backlog.clients == ClientState::Stopped;
+            let pending = match &self.recovery.judgement {
+                Some(Judgement::At(_)) => None,
+                Some(Judgement::Pending(signal)) => Some(signal.clone()),
+                _ => Some(Signal::Requests),
+            };
+            if has_requests && pending.as_ref().is_some_and(|signal| *signal < Signal::Backlog) {
+                served_since = None;
+                if is_stopped {
+                    self.recovery.backlog.release();
+                }
+            } else if has_requests
+                && self.pool.has_open_request(timeline.healed..*served_since.get_or_insert(self.world.now()))
+            {
+                // Requests that hang are counted last, so the samples look better than they are.
+            } else if !is_stopped && self.meter.is_none() {
+                self.recovery.backlog.clients = ClientState::Stopped;
+                self.choose_canary();
+                self.sample_backlog()?;
+                self.restart_wait();
+                self.judge_recovery()?;
+                continue;
+            } else if pending == Some(Signal::Verify) || pending.is_none() && needs_verify {
+                if std::mem::take(&mut needs_verify) {
+                    self.restart_wait();
+                }
+                self.sample_verify()?;
+                continue;
+            } else if pending.is_none() {
+                return Ok(());
+            }
+            if let Some(signal) = pending && self.now() >= notice_due {
+notice_due = Time::MAX;
+let timeout = self.baseline.recovery_timeout;
+self.report(Report::Warning(format!("not recovered yet: {signal}; the timeout is {timeout:?}")));
+}
+self.run_clients(POLL, &mut ())?;
+}}
+
+    /// Gives the next part of a check its own time.
+    fn restart_wait(&mut self) {
+        self.recovery.judgement = None;
+        self.recovery.judgement_due = Time::ZERO;
+        if let Some(timeline) = &mut self.recovery.timeline {
+            timeline.awaited = Some(self.world.now());
+        }
+    }
+
+    fn sample_verify(&mut self) -> Step {
+        let (started, has_passed) = self.verify_once()?;
+        if let Some(timeline) = &mut self.recovery.timeline {
+            timeline.require(Signal::Verify, Tally { total: WARM_UP_PASSES, errors: 0 });
+            timeline.add(&Signal::Verify, started..started, SampleResult::of(has_passed));
+        }
+        Ok(self.judge_recovery()?)
+    }
+}

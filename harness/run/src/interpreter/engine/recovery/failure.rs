@@ -1,0 +1,175 @@
+//! Reports a recovery that was missed or stays undecided, and ends the trials.
+
+use rashomon_checkers::recovery::{Doubt, Judgement, Outage, Signal, Tally, Timeline};
+use rashomon_core::{Cause, Problem};
+use rashomon_results::counted;
+
+use super::{Interpreter, LastError, Status};
+use crate::interpreter::Failure;
+use crate::interpreter::engine::suite;
+use crate::interpreter::health::{RATE_LIMIT, evidence, of_operation};
+use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
+use crate::verdict::Deadline;
+
+/// The anomalies that checkers report for missing work.
+const LOSSES: [&str; 3] = ["lost-element", "lost-record", "unfinished-job"];
+
+impl Interpreter<'_> {
+    pub(super) fn report_recovery(&mut self, timeline: &Timeline, judgement: &Judgement) {
+        let Some(outage) = judgement.outage() else { return };
+        // Once a node has crashed, other failures follow from that.
+        if self.check_nodes().is_err() {
+            return;
+        }
+        if outage.signal == Signal::Backlog && self.is_work_missing(timeline, judgement) {
+            return self.leave_work_to_checkers();
+        }
+        // Another restart could repair the system, and hide the failure.
+        if self.faults.scheduler.end_trials() {
+            self.recovery.has_dropped_trials =
+                self.plan.kinds().len() > 1 || self.plan.system.roles.len() > 1;
+        }
+        let symptom = self.symptom(timeline, outage);
+        if let Some(fault) = self.faults.active_mild_fault() {
+            let text = format!("inconclusive: `{fault}` was still active, and {symptom}");
+            return self.reporter.problem(Cause::Inconclusive, &text);
+        }
+        self.recovery.status = Status::Failed;
+        match judgement {
+            Judgement::NoEvidence(_, Doubt::RateLimit) => {
+                self.reporter.problem(Cause::Inconclusive, &format!("inconclusive: {symptom}. {RATE_LIMIT}"));
+            }
+            Judgement::NoEvidence(_, Doubt::Undecided) => {
+                self.recovery.status = Status::Undecided;
+                self.report_undecided(timeline, outage, &symptom);
+            }
+            _ if outage.signal == Signal::Verify && self.suite.has_skipped_tests => {
+                let text = format!("inconclusive: `verify` {} any more", suite::SKIPPED);
+                self.reporter.problem(Cause::Inconclusive, &text);
+            }
+            _ => self.report_missed(timeline, outage, &symptom),
+        }
+    }
+
+    /// Says how a signal has failed.
+    fn symptom(&mut self, timeline: &Timeline, Outage { signal, since, results }: &Outage) -> String {
+        let seconds = format!("{:.0} s", timeline.until.since(*since).as_secs_f64());
+        match signal {
+            Signal::Ready(node) => format!("{node} was not ready for {seconds}"),
+            Signal::Health(node) => format!("{node} failed its own health check for {seconds}"),
+            Signal::Backlog => {
+                format!(
+                    "no work was done for {seconds} (`settle` plus `recovery-timeout`), and {} never became visible",
+                    self.waiting_writes()
+                )
+            }
+            Signal::BacklogAt(node) => {
+                format!(
+                    "for {seconds} (`settle` plus `recovery-timeout`), {node} did not show a write that other nodes showed"
+                )
+            }
+            _ if results.errors < results.total => {
+                let what = if *signal == Signal::Verify { "runs of `verify`" } else { "requests" };
+                let Tally { total, errors } =
+                    timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
+                format!(
+                    "{} of {} {what} failed in {seconds}, and {errors} of {total} before the first fault",
+                    results.errors, results.total
+                )
+            }
+            Signal::Verify => format!("`verify` kept failing for {seconds} (`recovery-timeout`)"),
+            Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),
+            Signal::OperationAt(name, node) => format!("{node} executed no `{name}` for {seconds}"),
+            Signal::Writes => format!("no write succeeded for {seconds}"),
+            Signal::Requests | Signal::FinalReads(_) | Signal::Scenario => {
+                format!("no request succeeded for {seconds}")
+            }
+        }
+    }
+
+    fn report_missed(&mut self, timeline: &Timeline, outage: &Outage, symptom: &str) {
+        let waited = timeline.until.since(outage.since);
+        let timeout = timeline.limits.timeout;
+        let late =
+            format!("the system did not recover within {timeout:?}{}: {symptom}", timeout_key(self.plan));
+        let slow = |evidence: &str| Failure::liveness("slow-recovery", waited, &format!("{late}{evidence}"));
+        let mut failure = match (&outage.signal, self.recovery.last_errors.get(&outage.signal)) {
+            (Signal::Verify, _) => return self.report_failed_verify(symptom, waited),
+            (Signal::Backlog | Signal::BacklogAt(_), _) => Failure::liveness("no-progress", waited, symptom),
+            (Signal::Ready(node), _) => {
+                let text = format!("{late}{}", self.world.last_output(*node));
+                Failure::late("not-ready", Deadline::Start(timeout), waited, &text)
+            }
+            (Signal::Health(node), Some(LastError::HealthCheck(reason))) => {
+                slow(&format!("\nerror:   {reason}{}", self.world.last_output(*node)))
+            }
+            (_, Some(LastError::Request(request))) => {
+                let (invocation, op) = &**request;
+                let mut failure = slow(&evidence(self, invocation, op));
+failure.anomaly.details.insert("asked".to_owned(), op.node.clone().into());
+                if outage.results.errors < outage.results.total {
+                    failure
+                } else {
+                    of_operation(failure, self, invocation)
+                }
+            }
+            _ => slow(""),
+        };
+        if let Signal::Ready(node) | Signal::Health(node) | Signal::BacklogAt(node) = outage.signal {
+            failure.anomaly.details.insert("node".to_owned(), node.to_string().into());
+        }
+        self.fail(RECOVERY_CHECK, failure);
+    }
+
+    fn report_undecided(&mut self, timeline: &Timeline, outage: &Outage, symptom: &str) {
+        if outage.signal == Signal::Backlog {
+            let seconds = timeline.until.since(timeline.awaited.unwrap_or(outage.since)).as_secs();
+            let text = format!(
+                "the backlog still had {} after {seconds} s without new work, and was shrinking; lower the --rate",
+                self.waiting_writes()
+            );
+            self.reporter.problem(Cause::Budget, &text);
+        } else {
+            let text = format!(
+                "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out chance"
+            );
+            self.reporter.problem(Cause::Inconclusive, &text);
+        }
+    }
+
+    fn waiting_writes(&mut self) -> String {
+        let count = self.workload.inner_mut().backlog().map_or(0, |backlog| backlog.len());
+        counted(count as u64, "acknowledged write", "acknowledged writes")
+    }
+
+    /// Whether some work does not appear, although nothing shows that the system has stopped or is slow.
+    fn is_work_missing(&mut self, timeline: &Timeline, judgement: &Judgement) -> bool {
+        let Some(backlog) = self.workload.inner_mut().backlog() else { return false };
+        match judgement {
+            Judgement::Missed(_) => {
+                !backlog.has_only_waiting_since(self.faults.calm_since().unwrap_or_default())
+            }
+            _ => timeline.until > backlog.progress() + timeline.limits.timeout + timeline.limits.settle,
+        }
+    }
+
+    /// Stops waiting for the backlog. The final reads show whether that work is lost.
+    fn leave_work_to_checkers(&mut self) {
+        if self.load.is_unrecorded {
+            let text =
+                format!("inconclusive: {} after the final reads did not appear", self.waiting_writes());
+            self.reporter.problem(Cause::Inconclusive, &text);
+        }
+        if let Some(backlog) = self.workload.inner_mut().backlog() {
+            backlog.forget();
+        }
+        self.recovery.backlog.has_missing_work = true;
+        // Another fault could bring the work back. But a known loss must not end the trials.
+        let may_be_known =
+            self.reporter.known.iter().any(|entry| LOSSES.iter().any(|name| entry.names(name)));
+        if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
+            let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
+            self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Gathers the samples that the [recovery checker](rashomon_checkers::recovery) needs, and acts on its
+//! judgement. Nothing here decides whether a system has recovered.
+//!
+//! Before the first fault, samples go into the baseline, which selects the signals that must work later. Each
+//! fault then begins a [`Timeline`], which is judged regularly and stored when it ends. A *check* waits for the
+//! judgement, however little time the run has left.
+
+mod baseline;
+mod samples;
+mod backlog;
+mod check;
+mod failure;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Judgement, Limits, Signal, Tally, Timeline, judge};
+use rashomon_core::generator::Invocation;
+use rashomon_core::{FaultId, Op, Time};
+use rashomon_results::JudgedTimeline;
+use rashomon_results::measurement::Recovery;
+
+use super::Interpreter;
+use crate::interpreter::Fallible;
+use backlog::BacklogReader;
+use baseline::SignalBaseline;
+
+/// The shortest time between two judgements.
+const POLL: Duration = Duration::from_millis(20);
+/// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by this.
+const AGE_PER_PAUSE: u32 = 100;
+
+#[derive(Default)]
+pub(super) struct RecoveryState {
+    stage: Stage,
+    baseline: SignalBaseline,
+    timeline: Option<Timeline>,
+    /// The latest judgement of that timeline, and when the next is due.
+    judgement: Option<Judgement>,
+    judgement_due: Time,
+    /// The latest error of each signal, as evidence for a report.
+    last_errors: BTreeMap<Signal, LastError>,
+    backlog: BacklogReader,
+    /// Whether a check is waiting for the judgement.
+    is_checking: bool,
+    pub(super) status: Status,
+    /// Whether a failed recovery has kept other faults or services from having their trials.
+    pub(super) has_dropped_trials: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// Faults begin no timeline: those of the first start, of a shell and of scenarios.
+    #[default]
+    Off,
+    Baseline,
+    Faults,
+}
+
+/// What is known about the recovery from the latest fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Status {
+    /// A check has passed, or there was no fault.
+    #[default]
+    Recovered,
+    Unchecked,
+    /// A check has given up, which is recorded.
+    Undecided,
+    /// A signal has failed for the whole timeout, which is recorded.
+    Failed,
+}
+
+enum LastError {
+    Request(Box<(Invocation, Op)>),
+    HealthCheck(String),
+}
+
+/// What a timeline needs to see of the workload's requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Requests {
+    /// Enough of them to show the share of errors.
+    Window,
+    /// One success of each operation. That is enough if no fault has come since the last check.
+    OneOfEach,
+    /// Clients send nothing.
+    None,
+}
+
+impl Interpreter<'_> {
+    /// Whether the system must recover from each fault. Timed faults of a reference system come with extreme
+    /// loads and latencies, so only its scenarios and the end of its run have deadlines.
+    pub(super) fn enforces_recovery(&self) -> bool {
+        !self.is_by_hand
+            && (self.plan.system.kind.is_black_box() || self.plan.nemesis.closed_loop().is_some())
+    }
+
+    /// Whether a failed request is now a matter of a recovery check.
+    pub(super) fn is_after_first_fault(&self) -> bool {
+        self.recovery.stage == Stage::Faults && self.enforces_recovery()
+    }
+
+    /// Begins the timeline of a fault that is about to be injected, unless another fault is still active.
+    pub(super) fn observe_injection(&mut self, id: FaultId) -> Fallible {
+        if self.recovery.stage == Stage::Off {
+            return Ok(());
+        }
+        self.recovery.stage = Stage::Faults;
+        if self.recovery.timeline.as_ref().is_none_or(|timeline| timeline.healed <= self.now()) {
+            self.open_timeline(Requests::Window)?;
+        }
+        self.recovery.timeline.as_mut().expect("a timeline is open").faults.push(id);
+        self.recovery.status = Status::Unchecked;
+        Ok(())
+    }
+
+    /// Ends the timeline of the plan's last fault.
+    pub(super) fn stop_observing_faults(&mut self) -> Fallible {
+        self.recovery.stage = Stage::Off;
+        self.close_timeline()
+    }
+
+    /// Replaces the current timeline by an empty one with the signals that must work.
+    fn open_timeline(&mut self, requests: Requests) -> Fallible {
+        self.close_timeline()?;
+        let mut limits =
+            Limits { settle: self.plan.system.settle, ..Limits::new(self.baseline.recovery_timeout) };
+        if requests == Requests::OneOfEach {
+            limits.window = 1;
+        }
+        let mut timeline = Timeline::new(self.now(), limits);
+        for (signal, baseline) in self.recovery.baseline.required() {
+            if requests != Requests::None || !signal.is_of_requests() {
+                timeline.require(signal.clone(), baseline);
+            }
+        }
+        for node in &self.nodes {
+            timeline.require(Signal::Ready(*node), Tally::default());
+        }
+        if requests != Requests::None && self.plan.has_clients() {
+            timeline.require(Signal::Requests, Tally::default());
+            if self.baseline.writes.has_any() {
+                timeline.require(Signal::Writes, Tally::default());
+            }
+        }
+        if self.reset_backlog() {
+            timeline.require(Signal::Backlog, Tally::default());
+        }
+        self.recovery.timeline = Some(timeline);
+        self.recovery.judgement_due = Time::ZERO;
+        Ok(())
+    }
+
+    /// Takes the samples that are due, and judges them from time to time. A failed recovery ends its timeline.
+    pub(super) fn watch_recovery(&mut self) -> Fallible {
+        if self.check_nodes().is_err() {
+            // A node stays down, so no check can pass any more.
+            self.faults.scheduler.end_trials();
+        }
+        let now = self.now();
+        let Some(timeline) = self.recovery.timeline.as_ref().filter(|timeline| timeline.healed <= now) else {
+            return Ok(());
+        };
+        let pause = POLL.max(now.since(timeline.healed) / AGE_PER_PAUSE);
+        self.sample_backlog()?;
+        if now >= self.recovery.judgement_due {
+            self.recovery.judgement_due = now + pause;
+            self.world.check_health();
+            self.judge_recovery()?;
+        }
+        Ok(())
+    }
+
+    fn judge_recovery(&mut self) -> Fallible {
+        self.sample_nodes();
+        self.recovery.judgement = self.recovery.timeline.as_ref().map(judge);
+        if let Some(judgement) = self.recovery.judgement.take_if(|judgement| judgement.outage().is_some()) {
+            self.end_timeline(judgement)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the recovery from the latest fault is still open, or the system has worked for less than `time`.
+    pub(super) fn is_recovering(&self, time: Duration) -> bool {
+        match self.recovery.judgement {
+            Some(Judgement::At(since)) => self.now() < since + time,
+            _ => self.recovery.timeline.is_some(),
+        }
+    }
+
+    /// Judges the current timeline for the last time.
+    pub(super) fn close_timeline(&mut self) -> Fallible {
+        self.sample_nodes();
+        let Some(timeline) = &mut self.recovery.timeline else { return Ok(()) };
+        timeline.is_closed = true;
+        let judgement = judge(timeline);
+        self.end_timeline(judgement)
+    }
+
+    /// Records the judgement of the current timeline, and stores its samples.
+    fn end_timeline(&mut self, judgement: Judgement) -> Fallible {
+        let timeline = self.recovery.timeline.take().expect("a timeline was judged");
+        self.recovery.judgement = None;
+        self.recovery.backlog.release();
+        if timeline.healed >= timeline.until {
+            return Ok(());
+        }
+        if !timeline.faults.is_empty() {
+            self.reporter.record.recoveries.push(Recovery {
+                faults: timeline.faults.clone(),
+                healed: timeline.healed,
+                recovered: if let Judgement::At(time) = judgement { Some(time) } else { None },
+                until: timeline.until,
+            });
+        }
+        if self.enforces_recovery() || self.recovery.is_checking {
+            self.report_recovery(&timeline, &judgement);
+        }
+        self.recovery.last_errors.clear();
+        self.store_timeline(timeline, judgement)
+    }
+
+    /// Adds a timeline to the files of the run.
+    pub(crate) fn store_timeline(&mut self, timeline: Timeline, judgement: Judgement) -> Fallible {
+        Ok(self.history.sink().recovery(&JudgedTimeline { judgement, timeline })?)
+    }
+}

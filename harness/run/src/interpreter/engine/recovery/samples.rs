@@ -1,0 +1,106 @@
+//! Turns requests, health checks and the readiness of nodes into samples.
+
+use std::ops::Range;
+
+use rashomon_checkers::recovery::{SampleResult, Signal};
+use rashomon_core::{NodeId, ReasonKind, Time};
+
+use super::{Interpreter, LastError, Stage};
+use crate::interpreter::Completed;
+use crate::{custom, registry};
+
+impl Interpreter<'_> {
+    pub(crate) fn sample_request(&mut self, completed: &Completed) {
+        let Completed { open, op, answered, is_write, is_success, .. } = completed;
+        let is_learning = self.recovery.stage == Stage::Baseline && self.record().totals.ok > 0;
+        if !is_learning && self.recovery.timeline.is_none() {
+            return;
+        }
+        // The harness's own reads would change the mix of requests, and so the share of errors.
+        if open.thread >= self.pool.concurrency() {
+            return self.sample_canary(completed);
+        }
+        let result = if self.is_answer(completed) { SampleResult::Ok } else { completed.error() };
+        let is_passed_on = answered.is_some_and(|node| node != open.first);
+        let mut samples =
+            vec![(Signal::Requests, result), (Signal::Operation(open.invocation.f.clone()), result)];
+        // An abort does not say which node has answered.
+        if answered.is_some() || result.is_error() {
+            let signal = Signal::OperationAt(open.invocation.f.clone(), open.first);
+            samples.push((signal, if is_passed_on { SampleResult::Error } else { result }));
+        }
+        if *is_write {
+            // A lock may stay taken for long, so only the last check needs more than a mismatch: it tries new
+            // keys. The rules of a custom workload may forbid all further writes.
+            let is_executed = *is_success
+                || answered.is_some() && !self.load.is_unrecorded
+                || completed.failure == Some(ReasonKind::Declined) && custom::has_rules(self.plan);
+            let is_declined = result == SampleResult::Ok && !is_executed;
+            samples.push((Signal::Writes, if is_declined { SampleResult::Declined } else { result }));
+        }
+        for (signal, result) in samples {
+            if result != SampleResult::Ok && self.enforces_recovery() {
+                let request = Box::new((open.invocation.clone(), op.clone()));
+                self.recovery.last_errors.insert(signal.clone(), LastError::Request(request));
+            }
+            self.sample(signal, open.invoked..op.time, result);
+        }
+    }
+
+    /// Whether a healthy system may end a request in this way.
+    fn is_answer(&self, completed: &Completed) -> bool {
+        match completed.failure {
+            None => completed.answered.is_some(),
+            Some(ReasonKind::Declined) => true,
+            // Adapters also use this code for a full disk or a status 500 that the file lists in `fail`.
+            Some(ReasonKind::Aborted) => {
+                !self.plan.system.kind.is_program()
+                    || custom::has_rules(self.plan)
+                    || registry::has_transactions(&self.plan.workload)
+            }
+            Some(ReasonKind::Unavailable | ReasonKind::Throttled) => false,
+        }
+    }
+
+    pub(crate) fn sample_health(&mut self, node: NodeId, started: Time, result: Result<(), String>) {
+        self.sample(Signal::Health(node), started..started, SampleResult::of(result.is_ok()));
+        if let Err(reason) = result {
+            self.recovery.last_errors.insert(Signal::Health(node), LastError::HealthCheck(reason));
+        }
+    }
+
+    /// Records whether the faults have ended, and which nodes are ready.
+    pub(crate) fn sample_nodes(&mut self) {
+        let Some(timeline) = &mut self.recovery.timeline else { return };
+        let now = self.world.now();
+        timeline.until = now;
+        let healed = self.faults.calm_since().unwrap_or(Time::MAX);
+        if !timeline.faults.is_empty() && timeline.healed != healed {
+            timeline.healed = healed;
+            self.recovery.judgement = None;
+        }
+        let ready = self.world.ready();
+        for &node in &self.nodes {
+            // A measured run also waits until a node that was hit serves again.
+            let is_back = self.meter.as_ref().is_none_or(|meter| !meter.returns.is_pending(node));
+            let result = SampleResult::of(is_back && ready.contains(&node));
+            let last = timeline.series(&Signal::Ready(node)).and_then(|series| series.samples.last());
+            let is_known = last.is_some_and(|last| {
+                last.result == result
+                    && (now < timeline.healed || last.start >= timeline.healed && !result.is_error())
+            });
+            if !is_known {
+                timeline.add(&Signal::Ready(node), now..now, result);
+            }
+        }
+    }
+
+    pub(super) fn sample(&mut self, signal: Signal, span: Range<Time>, result: SampleResult) {
+        if let Some(timeline) = &mut self.recovery.timeline {
+            timeline.add(&signal, span, result);
+        }
+        if self.recovery.stage == Stage::Baseline {
+            self.recovery.baseline.add(signal, result);
+        }
+    }
+}

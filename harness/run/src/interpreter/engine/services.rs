@@ -1,0 +1,63 @@
+//! What the run observes of a program's services: their calls, their restarts and their silent connections.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::{FaultKind, Time};
+
+use super::Interpreter;
+use crate::interpreter::Step;
+use crate::nemesis::ClosedLoop;
+
+impl Interpreter<'_> {
+    /// Passes the calls between roles to a closed loop.
+    pub(super) fn inform_closed_loop(&mut self, now: Time) {
+        if !self.plan.has_clients() {
+            // Only `verify` shows whether the system serves, and that runs at the checkpoint.
+            self.faults.scheduler.observe_progress(now);
+        }
+        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
+            let calls = self.calls();
+            self.faults.scheduler.observe_calls(calls);
+        }
+    }
+
+    /// Each role that needs another which faults may hit, with that role: by `after`, or by a connection.
+    fn calls(&self) -> BTreeSet<(String, String)> {
+        let roles = &self.faults.roles;
+        let observed = self.world.connections().into_iter();
+        let observed =
+            observed.filter_map(|(link, _)| Some((&roles.of(link.from)?.name, &roles.of(link.to)?.name)));
+        let all = self.plan.system.kind.program().map_or(&[][..], |program| &program.roles);
+        let declared = all.iter().flat_map(|role| {
+            role.after.iter().chain(&role.after_start).map(|earlier| (&role.name, &all[*earlier].name))
+        });
+        let is_target = |name: &String| roles.iter().any(|(role, _)| role.faults && role.name == *name);
+        let calls = observed.chain(declared).filter(|(from, to)| from != to && is_target(to));
+        calls.map(|(from, to)| (from.clone(), to.clone())).collect()
+    }
+
+    /// Records when the nodes are ready again after the last fault.
+    pub(super) fn observe_return(&mut self, now: Time) {
+        let Some(fault) = self.reporter.record.faults.last_mut() else { return };
+        if fault.ready.is_none()
+            && self.faults.active.is_empty()
+            && self.world.ready().len() == self.nodes.len()
+        {
+            fault.ready = Some(now);
+        }
+    }
+
+    /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the
+    /// final reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
+    pub(super) fn await_silent_connections(&mut self) -> Step {
+        while !self.reporter.observer.has_violation()
+            && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
+            && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
+            && self.world.now() < silent.since + self.baseline.recovery_timeout
+        {
+            self.wait(Duration::from_millis(250))?;
+        }
+        Ok(())
+    }
+}
