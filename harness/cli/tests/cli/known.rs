@@ -97,6 +97,8 @@ fn a_malformed_or_broad_entry_is_refused_with_its_line() {
         ("anomalie = 'crash'", "7: unknown field"),
         ("anomaly = 'crash'\nreason = ' '", "8: `reason`"),
         ("anomaly = 'crash'\nfault = 'kil'", "8: `fault`"),
+        ("anomaly = 'crash'\ntarget = 'cache'", "8: `target`"),
+        ("anomaly = 'crash'\nrole = '(all)'", "8: `role`"),
         ("anomaly = 'crash'\nduring = 'boot'", "8: `during`"),
         ("anomaly = 'crash'\nlog = '('", "8: `log`"),
         ("anomaly = 'crash'\nlog = 'torn|'", "8: `log`"),

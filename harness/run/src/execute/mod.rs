@@ -455,6 +455,7 @@ fn execute(
         checkpoints: &record.checkpoints,
         history: &history,
         names,
+        roles: &roles,
         nodes: plan.nodes,
         start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
         is_complete: record.is_complete,

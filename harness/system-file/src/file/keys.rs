@@ -183,6 +183,8 @@ keys! {
         "anomaly": ONE_OR_MORE, "the exact name of the anomaly, or a list of names";
         "fault": Text, "optional: a fault that was active when the anomaly arose, or in the last trial \
             before it";
+        "target": Text, "optional: the role that this fault hit";
+        "role": Text, "optional: the role that failed";
         "during": Text, "optional: when the failure occurs: `first-start`, `recovery` or `serving`";
         "log": Text, "optional: a regular expression for a line in the output of an affected node";
         "reason": Text, "why the finding is accepted: a link or a sentence";

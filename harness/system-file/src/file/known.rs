@@ -4,6 +4,8 @@ use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::{FaultKind, NodePhase, unknown};
 use regex_lite::Regex;
 
+use crate::Program;
+
 /// An accepted finding. A failure matches if it meets all conditions.
 #[derive(Clone, Debug)]
 pub struct KnownEntry {
@@ -11,6 +13,10 @@ pub struct KnownEntry {
     pub anomalies: Vec<String>,
     /// The fault that must come before the anomaly.
     pub fault: Option<FaultKind>,
+    /// The role that this fault must have hit, or [`KnownEntry::ALL_ROLES`].
+    pub target: Option<String>,
+    /// The role that must have failed.
+    pub role: Option<String>,
     /// The phase in which the failure must occur.
     pub during: Option<NodePhase>,
     /// The pattern that a line of an affected node must match.
@@ -22,27 +28,34 @@ pub struct KnownEntry {
 }
 
 impl KnownEntry {
+    /// The `target` of a fault that hits all roles at once.
+    pub const ALL_ROLES: &str = "(all)";
+
     /// Whether the entry is about anomalies of this name.
     pub fn names(&self, anomaly: &str) -> bool {
         self.anomalies.iter().any(|name| name == anomaly)
     }
 
-    /// Reads all entries. `custom` lists the faults that the file defines.
-    pub(super) fn read_all(field: &Field, custom: &[FaultKind]) -> Result<Vec<KnownEntry>, ProgramError> {
+    /// Reads all entries. They may name the roles and the custom faults of `program`.
+    pub(super) fn read_all(field: &Field, program: &Program) -> Result<Vec<KnownEntry>, ProgramError> {
         if field.scalar()? == false {
             return Ok(Vec::new());
         }
         let entries = field.list().map_err(|_| field.error("write each entry as a table [[known]]"))?;
-        entries.iter().map(|entry| KnownEntry::read(entry, custom)).collect()
+        entries.iter().map(|entry| KnownEntry::read(entry, program)).collect()
     }
 
-    fn read(field: &Field, custom: &[FaultKind]) -> Result<KnownEntry, ProgramError> {
+    fn read(field: &Field, program: &Program) -> Result<KnownEntry, ProgramError> {
         let mut table = field.table("[[known]]")?.with(&super::keys::KNOWN);
         table.check_names()?;
         let ProgramError { origin, line, .. } = table.error("");
+        let roles: Vec<&str> = program.roles.iter().map(|role| role.name.as_str()).collect();
+        let targets = [&roles[..], &[KnownEntry::ALL_ROLES]].concat();
         Ok(KnownEntry {
             anomalies: read_anomalies(&table.need("anomaly")?)?,
-            fault: table.read("fault", |field| read_fault(field, custom))?,
+            fault: table.read("fault", |field| read_fault(field, &program.custom_faults()))?,
+            target: table.read("target", |field| read_role(field, &targets))?,
+            role: table.read("role", |field| read_role(field, &roles))?,
             during: table.read("during", read_phase)?,
             log: table.read("log", read_log)?,
             reason: read_words(&table.need("reason")?, "a link or a sentence")?,
@@ -72,6 +85,14 @@ fn read_fault(field: &Field, custom: &[FaultKind]) -> Result<FaultKind, ProgramE
     let kinds: Vec<FaultKind> = FaultKind::builtin().chain(custom.iter().copied()).collect();
     let found = kinds.iter().find(|kind| kind.name() == name).copied();
     found.ok_or_else(|| field.error(unknown("fault", name, kinds.iter().map(FaultKind::name))))
+}
+
+fn read_role(field: &Field, roles: &[&str]) -> Result<String, ProgramError> {
+    let name = field.raw()?;
+    if !roles.contains(&name) {
+        return Err(field.error(unknown("role", name, roles.iter().copied())));
+    }
+    Ok(name.to_owned())
 }
 
 fn read_phase(field: &Field) -> Result<NodePhase, ProgramError> {

@@ -144,7 +144,7 @@ fn parse_variant(
         setup_timeout,
         client,
     };
-    let read_known = |field: &Field| known::KnownEntry::read_all(field, &program.custom_faults());
+    let read_known = |field: &Field| known::KnownEntry::read_all(field, &program);
     program.known = file.read("known", read_known)?.unwrap_or_default();
     templates::try_out(&program)?;
     let upgrade = file.take("upgrade-to");

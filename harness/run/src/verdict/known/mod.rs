@@ -8,6 +8,7 @@
 mod occurrence;
 mod origin;
 mod remainder;
+mod roles;
 mod signature;
 mod story;
 
@@ -17,7 +18,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Time, Validity, Verdict};
+use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
 use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
@@ -59,6 +60,7 @@ pub(crate) struct Triage<'a> {
     pub(crate) silent: &'a [rashomon_core::SilentConnection],
     pub(crate) history: &'a History,
     pub(crate) names: &'a NodeNames,
+    pub(crate) roles: &'a Roles,
     pub(crate) nodes: u16,
     /// When the workload began. `None` if the run ended before that.
     pub(crate) start: Option<Time>,
@@ -115,7 +117,7 @@ impl Triage<'_> {
 
     /// One finding for each entry that matches, and for each new symptom. The earliest comes first.
     fn findings(&self, all: &[Occurrence]) -> Vec<RunFinding> {
-        let suggested = signature::suggest(all);
+        let suggested = signature::suggest(all, self.roles.iter().count() > 1);
         let mut groups = BTreeMap::<_, Vec<(&Occurrence, &Signature)>>::new();
         for (found, signature) in all.iter().zip(&suggested) {
             groups

@@ -22,11 +22,12 @@ const BACKTRACE_AGE: Duration = Duration::from_secs(5);
 pub(super) struct Occurrence {
     pub(super) checker: String,
     pub(super) anomaly: Anomaly,
-    /// The faults that meet the condition `fault`.
-    pub(super) faults: BTreeSet<FaultKind>,
-    /// The positions of the faults that may have caused it, and their kinds.
+    /// The positions of the faults that may have caused it.
     pub(super) suspects: Vec<usize>,
-    pub(super) suspected_kinds: BTreeSet<FaultKind>,
+    /// The kind and the target of each suspect that an entry can match, oldest first.
+    pub(super) candidates: Vec<(FaultKind, Option<String>)>,
+    /// The role that has failed.
+    pub(super) role: Option<String>,
     pub(super) at: Time,
     pub(super) during: NodePhase,
     /// Where a crash began.
@@ -48,8 +49,11 @@ impl Triage<'_> {
         });
         let before = span.map(|span| faults_at(self.faults, span)).unwrap_or_default();
         let needed: Option<FaultKind> = detail(&anomaly, "needs_fault");
-        let faults: BTreeSet<_> =
-            needed.map_or_else(|| before.iter().map(|fault| fault.kind).collect(), |kind| [kind].into());
+        // The faults that the conditions `fault` and `target` refer to.
+        let faults = match needed {
+            Some(kind) => self.faults.iter().filter(|fault| fault.kind == kind).collect(),
+            None => before.clone(),
+        };
         let at = span.map_or(Time::MAX, |(_, end)| end);
         let during = match self.start {
             Some(start) if at >= start && is_restarting => NodePhase::Recovery,
@@ -74,9 +78,9 @@ impl Triage<'_> {
         let found = Occurrence {
             checker: checker.to_owned(),
             origin: self.origin(&anomaly, at),
+            role: self.failed_role(checker, &anomaly),
             anomaly,
-            faults,
-            suspected_kinds: suspects.iter().map(|at| self.faults[*at].kind).collect(),
+            candidates: self.candidates(&faults, &suspects),
             suspects,
             at,
             during,
@@ -86,13 +90,30 @@ impl Triage<'_> {
         };
         let matches = |entry: &KnownEntry| {
             (entry.names(&found.anomaly.name) || needed.is_some() && entry.names(NO_RECOVERY))
-                && entry.fault.is_none_or(|fault| found.faults.contains(&fault))
+                && self.has_fault_of(entry, &faults)
+                && (entry.role.is_none() || entry.role == found.role)
                 && entry
                     .during
                     .is_none_or(|phase| phase == during || phase == NodePhase::Recovery && is_restarting)
                 && entry.log.as_ref().is_none_or(|pattern| self.is_logged(pattern, &found, &before, at))
         };
         Occurrence { entry: self.entries.iter().position(matches), ..found }
+    }
+
+    /// Whether one of the faults meets both `fault` and `target`, if the entry has such conditions.
+    fn has_fault_of(&self, entry: &KnownEntry, faults: &[&InjectedFault]) -> bool {
+        let matches = |fault: &&InjectedFault| {
+            entry.fault.is_none_or(|kind| kind == fault.kind)
+                && entry.target.as_ref().is_none_or(|role| self.targets(fault).contains(role))
+        };
+        entry.fault.is_none() && entry.target.is_none() || faults.iter().any(matches)
+    }
+
+    fn candidates(&self, faults: &[&InjectedFault], suspects: &[usize]) -> Vec<(FaultKind, Option<String>)> {
+        let describe = |fault: &InjectedFault| (fault.kind, self.targets(fault).into_iter().next());
+        let matchable: BTreeSet<_> = faults.iter().copied().map(describe).collect();
+        let suspected = suspects.iter().map(|at| describe(&self.faults[*at]));
+        suspected.filter(|suspect| matchable.contains(suspect)).collect()
     }
 
     /// When the node of an anomaly last served a request. Any later crash may have kept it from starting.
@@ -156,7 +177,7 @@ pub(super) fn detail<T: serde::de::DeserializeOwned>(anomaly: &Anomaly, name: &s
     T::deserialize(anomaly.details.get(name)?).ok()
 }
 
-fn node(anomaly: &Anomaly) -> Option<NodeId> {
+pub(super) fn node(anomaly: &Anomaly) -> Option<NodeId> {
     anomaly.details.get("node")?.as_str()?.parse().ok()
 }
 

@@ -41,8 +41,8 @@ impl Triage<'_> {
             let described = found.iter().filter(|one| one.anomaly.name == *name).count() as u64;
             if count.as_u64() > Some(described) {
                 return Err(format!(
-                    "it describes only {described} of {count} anomalies `{name}`. Only an entry without `fault` \
-                     and `log` can match the others"
+                    "it describes only {described} of {count} anomalies `{name}`. Only an entry with no \
+                     other condition can match the others"
                 ));
             }
         }
@@ -51,7 +51,12 @@ impl Triage<'_> {
 
     fn accepts_all(&self, name: &str) -> bool {
         self.entries.iter().any(|entry| {
-            entry.names(name) && entry.fault.is_none() && entry.during.is_none() && entry.log.is_none()
+            entry.names(name)
+                && entry.fault.is_none()
+                && entry.target.is_none()
+                && entry.role.is_none()
+                && entry.during.is_none()
+                && entry.log.is_none()
         })
     }
 

@@ -1,6 +1,6 @@
 //! The signature of a finding, and the entry that accepts it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{Anomaly, FaultKind, NodePhase, Value};
 use rashomon_results::{VERIFY_FAILED, assertions, cause, failed_test};
@@ -22,14 +22,22 @@ const MAX_WORDS: usize = 12;
 pub(super) struct Signature {
     anomalies: Vec<String>,
     fault: Option<FaultKind>,
+    target: Option<String>,
+    role: Option<String>,
     during: Option<NodePhase>,
     log: Option<String>,
 }
 
 impl Signature {
     fn of(entry: &KnownEntry) -> Signature {
-        let log = entry.log.as_ref().map(ToString::to_string);
-        Signature { anomalies: entry.anomalies.clone(), fault: entry.fault, during: entry.during, log }
+        Signature {
+            anomalies: entry.anomalies.clone(),
+            fault: entry.fault,
+            target: entry.target.clone(),
+            role: entry.role.clone(),
+            during: entry.during,
+            log: entry.log.as_ref().map(ToString::to_string),
+        }
     }
 
     fn without_fault(found: &Occurrence) -> Signature {
@@ -41,7 +49,14 @@ impl Signature {
         };
         let log = if name == "crash" { Some(crash_pattern(found)) } else { message(&found.anomaly) };
         let during = (name == "crash" || found.during == NodePhase::FirstStart).then_some(found.during);
-        Signature { anomalies: names.iter().map(ToString::to_string).collect(), fault: None, during, log }
+        Signature {
+            anomalies: names.iter().map(ToString::to_string).collect(),
+            fault: None,
+            target: None,
+            role: None,
+            during,
+            log,
+        }
     }
 
     /// The entry as TOML.
@@ -50,13 +65,17 @@ impl Signature {
         let quoted = |text: &String| Value::from(text.as_str()).to_string();
         let names = self.anomalies.iter().map(quoted).collect::<Vec<_>>().join(", ");
         let names = if self.anomalies.len() == 1 { names } else { format!("[{names}]") };
-        let fault = self.fault.map(|fault| format!("fault = \"{fault}\"\n")).unwrap_or_default();
-        let during =
-            self.during.map(|phase| format!("during = {}\n", serde_json::json!(phase))).unwrap_or_default();
-        let log = self.log.as_ref().map(|log| format!("log = {}\n", quoted(log))).unwrap_or_default();
-        format!(
-            "[[known]]\nanomaly = {names}\n{fault}{during}{log}reason = \"TODO: a link to the bug report\"\n"
-        )
+        let keys = [
+            ("anomaly", Some(names)),
+            ("fault", self.fault.map(|fault| format!("\"{fault}\""))),
+            ("target", self.target.as_ref().map(quoted)),
+            ("role", self.role.as_ref().map(quoted)),
+            ("during", self.during.map(|phase| serde_json::json!(phase).to_string())),
+            ("log", self.log.as_ref().map(quoted)),
+        ];
+        let lines: Vec<String> =
+            keys.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}", value?))).collect();
+        format!("[[known]]\n{}\nreason = \"TODO: a link to the bug report\"\n", lines.join("\n"))
     }
 
     /// The conditions in words, without the pattern, and with this description of the fault.
@@ -76,7 +95,14 @@ impl Signature {
 
     /// The title of an entry that a person wrote. Its pattern may be anything, and is left out.
     pub(super) fn of_entry(entry: &KnownEntry) -> String {
-        Signature::of(entry).conditions(entry.fault.as_ref().map(FaultKind::name))
+        let fault = match (entry.fault, &entry.target) {
+            (Some(kind), Some(target)) => Some(format!("{kind} {target}")),
+            (Some(kind), None) => Some(kind.to_string()),
+            (None, Some(target)) => Some(format!("a fault of {target}")),
+            (None, None) => None,
+        };
+        let role = entry.role.as_ref().map(|role| format!(", in {role}")).unwrap_or_default();
+        Signature::of(entry).conditions(fault.as_deref()) + &role
     }
 
     /// The title of a suggested entry.
@@ -110,7 +136,7 @@ fn plain(pattern: &str) -> String {
 }
 
 /// A signature for each occurrence. Of its faults, it names the one that most similar occurrences share.
-pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
+pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signature> {
     let signatures: Vec<Signature> = all.iter().map(Signature::without_fault).collect();
     let mut votes = BTreeMap::<_, usize>::new();
     for (found, signature) in all.iter().zip(&signatures).filter(|(found, _)| found.entry.is_none()) {
@@ -124,14 +150,24 @@ pub(super) fn suggest(all: &[Occurrence]) -> Vec<Signature> {
             let severity = (fault.is_disk_error(), fault.ends_process(), fault.is_outage());
             (votes.get(&(signature, Some(*fault))).copied(), severity)
         });
-        Signature { fault: likeliest.copied().filter(|_| needs_fault), ..signature.clone() }
+        let mut signature = signature.clone();
+        if needs_fault {
+            signature.fault = likeliest;
+        }
+        if has_several_roles {
+            let last = found.candidates.iter().rfind(|(kind, _)| Some(*kind) == signature.fault);
+            signature.target = last.and_then(|(_, target)| target.clone());
+            signature.role.clone_from(&found.role);
+        }
+        signature
     };
     all.iter().zip(&signatures).map(with_fault).collect()
 }
 
 /// The faults that an entry for this occurrence may name.
-fn candidates(found: &Occurrence) -> impl Iterator<Item = &FaultKind> {
-    found.faults.intersection(&found.suspected_kinds)
+fn candidates(found: &Occurrence) -> impl Iterator<Item = FaultKind> {
+    let kinds: BTreeSet<FaultKind> = found.candidates.iter().map(|(kind, _)| *kind).collect();
+    kinds.into_iter()
 }
 
 /// A fatal line or an assertion identifies a bug better than a fault does.

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use rashomon_core::FaultKind::{self, FsyncError, Kill, Pause, Restart};
-use rashomon_core::{Class, FaultId, NodePhase, Value};
+use rashomon_core::{Class, FaultId, NodePhase, RoleInfo, Value};
 use rashomon_results::{Ended, Totals};
 use serde_json::json;
 
@@ -57,10 +57,20 @@ fn history(text: &str) -> History {
 fn entry(anomalies: &str, fault: Option<FaultKind>, log: Option<&str>) -> KnownEntry {
     let anomalies = anomalies.split(' ').map(str::to_owned).collect();
     let log = log.map(|log| Regex::new(log).unwrap());
-    KnownEntry { anomalies, fault, during: None, log, reason: "reported".into(), place: "kv.toml:9".into() }
+    KnownEntry {
+        anomalies,
+        fault,
+        target: None,
+        role: None,
+        during: None,
+        log,
+        reason: "reported".into(),
+        place: "kv.toml:9".into(),
+    }
 }
 
 /// A run with a failed sync at 10 s, its repair at 14 s, a kill at 20 s and a pause at 30 s.
+/// All hit n1, the `db`. The `api` is n2.
 fn triage(rows: Vec<Verdict>, history: &History, entry: &KnownEntry, log: &Log<'_>) -> RunVerdict {
     triage_until(true, rows, history, entry, log)
 }
@@ -82,6 +92,7 @@ fn triage_until(
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
     let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
     let (faults, checkpoints, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
+    let roles = ["db", "api"].map(|name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") });
     Triage {
         silent: &[],
         entries,
@@ -89,6 +100,7 @@ fn triage_until(
         checkpoints,
         history,
         names,
+        roles: &Roles::assign(&roles, &NodeId::first(2)).unwrap(),
         nodes: 2,
         start,
         is_complete,
@@ -313,4 +325,24 @@ fn the_suggested_entry_does_not_depend_on_the_sentence_of_a_crash() {
     let verdict = triage(vec![crash], &history(""), &entry("", None, None), &Log(&[]));
     let printed = verdict.findings[0].entry.as_ref().unwrap();
     assert!(printed.contains(r#"log = "exited with status 3 without an error message""#), "{printed}");
+}
+
+#[test]
+fn an_entry_names_the_role_that_was_hit_and_the_role_that_failed() {
+    let verdict = |target: &str, role: &str| {
+        let entry = KnownEntry {
+            target: Some(target.into()),
+            role: Some(role.into()),
+            ..entry("crash", Some(Kill), None)
+        };
+        let crash = failure("crash", "", &json!({"node": "n2", "time": time(22).0}));
+        triage(vec![crash], &history(""), &entry, &Log(&[]))
+    };
+    assert_eq!(verdict("db", "api").status, Status::Known);
+    assert_eq!(verdict("db", "api").findings[0].signature, "crash after kill db, in api");
+    for other in [verdict("api", "api"), verdict("db", "db"), verdict(KnownEntry::ALL_ROLES, "api")] {
+        assert_eq!(other.status, Status::Invalid);
+        let printed = other.findings[0].entry.as_ref().unwrap();
+        assert!(printed.contains("fault = \"kill\"\ntarget = \"db\"\nrole = \"api\"\n"), "{printed}");
+    }
 }
