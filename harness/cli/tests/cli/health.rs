@@ -137,7 +137,10 @@ fn a_reply_that_was_cut_short_is_not() {
 
 #[test]
 fn every_key_must_be_readable_at_the_end() {
-    let run = Test { script: RESTART_AT_END, ..store("then-unreadable-keys") }.run().stalls("unreadable").shows("checksum mismatch");
+    let run = Test { script: RESTART_AT_END, ..store("then-unreadable-keys") }
+        .run()
+        .stalls("unreadable")
+        .shows("checksum mismatch");
     let commonest = &run.verdict["errors"][0];
     assert_eq!((&commonest["nodes"], &commonest["ops"]), (&json!(["n1"]), &json!(["read"])));
 }

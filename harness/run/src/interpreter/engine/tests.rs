@@ -1,8 +1,8 @@
 //! The interpreter against a fake world: each rule of the design on its own.
 
 use std::cell::Cell;
-use std::rc::Rc;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use rashomon_core::generator::Keys;
@@ -34,8 +34,8 @@ struct FakeWorld {
     events: Vec<(Time, WorldEvent)>,
     calls: Vec<(Time, Call)>,
     log: Vec<String>,
-/// The number of faults so far.
-injected: Rc<Cell<u32>>,
+    /// The number of faults so far.
+    injected: Rc<Cell<u32>>,
     healable: bool,
     /// n2 has an unanswered request until this time.
     answered_at: Time,
@@ -50,7 +50,7 @@ impl FakeWorld {
             events: Vec::new(),
             calls: Vec::new(),
             log: Vec::new(),
-injected: Rc::default(),
+            injected: Rc::default(),
             healable: true,
             answered_at: Time::ZERO,
         }
@@ -76,7 +76,7 @@ impl World for FakeWorld {
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         self.injected.update(|count| count + 1);
-self.log.push(format!("inject {} {disruption}", id.0));
+        self.log.push(format!("inject {} {disruption}", id.0));
         Ok(())
     }
 
@@ -600,8 +600,10 @@ fn requests_that_fail_during_a_fault_do_not_make_a_run_vacuous() {
 
 #[test]
 fn the_measurement_and_the_table_of_services_both_count_a_relapse() {
-    let plan = plan(r#"{"version":1,"system":"raft","black-box":true,"time-limit":"15s","rate":100,"measure":{},
-        "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#);
+    let plan = plan(
+        r#"{"version":1,"system":"raft","black-box":true,"time-limit":"15s","rate":100,"measure":{},
+        "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"1s"}]}}"#,
+    );
     let mut world = FakeWorld::new(|now, call| {
         let is_down = (MS * 5000..MS * 9000).contains(&now.since(Time::ZERO));
         Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))

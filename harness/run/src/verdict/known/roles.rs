@@ -7,7 +7,7 @@ use rashomon_results::services::ALL;
 use rashomon_system_file::KnownEntry;
 
 use super::Triage;
-use super::occurrence::node;
+use super::occurrence::{detail, node};
 use crate::interpreter::RECOVERY_CHECK;
 use crate::verdict::InjectedFault;
 
@@ -31,7 +31,7 @@ impl Triage<'_> {
     /// The role of the node that has failed. The node that returns a wrong result need not be its cause, so a
     /// safety violation has no role.
     pub(super) fn failed_role(&self, checker: &str, anomaly: &Anomaly) -> Option<String> {
-        if let Some(node) = node(anomaly) {
+        if let Some(node) = node(anomaly).or_else(|| detail(anomaly, "seen_at")) {
             return self.role_of(node);
         }
         if checker != RECOVERY_CHECK {

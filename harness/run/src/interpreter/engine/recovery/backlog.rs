@@ -118,8 +118,8 @@ impl Interpreter<'_> {
         });
         if !is_stopped {
             // Requests that still fail must go on, since they are the better evidence.
-let is_serving = self.recovery.judgement == Some(Judgement::Pending(Signal::Backlog));
-let is_overdue = is_serving && now.since(progress) >= timeline.limits.timeout;
+            let is_serving = self.recovery.judgement == Some(Judgement::Pending(Signal::Backlog));
+            let is_overdue = is_serving && now.since(progress) >= timeline.limits.timeout;
             reader.clients = if is_overdue { ClientState::Settling } else { ClientState::Running };
         }
         for &node in &self.nodes {

@@ -68,7 +68,7 @@ impl Interpreter<'_> {
         // The work on a user's input must not be done before the first fault.
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
             let is_enough = &mut until(|run| run.recovery.baseline.of(&Signal::Requests).total >= REQUESTS);
-self.workload.set_mean(mean_interval(self.plan));
+            self.workload.set_mean(mean_interval(self.plan));
             self.run_clients(self.plan.time_limit.clamp(MIN_TIME, MAX_TIME), is_enough)?;
             self.drain(&mut ())?;
         }

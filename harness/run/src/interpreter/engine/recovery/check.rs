@@ -162,7 +162,7 @@ impl Interpreter<'_> {
     fn gather_samples(&mut self, verify: Verify) -> Step {
         let mut needs_verify = verify == Verify::Run && self.plan.test_command(TestCommand::Verify).is_some();
         let mut served_since = None;
-let mut notice_due = self.now() + NOTICE_AFTER;
+        let mut notice_due = self.now() + NOTICE_AFTER;
         self.restart_wait();
         loop {
             if self.check_nodes().is_err() {
@@ -201,13 +201,18 @@ let mut notice_due = self.now() + NOTICE_AFTER;
             } else if pending.is_none() {
                 return Ok(());
             }
-            if let Some(signal) = pending && self.now() >= notice_due {
-notice_due = Time::MAX;
-let timeout = self.baseline.recovery_timeout;
-self.report(Report::Warning(format!("not recovered yet: {signal}; the timeout is {timeout:?}")));
-}
-self.run_clients(POLL, &mut ())?;
-}}
+            if let Some(signal) = pending
+                && self.now() >= notice_due
+            {
+                notice_due = Time::MAX;
+                let timeout = self.baseline.recovery_timeout;
+                self.report(Report::Warning(format!(
+                    "not recovered yet: {signal}; the timeout is {timeout:?}"
+                )));
+            }
+            self.run_clients(POLL, &mut ())?;
+        }
+    }
 
     /// Gives the next part of a check its own time.
     fn restart_wait(&mut self) {

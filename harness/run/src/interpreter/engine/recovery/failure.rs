@@ -106,7 +106,7 @@ impl Interpreter<'_> {
             (_, Some(LastError::Request(request))) => {
                 let (invocation, op) = &**request;
                 let mut failure = slow(&evidence(self, invocation, op));
-failure.anomaly.details.insert("asked".to_owned(), op.node.clone().into());
+                failure.anomaly.details.insert("seen_at".to_owned(), op.node.clone().into());
                 if outage.results.errors < outage.results.total {
                     failure
                 } else {
@@ -116,7 +116,7 @@ failure.anomaly.details.insert("asked".to_owned(), op.node.clone().into());
             _ => slow(""),
         };
         if let Signal::Ready(node) | Signal::Health(node) | Signal::BacklogAt(node) = outage.signal {
-            failure.anomaly.details.insert("node".to_owned(), node.to_string().into());
+            failure.anomaly.details.insert("seen_at".to_owned(), node.to_string().into());
         }
         self.fail(RECOVERY_CHECK, failure);
     }
