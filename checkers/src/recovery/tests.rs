@@ -142,8 +142,13 @@ fn random_errors() {
         }
         counts
     };
-    let rates = [(0.01, 0.01), (0.05, 0.05), (0.2, 0.2), (0.0, 0.05), (0.0, 0.125), (0.0, 0.25), (0.05, 0.3)];
-    assert_eq!(rates.map(|(before, after)| outcomes(before, after)), [[0; 3]; 7]);
+    assert_eq!(outcomes(0.01, 0.01), [200, 0, 0]);
+    assert_eq!(outcomes(0.05, 0.05), [200, 0, 0]);
+    assert_eq!(outcomes(0.2, 0.2), [200, 0, 0]);
+    assert_eq!(outcomes(0.0, 0.05), [142, 58, 0]);
+    assert_eq!(outcomes(0.0, 0.125), [9, 0, 191]);
+    assert_eq!(outcomes(0.0, 0.25), [0, 0, 200]);
+    assert_eq!(outcomes(0.05, 0.3), [8, 0, 192]);
 }
 
 #[test]

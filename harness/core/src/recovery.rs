@@ -15,7 +15,8 @@ use crate::{FaultId, NodeId, Time};
 /// Equal results in a row are stored as one sample if they end within this time.
 const RESOLUTION: Duration = Duration::from_millis(100);
 
-/// Something that must work again after a fault. If several signals fail, the first in this order is reported.
+/// Something that must work again after a fault. If several signals fail, the first in this order is
+/// reported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Signal {

@@ -19,7 +19,8 @@ pub use detection::{credentials, is_flag, is_ordinary, is_secret_name, may_be_se
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
-/// Minimum lengths of a secret that is replaced in a whole file: of any, and of one with only lowercase words.
+/// Minimum lengths of a secret that is replaced in a whole file: of any, and of one with only lowercase
+/// words.
 const MIN_LENGTH_IN_FILES: usize = 8;
 const MIN_PHRASE_IN_FILES: usize = 20;
 
@@ -200,8 +201,8 @@ pub fn redact(text: &str) -> String {
 
 /// Replaces the secrets in a whole file of results, which must stay readable for checkers and replays.
 ///
-/// So it leaves out the secrets that could match the file's own syntax, words or paths. It also leaves out the
-/// tokens of logins: they share a placeholder, which would make different values of a history equal.
+/// So it leaves out the secrets that could match the file's own syntax, words or paths. It also leaves out
+/// the tokens of logins: they share a placeholder, which would make different values of a history equal.
 pub fn redact_file(text: &str) -> Cow<'_, str> {
     let paths = PATHS.read().unwrap_or_else(PoisonError::into_inner);
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);

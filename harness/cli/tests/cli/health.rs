@@ -154,6 +154,24 @@ fn other_nodes_do_not_hide_one_that_is_broken() {
 }
 
 #[test]
+fn a_lasting_share_of_errors_is_a_violation_only_if_it_is_new() {
+    store("then-broken-pool").run().stalls("slow-recovery").shows("connection closed");
+    store("broken-pool").run().exits(0);
+}
+
+#[test]
+fn a_node_must_pass_its_own_health_check_again() {
+    let node = "ready = 'http://{ip}:8000/health'";
+    Test { node, ..store("then-unhealthy") }.run().stalls("slow-recovery").shows("its own health check");
+    Test { node, ..store("correct") }.run().exits(0);
+}
+
+#[test]
+fn lasting_429s_are_neither_valid_nor_invalid() {
+    store("then-rate-limit").run().exits(2).shows("A rate limit may explain that");
+}
+
+#[test]
 fn a_deadlock_is_a_violation() {
     store("then-deadlock").run().stalls("slow-recovery").shows("timed out");
 }

@@ -66,7 +66,7 @@ fn only_a_mismatch_counts_as_a_refused_write() {
             case $line in *store*) mkdir "$1/full" 2>&- || reply='"type":"error","code":{error}';; esac"#
         );
         let (_, output) = Project::new(CUSTOM, &answer).run(r#""$R" test store.toml --seed 1 --json"#);
-        let expected = if is_healthy { "a new write was answered" } else { "accepted no write" };
+        let expected = if is_healthy { "a new write was answered" } else { "no write succeeded" };
         assert!(output.contains(expected), "{output}");
     }
 }

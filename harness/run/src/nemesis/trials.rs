@@ -168,8 +168,8 @@ impl Trials {
     }
 
     /// Gives a search one [`Trial::Quiet`], if `spare` time is enough. It follows the first trials of the
-    /// services that others call. A restart repairs a caller, so callers have their trials before the services
-    /// that they call, or after the quiet minute.
+    /// services that others call. A restart repairs a caller, so callers have their trials before the
+    /// services that they call, or after the quiet minute.
     pub(super) fn plan_quiet_minute(&mut self, spare: Duration) {
         if spare < QUIET_TIME {
             return self.agenda.retain(|trial| *trial != Trial::Quiet);

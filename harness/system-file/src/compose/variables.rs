@@ -80,7 +80,8 @@ pub(super) fn hide(
     Ok(())
 }
 
-/// Separates the shared files of a project from the local ones: the override file, and those that git ignores.
+/// Separates the shared files of a project from the local ones: the override file, and those that git
+/// ignores.
 struct Repository {
     /// `None` if git fails. All files then count as local.
     ignored: Option<Vec<PathBuf>>,

@@ -28,11 +28,11 @@ keys! {
             allows is no violation [strict serializability]";
         "promised": Text, "the former name of `isolation`";
         "settle": Text, "how long the nodes need to agree once all faults are healed, such as `\"5s\"`. The \
-            last reads wait for it, and for a [backlog](verdicts.md#backlogs) [0s]";
+            last reads wait for it, and for a [backlog](recovery.md#backlogs) [0s]";
         "tcp-retries": Number, "how often TCP repeats a packet [before it gives up](network.md#hangs): the \
             sysctl `net.ipv4.tcp_retries2` of each node, on the `tun` fabric [15]";
-        "recovery-timeout": Text, "how long the system may take to serve clients: at first, and [after the \
-            faults](verdicts.md#healthy) [the largest of 30s, the `timeout` of a role, and twice the first \
+        "recovery-timeout": Text, "how long the system may take to serve clients at first, and to \
+            [recover](recovery.md) from a fault [the largest of 90s, the `timeout` of a role, and twice the first \
             start]";
         "path": TEXTS, "folders with programs, which come before those of `PATH`. A folder `*` is the \
             highest version";
@@ -79,7 +79,8 @@ keys! {
         "peer": Text, "how one node is written in lists such as `{all}`";
         "ready": Either(&[Text, Table(&CONDITION)]), "when a node has started: an `\"http://...\"` or \
             `\"https://...\"` URL answers with a status below 400, `\"tcp://...\"` accepts connections, a \
-            line of the output matches `{ log = \"REGEX\" }`, or `{ command = \"...\" }` exits with 0";
+            line of the output matches `{ log = \"REGEX\" }`, or `{ command = \"...\" }` exits with 0. An \
+            HTTP request or a command is also the node's [health check](recovery.md), and is repeated";
         "timeout": Text, "how long a node may take until then, and how long `join` and `leave` may take \
             [30s]";
         "leader": Either(&[Text, Table(&CONDITION)]), "when a node leads, in the same forms. Of several, the \

@@ -43,7 +43,7 @@ pub enum Metric {
     /// The time from a fault at the leader until the next leader reports itself.
     #[serde(rename = "new_leader_ms")]
     Election,
-    /// The longest time from the end of a fault until its nodes serve again and operations keep succeeding.
+    /// The longest time from the end of a fault until the system is as good as before.
     #[serde(rename = "recovery_ms")]
     Recovery,
     /// The 99th percentile of the latency of all requests, from when they were due.

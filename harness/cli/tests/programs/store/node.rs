@@ -22,6 +22,7 @@ struct Node {
     has_restarted: bool,
     started: Instant,
     requests: AtomicUsize,
+    health_checks: AtomicUsize,
     log: Mutex<Log>,
     /// The only connection to the primary, with `no-timeout` and `no-reconnect`.
     shared: Mutex<Upstream>,
@@ -62,6 +63,7 @@ pub(crate) fn run(
         has_restarted,
         started: Instant::now(),
         requests: AtomicUsize::new(0),
+        health_checks: AtomicUsize::new(0),
         log: Mutex::new(log?),
         shared: Mutex::default(),
     };
@@ -144,6 +146,12 @@ impl Node {
             // Custom faults and `leave` create this file.
             _ if Path::new(self.name).with_extension("drained").exists() => (503, "drained"),
             ("unauthorized", _) => (401, "no token"),
+            ("rate-limit", _) => (429, "too many requests"),
+            // The first check passes, so the node gets ready.
+            ("unhealthy", _) if key == "health" && self.health_checks.fetch_add(1, Ordering::Relaxed) > 0 => {
+                (500, "the worker has died")
+            }
+            ("broken-pool", _) if count.is_multiple_of(3) => (500, "connection closed"),
             ("slow-election", _) if count < 4 => (500, "no leader yet"),
             ("404-at-start", _) if age < 700 => (404, "no routes yet"),
             ("recovers-in-2s", _) if age < 2000 => (503, "recovering"),

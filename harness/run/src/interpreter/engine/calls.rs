@@ -157,7 +157,8 @@ impl Interpreter<'_> {
         if self.last_ok.is_none() {
             return Ok(());
         }
-        // Our own faults may fail any number of requests. The recovery check judges those that fail afterwards.
+        // Our own faults may fail any number of requests. The recovery check judges those that fail
+        // afterwards.
         let is_expected = answered.is_none() && self.is_after_first_fault();
         if !is_expected {
             self.reporter.record.count_work(is_write, answered.is_some());

@@ -192,7 +192,8 @@ impl<'a> Interpreter<'a> {
         self.report(Report::Note(Note { kind: NoteKind::Repeated, text, excerpt: lines.collect() }));
     }
 
-    /// Repeats `verify` in the warm-up until it passes, or until an attempt fails that began after the timeout.
+    /// Repeats `verify` in the warm-up until it passes, or until an attempt fails that began after the
+    /// timeout.
     fn await_first_pass(&mut self) -> Step<Result<(), TestFailure>> {
         let end = self.now() + self.plan.system.settle + self.baseline.warm_up_timeout;
         while let Err(failure) = self.attempt_verify()? {

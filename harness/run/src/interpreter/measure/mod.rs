@@ -138,7 +138,8 @@ impl Meter {
         }
     }
 
-    /// Whether a request has just succeeded, and none is stuck. A measurement that ends now has no open outage.
+    /// Whether a request has just succeeded, and none is stuck. A measurement that ends now has no open
+    /// outage.
     pub(super) fn is_serving(&self, now: Time) -> bool {
         let is_recent =
             |position: &usize| now.since(self.seen.requests[*position].sent) < stall(self.seen.rate);

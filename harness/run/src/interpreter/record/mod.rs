@@ -30,7 +30,8 @@ pub trait Sink {
     fn schedule(&mut self, entry: &ScheduleEntry) -> Result<(), StoreError>;
     /// Records a probe. The default ignores it.
     fn probe(&mut self, _at: Time, _node: NodeId, _probe: &AnyProbe) {}
-    /// Whether [`Sink::recovery`] keeps anything. If not, a run takes only the samples that its verdict needs.
+    /// Whether [`Sink::recovery`] keeps anything. If not, a run takes only the samples that its verdict
+    /// needs.
     fn stores_recoveries(&self) -> bool {
         false
     }

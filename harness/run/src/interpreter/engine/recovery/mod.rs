@@ -2,8 +2,8 @@
 //! judgement. Nothing here decides whether a system has recovered.
 //!
 //! Before the first fault, samples go into the baseline, which selects the signals that must work later. Each
-//! fault then begins a [`Timeline`], which is judged regularly and stored when it ends. A *check* waits for the
-//! judgement, however little time the run has left.
+//! fault then begins a [`Timeline`], which is judged regularly and stored when it ends. A *check* waits for
+//! the judgement, however little time the run has left.
 
 mod baseline;
 mod samples;
@@ -27,7 +27,8 @@ use baseline::SignalBaseline;
 
 /// The shortest time between two judgements.
 const POLL: Duration = Duration::from_millis(20);
-/// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by this.
+/// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by
+/// this.
 const AGE_PER_PAUSE: u32 = 100;
 
 #[derive(Default)]
@@ -150,7 +151,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Takes the samples that are due, and judges them from time to time. A failed recovery ends its timeline.
+    /// Takes the samples that are due, and judges them from time to time. A failed recovery ends its
+    /// timeline.
     pub(super) fn watch_recovery(&mut self) -> Fallible {
         if self.check_nodes().is_err() {
             // A node stays down, so no check can pass any more.
@@ -179,7 +181,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Whether the recovery from the latest fault is still open, or the system has worked for less than `time`.
+    /// Whether the recovery from the latest fault is still open, or the system has worked for less than
+    /// `time`.
     pub(super) fn is_recovering(&self, time: Duration) -> bool {
         match self.recovery.judgement {
             Some(Judgement::At(since)) => self.now() < since + time,

@@ -40,7 +40,12 @@ impl Interpreter<'_> {
         }
         for (signal, result) in samples {
             if result != SampleResult::Ok && self.enforces_recovery() {
-                let request = Box::new((open.invocation.clone(), op.clone()));
+                let mut op = op.clone();
+                if let Signal::OperationAt(_, node) = signal {
+                    // The evidence is in the log of this node, even if another one has answered.
+                    op.node = Some(node.to_string());
+                }
+                let request = Box::new((open.invocation.clone(), op));
                 self.recovery.last_errors.insert(signal.clone(), LastError::Request(request));
             }
             self.sample(signal, open.invoked..op.time, result);
