@@ -11,8 +11,9 @@ use super::{
     new_outage,
 };
 
-/// The window of `verify` once an attempt has failed.
+/// The windows of `verify` and of a health check, once an attempt has failed.
 const VERIFY_WINDOW: u64 = 10;
+const HEALTH_WINDOW: u64 = 4;
 /// A slow system has enough samples if they fill one in this many places of the window.
 const SLOW_DIVISOR: u64 = 4;
 
@@ -25,7 +26,7 @@ struct BadPeriod {
 }
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
-    let start = if series.signal == Signal::Verify { timeline.healed } else { service_start(timeline) };
+    let start = if series.signal == Signal::Requests { service_start(timeline) } else { timeline.healed };
     let samples: Vec<&Sample> = (series.samples.iter())
         .filter(|sample| sample.start >= start)
         .skip_while(|sample| sample.result != SampleResult::Ok)
@@ -85,7 +86,8 @@ fn window_size(timeline: &Timeline, series: &Series) -> u64 {
     let has_error = series.samples.iter().any(|sample| sample.result.is_error());
     match series.signal {
         Signal::Verify if has_error => VERIFY_WINDOW,
-        Signal::Verify => 1,
+        Signal::Health(_) if has_error => HEALTH_WINDOW,
+        Signal::Verify | Signal::Health(_) => 1,
         _ => timeline.limits.window,
     }
 }
@@ -95,7 +97,7 @@ fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: 
     let size = window_size(timeline, series);
     let elapsed = timeline.until.since(first);
     let is_slow = elapsed >= timeline.limits.sampling_time;
-    // A workload may send hardly any requests, but `verify` can always be repeated.
+    // A workload may send hardly any requests, but a check can always be repeated.
     let is_out_of_requests = series.signal == Signal::Requests
         && (timeline.is_closed || is_slow && elapsed >= timeline.limits.timeout);
     count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests

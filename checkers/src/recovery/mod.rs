@@ -4,7 +4,7 @@
 //! trials, at its end, and for every time of recovery that it reports. The rules are:
 //!
 //! - Each signal works again, and keeps working (`streaks`).
-//! - Errors of requests and of `verify` are no more frequent than before (`error_share`).
+//! - Errors of requests, of health checks and of `verify` are no more frequent than before (`error_share`).
 //! - Acknowledged work becomes visible (`backlog`).
 //!
 //! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
@@ -75,7 +75,7 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
     for series in &timeline.series {
         let states = match series.signal {
             Signal::Backlog | Signal::BacklogAt(_) => vec![backlog::judge(timeline, series)],
-            Signal::Requests | Signal::Verify => {
+            Signal::Requests | Signal::Health(_) | Signal::Verify => {
                 vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
             }
             _ => vec![streaks::judge(timeline, series)],
@@ -111,7 +111,8 @@ fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &Outage) -> b
 
 /// The highest share of errors that is as good as the baseline's.
 fn allowed_share(baseline: Tally) -> f64 {
-    baseline.share() * ERROR_FACTOR + ERROR_MARGIN
+    // Even if most requests failed before the fault, half of the successes must remain.
+    (baseline.share() * ERROR_FACTOR + ERROR_MARGIN).min(baseline.share().midpoint(1.0))
 }
 
 /// Whether an outage that still lasts at this time has lasted too long.

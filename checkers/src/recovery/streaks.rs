@@ -60,9 +60,8 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 /// Whether a system that is as good as before would hardly have so many errors in a row. Only requests may
 /// fail by chance.
 fn is_beyond_chance(series: &Series, streak: &Outage) -> bool {
-    // Even if most requests failed before the fault, some must succeed.
-    let share = allowed_share(series.baseline).min(series.baseline.share().midpoint(1.0));
-    !series.signal.is_of_requests() || share.powf(streak.results.errors as f64) < CHANCE
+    !series.signal.is_of_requests()
+        || allowed_share(series.baseline).powf(streak.results.errors as f64) < CHANCE
 }
 
 /// Whether a signal without any sample keeps the recovery open.

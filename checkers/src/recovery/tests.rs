@@ -172,6 +172,19 @@ fn after_a_failed_attempt_one_pass_of_verify_is_not_enough() {
 }
 
 #[test]
+fn a_health_check_that_mostly_fails_has_not_recovered() {
+    let baseline = Tally { total: 10, errors: 0 };
+    let (judgement, _) = check(&Signal::Health(NodeId(1)), baseline, 500, |at| at % 2000 == 1500);
+    assert!(matches!(judgement, Judgement::Missed(_)), "{judgement:?}");
+}
+
+#[test]
+fn a_bad_baseline_does_not_allow_any_share_of_errors() {
+    let (judgement, _) = check(&Signal::Requests, Tally { errors: 70, ..CLEAN }, 50, |at| at % 1000 == 0);
+    assert!(matches!(judgement, Judgement::Missed(_)), "{judgement:?}");
+}
+
+#[test]
 fn only_samples_show_that_a_recovery_is_late() {
     let is_missed = |writes: &[(u64, u64, bool)]| {
         let mut timeline = timeline(&Signal::Writes, CLEAN);

@@ -43,6 +43,7 @@ mod monitors;
 mod oracle;
 mod queues;
 mod records;
+mod recovery;
 mod registry;
 mod sentences;
 mod set_oracle;

@@ -5,6 +5,8 @@ pub fn is_backtrace(line: &str) -> bool {
     line.starts_with(char::is_whitespace)
         || line.starts_with("goroutine ") && line.ends_with("]:")
         || ["[signal SIG", "created by ", "runtime stack:"].iter().any(|start| line.starts_with(start))
+        // Node.js begins a second backtrace with this line.
+        || line.starts_with("Emitted 'error' event")
         || is_go_call(line)
         || is_register(line)
 }

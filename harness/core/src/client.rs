@@ -131,12 +131,18 @@ pub enum Attempt {
     Indeterminate(String),
     /// A complete reply that claims success and cannot be right. The text says why.
     Malformed(String),
-    /// The node asked the client to send fewer requests, as with status 429. The inner attempt says whether
-    /// the request may have had an effect.
-    Throttled(Box<Attempt>),
+    /// An error that says more about the node's health than its code does, as status 429 or 500. The inner
+    /// attempt says whether the request may have had an effect.
+    Classified(ReasonKind, Box<Attempt>),
 }
 
 impl Attempt {
+    /// Adds what this error says about the health of its node.
+    #[must_use]
+    pub fn classified(self, kind: ReasonKind) -> Attempt {
+        Attempt::Classified(kind, Box::new(self))
+    }
+
     /// Converts a missing-key error into a successful read of `null`, if `request` reads a key. Checkers can
     /// use that result.
     pub fn or_missing_key(self, request: &Body) -> Attempt {
@@ -193,8 +199,10 @@ pub struct Attempts {
     refusal: Option<(NodeId, Attempt)>,
     finished: Option<Outcome>,
     paused: bool,
-    /// Whether a node has throttled any attempt.
-    is_throttled: bool,
+    /// The number of attempts that have ended.
+    count: usize,
+    /// The kind of the latest [`Attempt::Classified`].
+    kind: Option<ReasonKind>,
 }
 
 impl Attempts {
@@ -214,7 +222,8 @@ impl Attempts {
             refusal: None,
             finished: None,
             paused: false,
-            is_throttled: false,
+            count: 0,
+            kind: None,
         }
     }
 
@@ -262,10 +271,12 @@ impl Attempts {
 
     /// Records the result of the current attempt.
     pub fn ended(&mut self, attempt: Attempt) {
-        if let Attempt::Throttled(inner) = attempt {
-            self.is_throttled = true;
-            return self.ended(*inner);
-        }
+        let (kind, attempt) = match attempt {
+            Attempt::Classified(kind, inner) => (Some(kind), *inner),
+            other => (None, other),
+        };
+        self.kind = kind.or(self.kind);
+        self.count += 1;
         let node = self.trying.take().expect("an attempt is in progress");
         let may_go_on = match std::mem::replace(&mut self.fallback, Fallback::Always) {
             Fallback::Never => false,
@@ -279,10 +290,14 @@ impl Attempts {
             Attempt::Malformed(reason) => self.finished = Some(Outcome::Malformed(node, reason)),
             Attempt::Error(ref error) => match error.code.meaning() {
                 Meaning::Answered if self.doubt.is_none() || self.policy.sessions => {
-                    let fail = |kind| Outcome::Fail(Reason { kind, text: format!("{node}: {error}") });
+                    let fail = |usual| {
+                        Outcome::Fail(Reason {
+                            kind: kind.unwrap_or(usual),
+                            text: format!("{node}: {error}"),
+                        })
+                    };
                     self.finished = Some(match error.code {
                         ErrorCode::PreconditionFailed => Outcome::Mismatch(node, error.to_string()),
-                        _ if self.is_throttled => fail(ReasonKind::Throttled),
                         ErrorCode::Abort => fail(ReasonKind::Aborted),
                         _ => fail(ReasonKind::Declined),
                     });
@@ -303,11 +318,21 @@ impl Attempts {
             },
             Attempt::Refused => self.count_refusal(node, attempt),
             Attempt::Indeterminate(_) => self.keep_doubt(node, attempt),
-            Attempt::Throttled(_) => unreachable!("it was unwrapped above"),
+            Attempt::Classified(..) => unreachable!("an attempt is classified only once"),
         }
         if !may_go_on && self.finished.is_none() {
             self.finished = Some(self.give_up());
         }
+    }
+
+    /// The error that the outcome hides, if the op needed more attempts than it has nodes. Fewer may be
+    /// referrals to a leader.
+    pub fn hidden_error(&self) -> Option<Reason> {
+        if self.finished.is_none() || self.count <= self.nodes.len() {
+            return None;
+        }
+        let (Outcome::Fail(reason) | Outcome::Info(reason)) = self.give_up() else { return None };
+        Some(reason)
     }
 
     /// Ends the op without another attempt.
@@ -327,7 +352,7 @@ impl Attempts {
     }
 
     fn give_up(&self) -> Outcome {
-        let kind = if self.is_throttled { ReasonKind::Throttled } else { ReasonKind::Unavailable };
+        let kind = self.kind.unwrap_or(ReasonKind::Unavailable);
         let reason =
             |(node, attempt): &(NodeId, Attempt)| Reason { kind, text: format!("{node}: {attempt}") };
         match (&self.doubt, &self.refusal) {
@@ -344,7 +369,7 @@ impl fmt::Display for Attempt {
         match self {
             Attempt::Reply(_) => f.write_str("a reply"),
             Attempt::Error(error) => error.fmt(f),
-            Attempt::Throttled(inner) => inner.fmt(f),
+            Attempt::Classified(_, inner) => inner.fmt(f),
             Attempt::Refused => f.write_str("connection refused"),
             Attempt::Indeterminate(reason) | Attempt::Malformed(reason) => f.write_str(reason),
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultId, NodeId, Time};
+use crate::{FaultId, NodeId, ReasonKind, Time};
 
 /// Equal results in a row are stored as one sample if they end within this time.
 const RESOLUTION: Duration = Duration::from_millis(100);
@@ -92,6 +92,11 @@ impl SampleResult {
     /// `Ok` or `Error`.
     pub fn of(has_worked: bool) -> SampleResult {
         if has_worked { SampleResult::Ok } else { SampleResult::Error }
+    }
+
+    /// The result of a request or a check that failed for this reason.
+    pub fn of_error(kind: ReasonKind) -> SampleResult {
+        if kind == ReasonKind::Throttled { SampleResult::Throttled } else { SampleResult::Error }
     }
 
     /// Whether it counts towards the share of errors.
@@ -183,13 +188,16 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// The usual [`window`](Limits::window).
+    pub const WINDOW: u64 = 40;
+
     /// The usual limits for this recovery timeout.
     pub fn new(timeout: Duration) -> Limits {
         Limits {
             timeout,
             settle: Duration::ZERO,
             min_failure: timeout / 4,
-            window: 40,
+            window: Limits::WINDOW,
             sampling_time: Duration::from_secs(5),
         }
     }

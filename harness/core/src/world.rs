@@ -9,8 +9,8 @@ use thiserror::Error;
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
 use crate::{
-    AnyProbe, Breakpoint, Disruption, FaultId, Impact, Link, NodeId, Point, ProcessExit, SilentConnection,
-    Time,
+    AnyProbe, Breakpoint, Disruption, FaultId, Impact, Link, NodeId, Point, ProcessExit, Reason,
+    SilentConnection, Time,
 };
 
 /// A request that a client process makes.
@@ -175,6 +175,14 @@ pub enum Event {
         /// The timeout that expired, and the last lines of the node's log.
         report: String,
     },
+    /// The retries of a call have [hidden an error](crate::client::Attempts::hidden_error). Its completion
+    /// follows.
+    Retried {
+        /// The process that made the call.
+        process: u64,
+        /// The error.
+        reason: Reason,
+    },
     /// A health check that [`World::check_health`] began has ended.
     Health {
         /// The node.
@@ -182,7 +190,7 @@ pub enum Event {
         /// When the check began.
         started: Time,
         /// The error says why the check failed.
-        result: Result<(), String>,
+        result: Result<(), Reason>,
     },
     /// The harness cannot control the clock or disk of a program any more, and ends it. This is not a failure
     /// of the program.

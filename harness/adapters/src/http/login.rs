@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
 use hyper::{HeaderMap, StatusCode};
 use rashomon_core::Value;
-use rashomon_core::client::Attempt;
+use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::time::{Instant, timeout_at};
 
@@ -198,11 +198,10 @@ impl Endpoint for LoginEndpoint {
                 Err(reason) => {
                     let error =
                         Attempt::Error(RpcError::new(ErrorCode::Abort, format!("cannot log in: {reason}")));
-                    if matches!(reason, Attempt::Throttled(_)) {
-                        Attempt::Throttled(Box::new(error))
-                    } else {
-                        error
-                    }
+                    error.classified(match reason {
+                        Attempt::Classified(kind, _) => kind,
+                        _ => ReasonKind::Unavailable,
+                    })
                 }
             }
         })

@@ -21,7 +21,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_TYPE, HOST, TRANSFER_ENCODING};
 use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
-use rashomon_core::client::Attempt;
+use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -143,11 +143,12 @@ impl Protocol for Http {
             (None, _) => reply.classify(expressed, &self.client),
         };
         self.record_acceptance(kind, expressed, &reply, &result);
-        if status == StatusCode::TOO_MANY_REQUESTS {
-            let throttled = |attempt| Attempt::Throttled(Box::new(attempt));
-            return result.map(throttled).map_err(throttled);
-        }
-        result
+        let kind = match status.as_u16() {
+            429 => ReasonKind::Throttled,
+            500.. => ReasonKind::Unavailable,
+            _ => return result,
+        };
+        result.map(|attempt| attempt.classified(kind)).map_err(|attempt| attempt.classified(kind))
     }
 }
 

@@ -12,7 +12,7 @@ use fallible_iterator::FallibleIterator;
 use postgres_protocol::message::backend::{ErrorResponseBody, Header, Message};
 use postgres_protocol::message::frontend;
 use rashomon_core::Value;
-use rashomon_core::client::Attempt;
+use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use tokio::net::TcpStream;
 
@@ -192,7 +192,9 @@ impl ServerError {
             code if code.starts_with("40") => ErrorCode::TxnConflict,
             _ => ErrorCode::Abort,
         };
-        Attempt::Error(RpcError::new(code, self.text))
+        let error = Attempt::Error(RpcError::new(code, self.text));
+        // The class of insufficient resources, such as a full disk.
+        if self.code.starts_with("53") { error.classified(ReasonKind::Unavailable) } else { error }
     }
 }
 

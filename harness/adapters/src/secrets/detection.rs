@@ -30,6 +30,8 @@ const SETTING_WORDS: [&str; 10] =
 /// Maximum number of letters in a word, and of digits in a number, of an ordinary value.
 const MAX_LETTERS: usize = 12;
 const MAX_DIGITS: usize = 5;
+/// Minimum number of letters and digits in a row that count as a generated key.
+const MIN_KEY_LENGTH: usize = 10;
 
 /// Whether a variable may be a secret, by its name or by its value.
 pub fn may_be_secret(name: &str, value: &str) -> bool {
@@ -74,7 +76,7 @@ pub fn is_ordinary(value: &str) -> bool {
 pub fn credentials(text: &str) -> Vec<(String, &str)> {
     // The connection strings of Go's MySQL driver have no scheme.
     static LOGIN: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"(?:://|^)([^\s:/@"]*)(?::([^\s/"@][^\s"@]*(?:@[^\s/"@,?]*)*))?@"#)
+        Regex::new(r#"(?:://|^)([^\s:/",]*)(?::([^\s/"@][^\s"@]*(?:@[^\s/"@,?]*)*))?@"#)
             .expect("the pattern is valid")
     });
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
@@ -86,7 +88,7 @@ pub fn credentials(text: &str) -> Vec<(String, &str)> {
         match (login.get(1), login.get(2)) {
             (_, Some(password)) => found.push(("password".to_owned(), password.as_str())),
             (Some(user), None) if !is_ordinary(user.as_str()) => {
-                found.push(("token".to_owned(), user.as_str()))
+                found.push(("token".to_owned(), user.as_str()));
             }
             _ => {}
         }
@@ -100,6 +102,14 @@ pub fn credentials(text: &str) -> Vec<(String, &str)> {
         }
     }
     found
+}
+
+/// The words of a text that look generated, as in `Bearer 4eC39HqLyj`. Their names are `key1`, `key2` and so
+/// on.
+pub fn generated_keys(text: &str) -> Vec<(String, &str)> {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric());
+    let keys = words.filter(|word| word.len() >= MIN_KEY_LENGTH && !is_ordinary(word));
+    (1..).zip(keys).map(|(number, key)| (format!("key{number}"), key)).collect()
 }
 
 /// Whether a value only turns something on or off.
@@ -136,6 +146,7 @@ mod tests {
         for (text, expected) in [
             ("postgres://shop:apple@db:5432/shop", "apple"),
             ("redis://:ap@ple@cache", "ap@ple"),
+            ("smtp://me@example.com:apple@mail", "apple"),
             ("amqp://a:ap/ple@one,amqp://b:pear@two", "ap/ple pear"),
             ("shop:apple@tcp(db:3306)/shop", "apple"),
             ("https://0a1b2c3d@errors.example.com/1", "0a1b2c3d"),

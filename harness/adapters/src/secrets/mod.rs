@@ -15,7 +15,7 @@ use rashomon_core::Value;
 
 use crate::error::MissingSecret;
 use crate::template::escaped;
-pub use detection::{credentials, is_flag, is_ordinary, is_secret_name, may_be_secret};
+pub use detection::{credentials, generated_keys, is_flag, is_ordinary, is_secret_name, may_be_secret};
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
@@ -60,7 +60,7 @@ fn look_up(name: &str) -> Option<String> {
     std::env::var(name).ok().or_else(defined).or_else(|| {
         let (variable, wanted) = name.split_once('.')?;
         let whole = look_up(variable)?;
-        let (_, value) = credentials(&whole).into_iter().find(|(part, _)| part == wanted)?;
+        let (_, value) = parts(variable, &whole).into_iter().find(|(part, _)| part == wanted)?;
         Some(value.to_owned())
     })
 }
@@ -82,13 +82,22 @@ pub fn hide_unless(name: &str, value: &str, is_public: impl Fn(&str) -> bool) {
         return;
     }
     insert(&format!("{{env.{name}}}"), value);
-    for (part, credential) in credentials(value) {
+    for (part, credential) in parts(name, value) {
         if !is_public(credential) {
             let placeholder = format!("{{env.{name}.{part}}}");
             insert(&placeholder, credential);
             insert(&placeholder, &percent_decoded(credential));
         }
     }
+}
+
+/// The secrets inside the value of a variable, each with a name.
+fn parts<'a>(name: &str, value: &'a str) -> Vec<(String, &'a str)> {
+    let mut parts = credentials(value);
+    if is_secret_name(name) && parts.is_empty() {
+        parts.extend(generated_keys(value).into_iter().filter(|(_, key)| *key != value));
+    }
+    parts
 }
 
 fn percent_decoded(text: &str) -> String {
@@ -307,6 +316,14 @@ mod tests {
         assert_eq!(redacted, "postgresql://shop:{env.SHOP_URL.password}@db");
         assert_eq!(reveal(&redacted).unwrap(), "postgresql://shop:gir%40ffe@db");
         assert_eq!(redact("gir@ffe"), "{env.SHOP_URL.password}");
+    }
+
+    #[test]
+    fn each_key_of_a_list_is_a_secret_by_itself() {
+        define("SHOP_KEYS", "Bearer 4eC39HqLyj,7fD21KpMzw");
+        read("SHOP_KEYS").unwrap();
+        assert_eq!(redact("Bearer 7fD21KpMzw"), "Bearer {env.SHOP_KEYS.key2}");
+        assert_eq!(reveal("{env.SHOP_KEYS.key2}").unwrap(), "7fD21KpMzw");
     }
 
     #[test]

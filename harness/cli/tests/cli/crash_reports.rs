@@ -68,6 +68,7 @@ fn a_finding_quotes_the_message_and_then_names_the_frame() {
         ("python-exception", 1, "ValueError: index is torn", "kv.py"),
         ("node-exception", 1, "Error: index is torn", "handleError"),
         ("node-top-level", 1, "Error: index is torn", ""),
+        ("node-event", 1, "Error: connect ECONNREFUSED", ""),
     ] {
         assert_quotes(&verdict(log, status, "never"), message, frame);
     }

@@ -160,6 +160,16 @@ fn a_lasting_share_of_errors_is_a_violation_only_if_it_is_new() {
 }
 
 #[test]
+fn the_retries_of_a_client_hide_no_errors() {
+    store("then-overloaded").run().stalls("slow-recovery").shows("status 503: overloaded");
+}
+
+#[test]
+fn a_run_without_faults_must_end_as_well_as_it_began() {
+    Test { script: "", ..store("decays") }.run().stalls("slow-recovery").shows("out of connections");
+}
+
+#[test]
 fn a_node_must_pass_its_own_health_check_again() {
     let node = "ready = 'http://{ip}:8000/health'";
     Test { node, ..store("then-unhealthy") }.run().stalls("slow-recovery").shows("its own health check");

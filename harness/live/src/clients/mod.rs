@@ -194,6 +194,7 @@ impl Shared {
     async fn run(self: Arc<Self>, process: u64, mut attempts: Attempts, mut body: Body, reserved: bool) {
         let instant = |time: Time| self.start + time.since(Time::ZERO);
         let (mut is_extended, mut is_first) = (false, true);
+        let mut hidden_error = None;
         let mut outcome = loop {
             match attempts.step(self.clock.now()) {
                 Step::Try(node, until) => {
@@ -226,7 +227,10 @@ impl Shared {
                     presence.request_ends();
                 }
                 Step::Pause(until) => sleep_until(instant(until)).await,
-                Step::Finish(outcome) => break outcome,
+                Step::Finish(outcome) => {
+                    hidden_error = attempts.hidden_error();
+                    break outcome;
+                }
             }
         };
         if let Outcome::Fail(Reason { text, .. })
@@ -236,7 +240,10 @@ impl Shared {
         {
             *text = secrets::redact(text);
         }
+        if let Some(reason) = &mut hidden_error {
+            reason.text = secrets::redact(&reason.text);
+        }
         // The world may have ended meanwhile.
-        let _ = self.notices.send(Notice::Completion(process, outcome)).await;
+        let _ = self.notices.send(Notice::Completion(process, outcome, hidden_error)).await;
     }
 }

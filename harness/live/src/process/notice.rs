@@ -1,7 +1,7 @@
 //! What clients and other threads report to the world.
 
 pub(crate) use rashomon_adapters::beginning;
-use rashomon_core::client::Outcome;
+use rashomon_core::client::{Outcome, Reason};
 use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Time, Value};
 use tokio::sync::mpsc::Sender;
 
@@ -17,7 +17,8 @@ pub(crate) type Notices = Sender<Notice>;
 #[derive(Debug)]
 pub(crate) enum Notice {
     /// The call of this client process ended.
-    Completion(u64, Outcome),
+    /// The last field has the error that its retries have hidden.
+    Completion(u64, Outcome, Option<Reason>),
     /// A node wrote a line to its standard output.
     Output {
         /// The node.
@@ -32,7 +33,7 @@ pub(crate) enum Notice {
     /// This incarnation of a node of a program has gained or lost leadership.
     Leads(NodeId, u32, bool),
     /// The health check of a node that began at this time has ended.
-    Health(NodeId, Time, Result<(), String>),
+    Health(NodeId, Time, Result<(), Reason>),
     /// A line in the log of a program matches one of its `events`, or its SDK has sent an event.
     Event(NodeId, ProbeRecord),
     /// The FUSE disk of this node reports an operation.

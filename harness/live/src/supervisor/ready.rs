@@ -9,6 +9,7 @@ use std::time::Duration;
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use rashomon_adapters::Tls;
+use rashomon_core::{Reason, ReasonKind};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +65,7 @@ impl Ready {
     /// Checks readiness once. The error says why the program is not ready.
     fn check(&self, output: &Path, start: &str) -> Result<(), String> {
         match self {
-            Ready::Http(url) | Ready::Tcp(url) => check_url(url, None),
+            Ready::Http(url) | Ready::Tcp(url) => check_url(url, None).map_err(|reason| reason.text),
             Ready::Log(pattern, secrets) => {
                 let regex = Regex::new(pattern).map_err(|error| error.to_string())?;
                 let text = end_of(output).map_err(|error| format!("{}: {error}", output.display()))?;
@@ -92,17 +93,21 @@ impl Ready {
 }
 
 /// Checks that a `tcp://` address accepts connections, or that another URL has a status below 400.
-pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), String> {
+pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), Reason> {
     if let Some(address) = url.strip_prefix("tcp://") {
-        return connect(address).map(drop).map_err(|error| format!("{address}: {error}"));
+        return connect(address).map(drop).map_err(|error| format!("{address}: {error}").into());
     }
     match get(url, tls) {
         Ok(status) if status < 400 => Ok(()),
-        Ok(status) => Err(format!("{url} answers with status {status}")),
+        Ok(status) => Err(Reason {
+            kind: if status == 429 { ReasonKind::Throttled } else { ReasonKind::Unavailable },
+            text: format!("{url} answers with status {status}"),
+        }),
         Err(error) => Err(format!(
             "{url}: {error}{}",
             tls.map(|tls| format!(" (see {})", tls.place)).unwrap_or_default()
-        )),
+        )
+        .into()),
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_core::{AnyProbe, Event, NodeId, World, WorldError};
+use rashomon_core::{AnyProbe, Event, NodeId, Reason, World, WorldError};
 use rashomon_disk::Phase;
 use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
@@ -37,7 +37,7 @@ const FIRST_HEALTH_CHECK: Duration = Duration::from_secs(1);
 /// A client may notice a broken connection this long after its server is back.
 const JUST_RETURNED: Duration = Duration::from_secs(5);
 
-type Check = Box<dyn Fn(&AtomicBool) -> Result<(), String> + Send>;
+type Check = Box<dyn Fn(&AtomicBool) -> Result<(), Reason> + Send>;
 
 impl LiveWorld {
     /// The context of a program's node, for the variant that the node runs.
@@ -165,7 +165,7 @@ impl LiveWorld {
             NodeCondition::Command(command) => {
                 let task = self.task(context, command);
                 return Some(Box::new(move |cancelled| {
-                    task.run(CHECK_TIMEOUT, cancelled).map(drop).map_err(|error| error.to_string())
+                    task.run(CHECK_TIMEOUT, cancelled).map(drop).map_err(|error| error.to_string().into())
                 }));
             }
             NodeCondition::Tcp(url) => (context.expand(url), None),
@@ -173,7 +173,10 @@ impl LiveWorld {
         };
         let tls = tls
             .map(|tls| tls.of_node(url.split('/').nth(2).unwrap_or_default(), &|text| context.expand(text)));
-        Some(Box::new(move |_| check_url(&url, tls.as_ref()).map_err(|reason| secrets::redact(&reason))))
+        Some(Box::new(move |_| {
+            check_url(&url, tls.as_ref())
+                .map_err(|reason| Reason { text: secrets::redact(&reason.text), ..reason })
+        }))
     }
 
     /// The readiness of a container whose role has no `ready`.
@@ -196,7 +199,7 @@ impl LiveWorld {
             }
             let listens = has_port || !needs_port;
             let is_ready = listens || healthy_since.get_or_init(Instant::now).elapsed() > PORT_TIMEOUT;
-            if is_ready { Ok(()) } else { Err("it listens on no TCP port".to_owned()) }
+            if is_ready { Ok(()) } else { Err("it listens on no TCP port".into()) }
         }))
     }
 
@@ -216,7 +219,7 @@ impl LiveWorld {
             let is_cancelled = || cancelled.load(Ordering::Relaxed);
             if let Some(ready) = ready {
                 let (mut earlier, start) = (None, Instant::now());
-                while let Err(missing) = ready(cancelled) {
+                while let Err(Reason { text: missing, .. }) = ready(cancelled) {
                     if is_cancelled() {
                         return Err(earlier.unwrap_or(missing));
                     }

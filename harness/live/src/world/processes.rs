@@ -291,14 +291,15 @@ impl LiveWorld {
 
     pub(super) fn handle_notice(&mut self, notice: Notice) {
         match notice {
-            Notice::Completion(process, outcome) => {
+            Notice::Completion(process, outcome, hidden_error) => {
+                self.events.extend(hidden_error.map(|reason| Event::Retried { process, reason }));
                 if let Outcome::Ok(node, _) = outcome {
                     self.state_mut(node).startup.record_reply();
                 }
                 self.events.push_back(Event::Completion { process, outcome });
             }
             Notice::Health(node, started, result) => {
-                self.events.push_back(Event::Health { node, started, result })
+                self.events.push_back(Event::Health { node, started, result });
             }
             Notice::Exit(node) => self.exited.push(node),
             Notice::Leads(node, incarnation, leads) => {

@@ -32,7 +32,8 @@ const MAX_REST: Duration = Duration::from_secs(5);
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
 /// Maximum number of event kinds that trigger faults.
 const MAX_EVENTS: usize = 100;
-/// The time reserved for each fault kind that has not had its trial, if the run is long enough.
+/// The time reserved for each fault kind that has not had its trial, if the run is long enough. The time of a
+/// checkpoint is added.
 const RESERVE: Duration = Duration::from_secs(4);
 /// Minimum number of trials that a run of a search has after its agenda.
 const FURTHER_TRIALS: u32 = 3;
@@ -78,6 +79,10 @@ pub struct ClosedLoop {
     timeouts: Timeouts,
     at_least: Option<Duration>,
     reserve: Duration,
+    /// The reserve if all kinds share the run equally.
+    max_reserve: Duration,
+    /// How long each checkpoint has taken, in ascending order.
+    checkpoint_times: Vec<Duration>,
     patterns: Patterns,
     pub(super) crashes: CrashSearch,
     pub(super) trials: Trials,
@@ -119,10 +124,13 @@ pub struct ClosedLoop {
 
 impl ClosedLoop {
     pub(super) fn new(plan: &Random, roles: &Roles, timeouts: Timeouts, rng: &mut Rng) -> ClosedLoop {
+        let max_reserve = timeouts.run / (plan.kinds.len() as u32 + 1);
         ClosedLoop {
             timeouts,
             at_least: plan.at_least,
-            reserve: RESERVE.min(timeouts.run / (plan.kinds.len() as u32 + 1)),
+            reserve: RESERVE.min(max_reserve),
+            max_reserve,
+            checkpoint_times: Vec::new(),
             patterns: Patterns::new(plan),
             crashes: CrashSearch::new(plan),
             trials: Trials::new(plan, roles, rng),
@@ -210,7 +218,17 @@ impl ClosedLoop {
         !self.is_done() && matches!(self.steps.front(), Some(Step::Checkpoint))
     }
 
-    pub(super) fn next_step(&mut self, now: Time) {
+    /// Goes on after a checkpoint. Each later trial is likely to need the median time of the checkpoints too.
+    pub(super) fn pass_checkpoint(&mut self, now: Time) {
+        assert!(self.is_at_checkpoint(), "no checkpoint is waiting");
+        self.checkpoint_times.push(now.since(self.since));
+        self.checkpoint_times.sort();
+        let median = self.checkpoint_times[self.checkpoint_times.len() / 2];
+        self.reserve = (RESERVE + median).min(self.max_reserve);
+        self.next_step(now);
+    }
+
+    fn next_step(&mut self, now: Time) {
         self.steps.pop_front();
         (self.since, self.awaited) = (now, None);
     }
@@ -287,7 +305,7 @@ impl ClosedLoop {
         self.stalls.begin_trial();
         self.round = None;
         let is_enough = self.further == 0 && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
-        let is_short = left < self.reserve * (self.trials.pending.len() as u32 + 2);
+        let spare = left.saturating_sub(self.reserve * (self.trials.pending.len() as u32 + 2));
         let length = if self.trials.is_search { LONG_ROUND } else { SHORT_ROUND }.min(self.timeouts.run / 4);
         let last = Trial::Round(FaultKind::Blackhole);
         let (is_last_open, is_late) =
@@ -299,9 +317,9 @@ impl ClosedLoop {
         {
             return self.wake = None;
         }
-        self.trials
-            .plan_quiet_minute(left.saturating_sub(self.reserve * (self.trials.pending.len() as u32 + 2)));
-        let trial = match self.trials.required(is_short) {
+        self.trials.plan_quiet_minute(spare);
+        self.trials.plan_long_outage(spare);
+        let trial = match self.trials.required(spare.is_zero()) {
             required if is_last_open && (is_late || is_enough && required.is_none()) => last,
             Some(trial) => trial,
             None if is_enough => return self.wake = None,

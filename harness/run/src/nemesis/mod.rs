@@ -74,6 +74,8 @@ pub struct FaultScheduler {
     kind: Kind,
     /// When the run began: a program may have needed seconds to start.
     start: Time,
+    /// How far the plan was postponed. `start` includes this time.
+    postponed: Duration,
 }
 
 #[derive(Debug)]
@@ -92,7 +94,7 @@ impl FaultScheduler {
             Nemesis::Script(script) => Kind::Script(ScriptedFaults::new(script)),
             Nemesis::Recorded(faults) => Kind::Recorded(RecordedFaults::new(faults)),
         };
-        FaultScheduler { rng, kind, start: Time::ZERO }
+        FaultScheduler { rng, kind, start: Time::ZERO, postponed: Duration::ZERO }
     }
 
     /// Like [`Self::new`], but also supports a plan with a closed loop.
@@ -101,7 +103,7 @@ impl FaultScheduler {
             return FaultScheduler::new(nemesis, timeouts.run, rng);
         };
         let kind = Kind::ClosedLoop(Box::new(ClosedLoop::new(random, roles, timeouts, &mut rng)));
-        FaultScheduler { rng, kind, start: Time::ZERO }
+        FaultScheduler { rng, kind, start: Time::ZERO, postponed: Duration::ZERO }
     }
 
     /// The state of the closed loop, if the nemesis has one.
@@ -120,8 +122,7 @@ impl FaultScheduler {
     pub fn pass_checkpoint(&mut self, now: Time) {
         let now = self.elapsed(now);
         if let Kind::ClosedLoop(closed) = &mut self.kind {
-            assert!(closed.is_at_checkpoint(), "no checkpoint is waiting");
-            closed.next_step(now);
+            closed.pass_checkpoint(now);
         }
     }
 
@@ -165,6 +166,12 @@ impl FaultScheduler {
     /// Counts the times of the plan from `now`.
     pub fn start(&mut self, now: Time) {
         self.start = now;
+    }
+
+    /// Shifts the rest of the plan, and extends the run by as much.
+    pub(crate) fn postpone(&mut self, time: Duration) {
+        self.start = self.start + time;
+        self.postponed += time;
     }
 
     /// Describes the faults of the plan that were never injected. `seen` and `passed` describe the events and
@@ -263,13 +270,14 @@ impl FaultScheduler {
         }
     }
 
-    /// The time by which waits for crash points extend the run.
+    /// The time by which waits for crash points and recoveries extend the run.
     pub(crate) fn waited(&self, now: Time) -> Duration {
-        match &self.kind {
+        let for_points = match &self.kind {
             Kind::Script(script) => script.waited(self.elapsed(now)),
             Kind::Recorded(recorded) => recorded.waited(self.elapsed(now)),
             Kind::ClosedLoop(_) | Kind::Random(_) => Duration::ZERO,
-        }
+        };
+        for_points + self.postponed
     }
 
     /// Reserves an id for a crash in the first start.

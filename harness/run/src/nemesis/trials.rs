@@ -196,6 +196,27 @@ impl Trials {
         }
     }
 
+    /// Makes the first long outage of a search the next trial, if the agenda is about to use up its time. The
+    /// rounds still come first.
+    pub(super) fn plan_long_outage(&mut self, spare: Duration) {
+        let is_last_chance = (LONG_OUTAGE..LONG_OUTAGE * 2).contains(&spare);
+        let has_rounds_left = self.agenda.iter().any(|trial| matches!(trial, Trial::Round(_)));
+        if self.is_search
+            && is_last_chance
+            && !has_rounds_left
+            && self.long_outages().all(|trial| self.count(&trial) == 0)
+        {
+            let first = self.long_outages().next();
+            self.agenda.splice(..0, first);
+        }
+    }
+
+    /// A long outage of each role that another one needs.
+    fn long_outages(&self) -> impl Iterator<Item = Trial> {
+        let kind = OF_EACH_SERVICE[..4].iter().find(|kind| self.kinds.contains(kind));
+        self.calls.iter().filter_map(move |(_, callee)| Some(Trial::Long(*kind?, callee.clone())))
+    }
+
     /// The next trial of the agenda. If time is short, the kinds without a trial come first.
     pub(super) fn required(&mut self, is_short: bool) -> Option<Trial> {
         let is_pending = |trial: &Trial| trial.kind().is_some_and(|kind| self.pending.contains(&kind));
@@ -218,9 +239,7 @@ impl Trials {
     /// A trial for the time that is left after the agenda.
     pub(super) fn further(&self, left: Duration, rng: &mut Rng) -> Trial {
         let has_time = self.is_long && left > LONG_OUTAGE * 3 / 2;
-        let outage = OF_EACH_SERVICE[..4].iter().find(|kind| self.kinds.contains(kind)).filter(|_| has_time);
-        let long = self.calls.iter().filter_map(|(_, callee)| Some(Trial::Long(*outage?, callee.clone())));
-        if let Some(trial) = long.into_iter().find(|trial| self.count(trial) == 0) {
+        if has_time && let Some(trial) = self.long_outages().find(|trial| self.count(trial) == 0) {
             return trial;
         }
         let mut pool: Vec<Trial> = Pattern::CLOSED.into_iter().map(Trial::Mixed).collect();
@@ -360,6 +379,18 @@ mod tests {
         {
             assert!(!others.contains(&first[2]), "{others:?}");
         }
+    }
+
+    #[test]
+    fn a_long_agenda_does_not_crowd_out_the_long_outage() {
+        let position = |spare| {
+            let names = take(&mut trials(true, &[]), |trials| {
+                trials.plan_long_outage(Duration::from_secs(spare));
+                trials.required(false)
+            });
+            names.iter().rposition(|name| name == "long kill app")
+        };
+        assert_eq!([200, 50, 20].map(position), [None, Some(5), None]);
     }
 
     #[test]

@@ -14,15 +14,13 @@ use crate::sources::ignored_by_git;
 
 /// Maximum size of a secret file that is hidden, in bytes.
 const MAX_SECRET: u64 = 64 << 10;
-/// Minimum number of letters and digits in a row for which an argument counts as a generated key.
-const MIN_KEY_LENGTH: usize = 10;
 
 /// Hides the secrets in `.env`, in substituted variables, in `env_file`, in `secrets` and in local files.
-/// `named` are the Compose files that the user has named. `config` is the normalised project, and `raw` the
+/// `files` are the Compose files that the user has named. `config` is the normalised project, and `raw` the
 /// same without substitutions.
 pub(super) fn hide(
     compose: &Compose,
-    named: &[PathBuf],
+    files: &[PathBuf],
     config: &Value,
     raw: &Value,
     public: &str,
@@ -74,7 +72,7 @@ pub(super) fn hide(
             hide_always(name, value.trim_end());
         }
     }
-    for (name, value) in Repository::read(compose.folder(), named).local_values(config, raw) {
+    for (name, value) in Repository::read(compose.folder(), files).local_values(config, raw) {
         hide(&name, &value);
     }
     Ok(())
@@ -142,6 +140,13 @@ impl Repository {
         }
         for content in mounted.into_iter().filter(|file| self.ignores(file)).filter_map(read_small) {
             values.extend(named_credentials("config", &content));
+            // Other formats, such as XML and that of Redis, name a secret on the same line.
+            let keys = content
+                .lines()
+                .filter(|line| secrets::is_secret_name(line))
+                .flat_map(secrets::generated_keys);
+            let keys = keys.filter(|(_, key)| key.contains(char::is_numeric));
+            values.extend(keys.map(|(name, key)| (format!("config.{name}"), key.to_owned())));
         }
         values.retain(|(_, value)| !self.is_shared(value));
         values
@@ -158,7 +163,11 @@ fn command_credentials(service: &str, command: &Value) -> Vec<(String, String)> 
         found.extend(named_credentials(service, argument));
         let follows_flag =
             previous.starts_with('-') && !previous.contains('=') && secrets::is_secret_name(previous);
-        let has_key = words(argument).any(|word| word.len() >= MIN_KEY_LENGTH && !secrets::is_ordinary(word));
+        let has_key = !secrets::generated_keys(argument).is_empty();
+        // MySQL's clients take a password without a space.
+        if let Some(password) = argument.strip_prefix("-p").filter(|rest| !secrets::is_ordinary(rest)) {
+            found.push((format!("{service}.password"), password.to_owned()));
+        }
         if has_key || follows_flag && !argument.starts_with('-') {
             found.push((format!("{service}.secret"), argument.to_owned()));
         }
@@ -233,7 +242,7 @@ mod tests {
     fn only_the_values_of_local_files_are_local() {
         let folder = tempfile::tempdir().unwrap();
         let [local, shared] = ["local.conf", "shared.conf"].map(|name| folder.path().join(name));
-        std::fs::write(&local, "host=mail\npassword=plum").unwrap();
+        std::fs::write(&local, "host=mail\npassword=plum\nrequirepass 7fD21KpMzw").unwrap();
         std::fs::write(&shared, "password=lime").unwrap();
         let repository = Repository {
             ignored: Some(vec![canonical(&local)]),
@@ -241,14 +250,14 @@ mod tests {
         };
         let config = json!({"services": {"app": {
             "environment": {"PASSWORD": "example", "KEY": "apple", "URL": "pg://far"},
-            "command": ["sh", "-c", "python3 app.py --requirepass 'pear' -a 4eC39HqLyj --log error"],
+            "command": ["sh", "-c", "python3 app.py --requirepass 'pear' -a 4eC39HqLyj -pf1g7 --log error"],
             "volumes": [{"type": "bind", "source": local}, {"type": "bind", "source": shared}],
         }}});
         let mut raw = config.clone();
         raw["services"]["app"]["environment"]["URL"] = "pg://${HOST}".into();
         let found = repository.local_values(&config, &raw);
         let values: Vec<&str> = found.iter().map(|(_, value)| value.as_str()).collect();
-        assert_eq!(values, ["apple", "pear", "4eC39HqLyj", "plum"]);
+        assert_eq!(values, ["apple", "pear", "4eC39HqLyj", "f1g7", "plum", "7fD21KpMzw"]);
     }
 
     #[test]

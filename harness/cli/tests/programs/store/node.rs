@@ -151,6 +151,8 @@ impl Node {
             ("unhealthy", _) if key == "health" && self.health_checks.fetch_add(1, Ordering::Relaxed) > 0 => {
                 (500, "the worker has died")
             }
+            ("overloaded", _) if count.is_multiple_of(2) => (503, "overloaded"),
+            ("decays", _) if count > 100 && count.is_multiple_of(2) => (500, "out of connections"),
             ("broken-pool", _) if count.is_multiple_of(3) => (500, "connection closed"),
             ("slow-election", _) if count < 4 => (500, "no leader yet"),
             ("404-at-start", _) if age < 700 => (404, "no routes yet"),

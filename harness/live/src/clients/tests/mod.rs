@@ -125,7 +125,7 @@ impl TestClients {
         let nodes = self.nodes.clone();
         self.clients.call(Call::new(process, nodes, body));
         match self.runtime.block_on(self.notices.recv()).unwrap() {
-            Notice::Completion(ended, outcome) if ended == process => outcome,
+            Notice::Completion(ended, outcome, _) if ended == process => outcome,
             other => panic!("{other:?}"),
         }
     }

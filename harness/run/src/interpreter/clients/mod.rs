@@ -50,11 +50,7 @@ pub(crate) struct Completed {
 impl Completed {
     /// The sample of an operation that did not work.
     pub(crate) fn error(&self) -> SampleResult {
-        if self.failure == Some(ReasonKind::Throttled) {
-            SampleResult::Throttled
-        } else {
-            SampleResult::Error
-        }
+        self.failure.map_or(SampleResult::Error, SampleResult::of_error)
     }
 }
 

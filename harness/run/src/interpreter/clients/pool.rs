@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::Body;
-use rashomon_core::{NodeId, Outcome, Time, Value};
+use rashomon_core::{NodeId, Outcome, Reason, Time, Value};
 
 use crate::nemesis::Write;
 
@@ -35,6 +35,8 @@ pub(crate) struct Open {
     pub(crate) invoked: Time,
     pub(crate) is_read: bool,
     pub(crate) is_recorded: bool,
+    /// The error of an attempt, if a retry has hidden it.
+    pub(crate) hidden_error: Option<Reason>,
 }
 
 impl Open {
@@ -98,6 +100,12 @@ impl ClientPool {
     /// Whether no operation is open.
     pub(crate) fn is_idle(&self) -> bool {
         self.open.is_empty()
+    }
+
+    pub(crate) fn record_hidden_error(&mut self, process: u64, reason: Reason) {
+        if let Some(open) = self.open.get_mut(&process) {
+            open.hidden_error = Some(reason);
+        }
     }
 
     pub(crate) fn is_open(&self, process: u64) -> bool {

@@ -47,7 +47,15 @@ impl Interpreter<'_> {
             size.encode(&mut request.body);
         }
         let (read_only, body) = (request.read_only, request.body);
-        let open = Open { thread, invocation, first, invoked: op.time, is_read: read_only, is_recorded };
+        let open = Open {
+            thread,
+            invocation,
+            first,
+            invoked: op.time,
+            is_read: read_only,
+            is_recorded,
+            hidden_error: None,
+        };
         if self.last_ok.is_some()
             && self.plan.nemesis.closed_loop().is_some()
             && self.workload.inner().is_write(&open.invocation)

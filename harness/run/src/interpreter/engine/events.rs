@@ -10,7 +10,7 @@ use rashomon_results::Ended;
 
 use super::Interpreter;
 use crate::interpreter::record::failure::RECOVERY_CHECK;
-use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, Watcher};
+use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, TICK, Watcher};
 use crate::nemesis::{ClosedLoop, FaultCommand};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Symptom};
@@ -62,7 +62,9 @@ impl Interpreter<'_> {
 
     /// Carries out the nemesis's commands.
     pub(super) fn nemesis(&mut self, now: Time) -> Fallible {
-        if self.faults.next_due().is_none_or(|due| due > now) {
+        let Some(due) = self.faults.next_due().filter(|due| *due <= now) else { return Ok(()) };
+        if self.holds_timed_faults() {
+            self.faults.scheduler.postpone(now.since(due) + TICK);
             return Ok(());
         }
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
@@ -153,6 +155,7 @@ impl Interpreter<'_> {
                 self.reporter.record.crashed.insert(node);
                 self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
             }
+            WorldEvent::Retried { process, reason } => self.pool.record_hidden_error(process, reason),
             WorldEvent::Health { node, started, result } => self.sample_health(node, started, result),
             WorldEvent::NotReady { node, report } => {
                 let (timeout, text) =

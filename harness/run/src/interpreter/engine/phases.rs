@@ -238,7 +238,7 @@ impl Interpreter<'_> {
         result
     }
 
-    /// Runs the workload until the time limit. The waits for the crash points that a plan names do not count.
+    /// Runs the workload until the time limit. The time that the plan's faults have waited does not count.
     fn run_to_time_limit(&mut self) -> Step {
         let mut added = Duration::ZERO;
         self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;

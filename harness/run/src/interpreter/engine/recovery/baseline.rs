@@ -23,7 +23,15 @@ pub(super) struct SignalBaseline(BTreeMap<Signal, Tally>);
 
 impl SignalBaseline {
     pub(super) fn add(&mut self, signal: Signal, result: SampleResult) {
+        // A rate limit that the test has used up must not allow as many errors later.
+        if signal == Signal::Requests && result == SampleResult::Throttled {
+            return;
+        }
         self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
+    }
+
+    pub(super) fn has_enough_requests(&self) -> bool {
+        self.of(&Signal::Requests).total >= REQUESTS
     }
 
     fn of(&self, signal: &Signal) -> Tally {
@@ -67,7 +75,7 @@ impl Interpreter<'_> {
         }
         // The work on a user's input must not be done before the first fault.
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
-            let is_enough = &mut until(|run| run.recovery.baseline.of(&Signal::Requests).total >= REQUESTS);
+            let is_enough = &mut until(|run| run.recovery.baseline.has_enough_requests());
             self.workload.set_mean(mean_interval(self.plan));
             self.run_clients(self.plan.time_limit.clamp(MIN_TIME, MAX_TIME), is_enough)?;
             self.drain(&mut ())?;

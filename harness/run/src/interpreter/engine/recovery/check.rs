@@ -6,15 +6,13 @@ use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
 use rashomon_core::{TestCommand, Time};
 
 use super::backlog::ClientState;
-use super::{Interpreter, POLL, Requests, Stage, Status};
+use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
 use crate::nemesis::ClosedLoop;
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
-/// A check that takes longer than this says what it waits for.
-const NOTICE_AFTER: Duration = Duration::from_secs(10);
 /// After a check has emptied the backlog, the next fault waits for so many open writes, but no longer than
 /// [`REFILL_TIME`]. Otherwise no fault would hit an open job.
 const REFILL: usize = 3;
@@ -162,7 +160,7 @@ impl Interpreter<'_> {
     fn gather_samples(&mut self, verify: Verify) -> Step {
         let mut needs_verify = verify == Verify::Run && self.plan.test_command(TestCommand::Verify).is_some();
         let mut served_since = None;
-        let mut notice_due = self.now() + NOTICE_AFTER;
+        let mut notice_due = self.now() + LONG_RECOVERY;
         self.restart_wait();
         loop {
             if self.check_nodes().is_err() {

@@ -56,7 +56,6 @@ impl Interpreter<'_> {
         let seconds = format!("{:.0} s", timeline.until.since(*since).as_secs_f64());
         match signal {
             Signal::Ready(node) => format!("{node} was not ready for {seconds}"),
-            Signal::Health(node) => format!("{node} failed its own health check for {seconds}"),
             Signal::Backlog => {
                 format!(
                     "no work was done for {seconds} (`settle` plus `recovery-timeout`), and {} never became visible",
@@ -69,7 +68,11 @@ impl Interpreter<'_> {
                 )
             }
             _ if results.errors < results.total => {
-                let what = if *signal == Signal::Verify { "runs of `verify`" } else { "requests" };
+                let what = match signal {
+                    Signal::Verify => "runs of `verify`".to_owned(),
+                    Signal::Health(node) => format!("health checks of {node}"),
+                    _ => "requests".to_owned(),
+                };
                 let Tally { total, errors } =
                     timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
                 format!(
@@ -77,6 +80,7 @@ impl Interpreter<'_> {
                     results.errors, results.total
                 )
             }
+            Signal::Health(node) => format!("{node} failed its own health check for {seconds}"),
             Signal::Verify => format!("`verify` kept failing for {seconds} (`recovery-timeout`)"),
             Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),
             Signal::OperationAt(name, node) => format!("{node} executed no `{name}` for {seconds}"),

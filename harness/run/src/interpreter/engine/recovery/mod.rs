@@ -30,6 +30,8 @@ const POLL: Duration = Duration::from_millis(20);
 /// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by
 /// this.
 const AGE_PER_PAUSE: u32 = 100;
+/// A recovery that is still open after this time lacks more than samples.
+const LONG_RECOVERY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct RecoveryState {
@@ -64,6 +66,7 @@ pub(super) enum Status {
     /// A check has passed, or there was no fault.
     #[default]
     Recovered,
+    /// A fault or an error has come since the last check.
     Unchecked,
     /// A check has given up, which is recorded.
     Undecided,
@@ -81,7 +84,7 @@ enum LastError {
 enum Requests {
     /// Enough of them to show the share of errors.
     Window,
-    /// One success of each operation. That is enough if no fault has come since the last check.
+    /// One success of each operation. That is enough if no fault and no error has come since the last check.
     OneOfEach,
     /// Clients send nothing.
     None,
@@ -159,6 +162,14 @@ impl Interpreter<'_> {
             self.faults.scheduler.end_trials();
         }
         let now = self.now();
+        if self.recovery.stage == Stage::Baseline
+            && self.recovery.timeline.is_none()
+            && now >= self.recovery.judgement_due
+            && self.meter.is_none()
+        {
+            self.recovery.judgement_due = now + POLL;
+            self.world.check_health();
+        }
         let Some(timeline) = self.recovery.timeline.as_ref().filter(|timeline| timeline.healed <= now) else {
             return Ok(());
         };
@@ -188,6 +199,24 @@ impl Interpreter<'_> {
             Some(Judgement::At(since)) => self.now() < since + time,
             _ => self.recovery.timeline.is_some(),
         }
+    }
+
+    /// Whether the next fault of a timed plan must wait, since it could repair a recovery that has long been
+    /// open. A fault that follows sooner is meant to hit the recovery.
+    pub(super) fn holds_timed_faults(&self) -> bool {
+        let (Some(timeline), Some(Judgement::Pending(_))) =
+            (&self.recovery.timeline, &self.recovery.judgement)
+        else {
+            return false;
+        };
+        let Limits { timeout, settle, min_failure, .. } = timeline.limits;
+        let suspicious = min_failure.max(LONG_RECOVERY)..timeout + settle + min_failure;
+        self.enforces_recovery()
+            && self.faults.scheduler.closed_loop().is_none()
+            && self.meter.is_none()
+            // A node that has reached a point stands still until its fault begins.
+            && self.faults.breakpoints.reached.is_none()
+            && suspicious.contains(&self.now().since(timeline.healed))
     }
 
     /// Judges the current timeline for the last time.

@@ -2,16 +2,23 @@
 
 use std::ops::Range;
 
-use rashomon_checkers::recovery::{SampleResult, Signal};
-use rashomon_core::{NodeId, ReasonKind, Time};
+use rashomon_checkers::recovery::{Limits, SampleResult, Signal};
+use rashomon_core::{NodeId, Reason, ReasonKind, Time};
 
-use super::{Interpreter, LastError, Stage};
+use super::{Interpreter, LastError, Stage, Status};
 use crate::interpreter::Completed;
+use crate::interpreter::clients::mean_interval;
 use crate::{custom, registry};
 
 impl Interpreter<'_> {
     pub(crate) fn sample_request(&mut self, completed: &Completed) {
         let Completed { open, op, answered, is_write, is_success, .. } = completed;
+        let result = if self.is_answer(completed) { SampleResult::Ok } else { completed.error() };
+        let without_retries =
+            open.hidden_error.as_ref().map_or(result, |reason| SampleResult::of_error(reason.kind));
+        if without_retries.is_error() && self.record().totals.ok > 0 {
+            self.require_full_window();
+        }
         let is_learning = self.recovery.stage == Stage::Baseline && self.record().totals.ok > 0;
         if !is_learning && self.recovery.timeline.is_none() {
             return;
@@ -20,10 +27,9 @@ impl Interpreter<'_> {
         if open.thread >= self.pool.concurrency() {
             return self.sample_canary(completed);
         }
-        let result = if self.is_answer(completed) { SampleResult::Ok } else { completed.error() };
         let is_passed_on = answered.is_some_and(|node| node != open.first);
         let mut samples =
-            vec![(Signal::Requests, result), (Signal::Operation(open.invocation.f.clone()), result)];
+            vec![(Signal::Requests, without_retries), (Signal::Operation(open.invocation.f.clone()), result)];
         // An abort does not say which node has answered.
         if answered.is_some() || result.is_error() {
             let signal = Signal::OperationAt(open.invocation.f.clone(), open.first);
@@ -41,6 +47,7 @@ impl Interpreter<'_> {
         for (signal, result) in samples {
             if result != SampleResult::Ok && self.enforces_recovery() {
                 let mut op = op.clone();
+                op.error = op.error.or_else(|| Some(open.hidden_error.as_ref()?.text.clone()));
                 if let Signal::OperationAt(_, node) = signal {
                     // The evidence is in the log of this node, even if another one has answered.
                     op.node = Some(node.to_string());
@@ -52,12 +59,25 @@ impl Interpreter<'_> {
         }
     }
 
+    /// After an error, one success of each operation is not enough for the current or the next check.
+    fn require_full_window(&mut self) {
+        if self.recovery.status == Status::Recovered {
+            self.recovery.status = Status::Unchecked;
+        }
+        if let Some(timeline) = &mut self.recovery.timeline
+            && timeline.limits.window < Limits::WINDOW
+        {
+            timeline.limits.window = Limits::WINDOW;
+            self.workload.set_mean(mean_interval(self.plan));
+        }
+    }
+
     /// Whether a healthy system may end a request in this way.
     fn is_answer(&self, completed: &Completed) -> bool {
         match completed.failure {
             None => completed.answered.is_some(),
             Some(ReasonKind::Declined) => true,
-            // Adapters also use this code for a full disk or a status 500 that the file lists in `fail`.
+            // Without transactions or rules, a program has no good reason to abort.
             Some(ReasonKind::Aborted) => {
                 !self.plan.system.kind.is_program()
                     || custom::has_rules(self.plan)
@@ -67,11 +87,13 @@ impl Interpreter<'_> {
         }
     }
 
-    pub(crate) fn sample_health(&mut self, node: NodeId, started: Time, result: Result<(), String>) {
-        self.sample(Signal::Health(node), started..started, SampleResult::of(result.is_ok()));
-        if let Err(reason) = result {
-            self.recovery.last_errors.insert(Signal::Health(node), LastError::HealthCheck(reason));
+    pub(crate) fn sample_health(&mut self, node: NodeId, started: Time, result: Result<(), Reason>) {
+        let mut sample = SampleResult::Ok;
+        if let Err(Reason { kind, text }) = result {
+            sample = SampleResult::of_error(kind);
+            self.recovery.last_errors.insert(Signal::Health(node), LastError::HealthCheck(text));
         }
+        self.sample(Signal::Health(node), started..started, sample);
     }
 
     /// Records whether the faults have ended, and which nodes are ready.
@@ -104,7 +126,10 @@ impl Interpreter<'_> {
         if let Some(timeline) = &mut self.recovery.timeline {
             timeline.add(&signal, span, result);
         }
-        if self.recovery.stage == Stage::Baseline {
+        // No first fault ends the baseline of a run without faults. Its end must be as good as its beginning.
+        if self.recovery.stage == Stage::Baseline
+            && !(self.recovery.baseline.has_enough_requests() && self.plan.kinds().is_empty())
+        {
             self.recovery.baseline.add(signal, result);
         }
     }
