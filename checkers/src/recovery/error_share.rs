@@ -33,7 +33,12 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         .collect();
     let Some(first) = samples.first() else { return State::Open(new_outage(series, timeline.healed)) };
     let size = window_size(timeline, series);
-    let allowed = allowed_share(series.baseline);
+    let mut allowed = allowed_share(series.baseline);
+    if let Signal::Health(_) = series.signal {
+        // Supervisors tolerate single failures, and the baseline has too few checks to show how rare those
+        // are.
+        allowed = allowed.max(1.0 / HEALTH_WINDOW as f64);
+    }
 
     let mut window = Window::default();
     let mut bad: Option<BadPeriod> = None;

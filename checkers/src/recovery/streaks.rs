@@ -8,6 +8,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     let healed = timeline.healed;
     let mut working_since = healed;
     let mut has_worked = false;
+    let mut seen = 0;
     let mut streak: Option<Outage> = None;
     for sample in series.samples.iter().filter(|sample| sample.end >= healed) {
         let start = sample.start.max(healed);
@@ -28,9 +29,10 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             }
             continue;
         }
+        seen += u64::from(sample.count);
         match sample.result {
             SampleResult::Ok => {
-                if streak.take().is_some_and(|streak| !has_worked || is_beyond_chance(series, &streak)) {
+                if streak.take().is_some_and(|streak| !has_worked || is_relapse(series, &streak, seen)) {
                     working_since = sample.end;
                 } else if !has_worked {
                     // The time until the workload sent this request is not the system's.
@@ -60,8 +62,19 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
 /// Whether a system that is as good as before would hardly have so many errors in a row. Only requests may
 /// fail by chance.
 fn is_beyond_chance(series: &Series, streak: &Outage) -> bool {
-    !series.signal.is_of_requests()
-        || allowed_share(series.baseline).powf(streak.results.errors as f64) < CHANCE
+    !series.signal.is_of_requests() || probability(series, streak) < CHANCE
+}
+
+/// Whether a streak that has ended delays the time of the recovery. The more results were `seen`, the longer
+/// are the streaks that chance explains.
+fn is_relapse(series: &Series, streak: &Outage, seen: u64) -> bool {
+    let may_be_chance = series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_));
+    !may_be_chance || probability(series, streak) * (seen as f64) < CHANCE
+}
+
+/// The probability that so many results in a row are errors, if the system is as good as before.
+fn probability(series: &Series, streak: &Outage) -> f64 {
+    allowed_share(series.baseline).powf(streak.results.errors as f64)
 }
 
 /// Whether a signal without any sample keeps the recovery open.

@@ -179,6 +179,14 @@ fn a_health_check_that_mostly_fails_has_not_recovered() {
 }
 
 #[test]
+fn errors_by_chance_do_not_delay_the_time_of_a_recovery() {
+    let two_in_a_row = |at| SampleResult::of(!(20_000..20_020).contains(&at));
+    assert_eq!(watch(&Signal::Requests, 10, 30_000, two_in_a_row), Judgement::At(Time::ZERO));
+    let one_in_twelve = |at| SampleResult::of(at % 6000 != 3000);
+    assert_eq!(watch(&Signal::Health(NodeId(1)), 500, 30_000, one_in_twelve), Judgement::At(Time::ZERO));
+}
+
+#[test]
 fn a_bad_baseline_does_not_allow_any_share_of_errors() {
     let (judgement, _) = check(&Signal::Requests, Tally { errors: 70, ..CLEAN }, 50, |at| at % 1000 == 0);
     assert!(matches!(judgement, Judgement::Missed(_)), "{judgement:?}");

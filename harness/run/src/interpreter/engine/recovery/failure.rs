@@ -2,13 +2,13 @@
 
 use rashomon_checkers::recovery::{Doubt, Judgement, Outage, Signal, Tally, Timeline};
 use rashomon_core::{Cause, Problem};
-use rashomon_results::counted;
+use rashomon_results::{Note, NoteKind, counted};
 
 use super::{Interpreter, LastError, Status};
-use crate::interpreter::Failure;
 use crate::interpreter::engine::suite;
 use crate::interpreter::health::{RATE_LIMIT, evidence, of_operation};
 use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
+use crate::interpreter::{Failure, Report};
 use crate::verdict::Deadline;
 
 /// The anomalies that checkers report for missing work.
@@ -48,6 +48,26 @@ impl Interpreter<'_> {
                 self.reporter.problem(Cause::Inconclusive, &text);
             }
             _ => self.report_missed(timeline, outage, &symptom),
+        }
+    }
+
+    /// Says once that a timed fault begins while a signal still fails.
+    pub(super) fn note_open_recovery(&mut self) {
+        let (Some(timeline), Some(Judgement::Pending(signal))) =
+            (&self.recovery.timeline, &self.recovery.judgement)
+        else {
+            return;
+        };
+        let last = timeline.series(signal).and_then(|series| series.samples.last());
+        if self.enforces_recovery()
+            && self.faults.scheduler.closed_loop().is_none()
+            && last.is_some_and(|last| last.start >= timeline.healed && last.result.is_error())
+            && !std::mem::replace(&mut self.recovery.has_noted_open_recovery, true)
+        {
+            let text = format!(
+                "a fault began before the system had recovered ({signal}), so that recovery was not checked"
+            );
+            self.report(Report::Note(Note::new(NoteKind::Scope, text)));
         }
     }
 

@@ -49,6 +49,7 @@ pub(super) struct RecoveryState {
     pub(super) status: Status,
     /// Whether a failed recovery has kept other faults or services from having their trials.
     pub(super) has_dropped_trials: bool,
+    has_noted_open_recovery: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,6 +111,7 @@ impl Interpreter<'_> {
         }
         self.recovery.stage = Stage::Faults;
         if self.recovery.timeline.as_ref().is_none_or(|timeline| timeline.healed <= self.now()) {
+            self.note_open_recovery();
             self.open_timeline(Requests::Window)?;
         }
         self.recovery.timeline.as_mut().expect("a timeline is open").faults.push(id);
@@ -210,7 +212,7 @@ impl Interpreter<'_> {
             return false;
         };
         let Limits { timeout, settle, min_failure, .. } = timeline.limits;
-        let suspicious = min_failure.max(LONG_RECOVERY)..timeout + settle + min_failure;
+        let suspicious = LONG_RECOVERY..timeout + settle + min_failure;
         self.enforces_recovery()
             && self.faults.scheduler.closed_loop().is_none()
             && self.meter.is_none()
