@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddrV4;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
@@ -14,6 +15,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// Maximum number of idle connections per node.
 const MAX_IDLE: usize = 64;
+/// How long after its reply a server may take to close a connection that it does not keep.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
 /// Maximum reply size in bytes.
 pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
 
@@ -36,6 +39,9 @@ pub(crate) trait Protocol: Debug + Send + Sync {
     /// A connection with at most one request in progress.
     type Connection: Connection;
 
+    /// What is known about a server before the first request.
+    const KEEP_ALIVE: KeepAlive = KeepAlive::Supported;
+
     /// Prepares a new connection.
     fn connection(&self, stream: TcpStream) -> Self::Connection;
 
@@ -45,6 +51,20 @@ pub(crate) trait Protocol: Debug + Send + Sync {
         connection: &mut Self::Connection,
         request: &Body,
     ) -> impl Future<Output = Result<Attempt, Attempt>> + Send;
+}
+
+/// Whether a server accepts several requests on one connection.
+///
+/// Some servers close each connection after its reply, and do not announce that. A request that is sent just
+/// before the close is lost. It must not be repeated, since a crash after its execution looks the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeepAlive {
+    /// A connection is used again only if it stays open for [`CLOSE_DELAY`].
+    Unknown,
+    /// The server has answered a second request on a connection.
+    Supported,
+    /// The server has closed the connection instead, so each request gets a new one.
+    Unsupported,
 }
 
 /// A connection that may serve several requests, one after the other.
@@ -74,7 +94,9 @@ pub(crate) struct Server<P: Protocol> {
 /// The idle connections to a node.
 #[derive(Debug)]
 struct Idle<C> {
-    connections: Vec<C>,
+    /// Each has the time of its last reply.
+    connections: Vec<(C, Instant)>,
+    keep_alive: KeepAlive,
     /// Number of the node's processes that have ended. Connections to these processes are discarded.
     ended_processes: u64,
 }
@@ -94,19 +116,30 @@ impl<P: Protocol> Endpoint for Server<P> {
 impl<P: Protocol> Server<P> {
     /// A node that listens at this address.
     pub(crate) fn new(address: SocketAddrV4, protocol: P) -> Server<P> {
-        let idle = Mutex::new(Idle { connections: Vec::new(), ended_processes: 0 });
+        let idle =
+            Mutex::new(Idle { connections: Vec::new(), keep_alive: P::KEEP_ALIVE, ended_processes: 0 });
         Server { address, protocol, idle }
     }
 
     async fn attempt(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Attempt {
         let ended_processes = self.idle().ended_processes;
-        let connection = match self.take_idle() {
+        let idle = self.take_idle(until).await;
+        let is_reused = idle.is_some();
+        let connection = match idle {
             Some(connection) => Ok(Ok(connection)),
             None => timeout_at(until, self.connect(socket)).await,
         };
         // Without a connection nothing was sent, whatever the reason.
         let Ok(Ok(mut connection)) = connection else { return Attempt::Refused };
-        let reason = match timeout_at(until, self.protocol.exchange(&mut connection, request)).await {
+        let result = timeout_at(until, self.protocol.exchange(&mut connection, request)).await;
+        match result {
+            Ok(Ok(_)) if is_reused => self.learn(KeepAlive::Supported, ended_processes),
+            Ok(Err(_)) if is_reused && !connection.is_reusable() => {
+                self.learn(KeepAlive::Unsupported, ended_processes);
+            }
+            _ => {}
+        }
+        let reason = match result {
             Ok(Ok(attempt)) => {
                 self.keep(connection, ended_processes);
                 return attempt;
@@ -129,10 +162,28 @@ impl<P: Protocol> Server<P> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn take_idle(&self) -> Option<P::Connection> {
+    /// Records the first evidence about keep-alive. The end of a process is no such evidence.
+    fn learn(&self, keep_alive: KeepAlive, ended_processes: u64) {
         let mut idle = self.idle();
+        if idle.keep_alive == KeepAlive::Unknown && idle.ended_processes == ended_processes {
+            idle.keep_alive = keep_alive;
+        }
+    }
+
+    async fn take_idle(&self, until: Instant) -> Option<P::Connection> {
         loop {
-            let connection = idle.connections.pop()?;
+            let (connection, replied) = self.idle().connections.pop()?;
+            let keep_alive = self.idle().keep_alive;
+            match keep_alive {
+                KeepAlive::Supported => {}
+                KeepAlive::Unsupported => continue,
+                // A new connection is no alternative: a server with one thread may be waiting on this one.
+                KeepAlive::Unknown => {
+                    let delay = CLOSE_DELAY.min(until.duration_since(Instant::now()) / 4);
+                    let stream = connection.stream();
+                    let _ = timeout_at(replied + delay, stream.peek(&mut [0])).await;
+                }
+            }
             if has_nothing_to_read(connection.stream()) {
                 return Some(connection);
             }
@@ -142,8 +193,9 @@ impl<P: Protocol> Server<P> {
     fn keep(&self, connection: P::Connection, ended_processes: u64) {
         let mut idle = self.idle();
         let is_current = ended_processes == idle.ended_processes;
-        if is_current && connection.is_reusable() && idle.connections.len() < MAX_IDLE {
-            idle.connections.push(connection);
+        let is_reusable = connection.is_reusable() && idle.keep_alive != KeepAlive::Unsupported;
+        if is_current && is_reusable && idle.connections.len() < MAX_IDLE {
+            idle.connections.push((connection, Instant::now()));
         }
     }
 

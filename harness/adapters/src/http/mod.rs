@@ -27,7 +27,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use crate::reply::success;
-use crate::server::{Connection, MAX_REPLY, Protocol};
+use crate::server::{Connection, KeepAlive, MAX_REPLY, Protocol};
 use crate::template::escaped;
 use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
@@ -90,6 +90,8 @@ impl Connection for HttpConnection {
 
 impl Protocol for Http {
     type Connection = HttpConnection;
+
+    const KEEP_ALIVE: KeepAlive = KeepAlive::Unknown;
 
     fn connection(&self, stream: TcpStream) -> HttpConnection {
         HttpConnection::new(stream, self.tls.clone())

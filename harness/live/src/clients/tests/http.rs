@@ -276,6 +276,18 @@ fn an_idle_connection_that_the_node_closed_is_no_doubt() {
 }
 
 #[test]
+fn a_server_that_closes_without_notice_loses_one_request_which_is_not_repeated() {
+    let once = |end| (vec![reply(200, "")], end);
+    let (server, thread) = serve(vec![once(End::Reset), once(End::Wait), once(End::Wait)]);
+    let mut clients = TestClients::patient(vec![server]);
+    ok(&clients.call(1), &json!({"type": "write_ok"}));
+    assert!(matches!(clients.call(1), Outcome::Info(_)));
+    ok(&clients.call(1), &json!({"type": "write_ok"}));
+    ok(&clients.call(1), &json!({"type": "write_ok"}));
+    assert_eq!(thread.join().unwrap().len(), 4);
+}
+
+#[test]
 fn a_connection_is_used_again() {
     let (server, thread) = serve(vec![(vec![reply(200, ""), reply(200, ""), reply(409, "")], End::Wait)]);
     let mut clients = TestClients::patient(vec![server]);
