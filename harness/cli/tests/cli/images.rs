@@ -146,7 +146,7 @@ count = 1
 hostname = "host{index}"
 aliases = ["other"]
 volumes = ["./own:/rw", "./own:/ro:ro", "./own/file:/single"]
-init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/self/status
+init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/self/status /proc/net/if_inet6
     echo new >/rw/file && echo new >/rw/more && echo new >/single && [ "$(cat /rw/file)" = new ] &&
     ! (echo new >/ro/file) && ! (echo 1 >/proc/sys/vm/drop_caches) && ! cat /proc/1/root/etc/hosts' '''"#,
     );
@@ -161,6 +161,8 @@ init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/sel
     ] {
         assert!(log(&folder, "n1").contains(text), "no `{text}` in {}", log(&folder, "n1"));
     }
+    let has_ipv6_loopback = log(&folder, "n1").contains("00000000000000000000000000000001 01 80");
+    assert_eq!(has_ipv6_loopback, Path::new("/proc/net/if_inet6").exists());
     let own = folder.path().join("own");
     assert_eq!(
         (fs::read_to_string(own.join("file")).unwrap().as_str(), own.read_dir().unwrap().count()),

@@ -46,6 +46,8 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
         // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then
         // there is no file.
         std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
+        // As in Docker, a program can still bind `::1`.
+        std::fs::write("/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0").or_log("enabling the address ::1");
         // Programs may use every port without root.
         std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0").or_log("allowing low ports");
         Ok(Uplink {
