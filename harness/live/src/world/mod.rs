@@ -5,9 +5,11 @@ mod containers;
 mod disks;
 mod evidence;
 mod faults;
+mod first_start;
 mod node;
 mod points;
 mod processes;
+mod progress;
 pub(crate) mod redactor;
 mod usage;
 
@@ -84,6 +86,8 @@ pub struct LiveWorld {
     notices_sender: Notices,
     /// Nodes with a process that has exited.
     exited: Vec<NodeId>,
+    /// Whether the first start of the cluster is complete.
+    has_started: bool,
     /// The nodes whose first start has not begun.
     unstarted: Vec<NodeId>,
     /// The nodes that a healed fault has released, and that wait for the roles in their `after`.
@@ -181,6 +185,7 @@ impl LiveWorld {
             started = started.and_then(|()| world.run_setup(interrupted));
         }
         world.check_disks().and(started)?;
+        world.has_started = true;
         Ok(world)
     }
 
@@ -242,6 +247,7 @@ impl LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             events: VecDeque::new(),
             exited: Vec::new(),
+            has_started: false,
             unstarted: nodes.clone(),
             returning: Vec::new(),
             threads: Vec::new(),

@@ -25,18 +25,6 @@ impl LiveWorld {
         self.states.get_mut(&node).expect("every node has a state")
     }
 
-    /// Starts the nodes, and waits until all are ready.
-    pub(super) fn await_ready(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
-        loop {
-            self.launch_unblocked()?;
-            self.check_start(interrupted)?;
-            if self.states.values().all(|state| state.startup.is_ready()) {
-                return Ok(());
-            }
-            self.pump(self.clock.now() + RESTART_DELAY);
-        }
-    }
-
     /// Returns an error if the start of the run cannot go on.
     pub(super) fn check_start(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         if interrupted.load(Ordering::Relaxed) && self.config.program.is_some() {
@@ -92,15 +80,17 @@ impl LiveWorld {
         let late = |state: &&NodeState| state.is_starting() && state.startup.deadline() <= now;
         let late: Vec<NodeId> = self.states.values().filter(late).map(|state| state.node).collect();
         for node in late {
-            let is_first = self.states[&node].startup.incarnation() == 1;
-            let timeout = if is_first { self.start_timeout(node) } else { self.restart_timeout };
-            let key = match (&self.config.program, is_first) {
-                (Some(_), false) => " (`recovery-timeout`)",
-                _ => "",
+            let startup = &self.states[&node].startup;
+            let limit = if startup.incarnation() == 1 || !self.has_started {
+                self.describe_start_timeout(node, startup.first_started_at())
+            } else if self.config.program.is_some() {
+                format!("{:?} (`recovery-timeout`)", self.restart_timeout)
+            } else {
+                format!("{:?}", self.restart_timeout)
             };
             let missing = self.state_mut(node).checks.take().and_then(|mut checks| checks.finish().err());
             let mut report = format!(
-                "was not ready within {timeout:?}{key}{}",
+                "was not ready within {limit}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
             );
             if let Some(process) = self.state_mut(node).process() {

@@ -16,6 +16,7 @@ tests![
     a_program_that_ends_at_the_start_is_reported_with_its_output,
     a_program_that_goes_to_the_background_is_reported,
     a_program_that_never_becomes_ready_is_reported_with_the_reason,
+    progress_extends_only_a_default_timeout,
     a_program_that_prints_without_end_does_not_stop_the_run,
     a_killed_harness_leaves_nothing_of_a_program: check_loopback,
     a_slow_disk_delays_the_syncs_of_a_program,
@@ -101,9 +102,21 @@ fn a_program_that_goes_to_the_background_is_reported() {
     assert!(text.contains("exited with status 0") && text.contains("must stay in the foreground"), "{text}");
 }
 
+fn progress_extends_only_a_default_timeout() {
+    let script =
+        "for step in 1 2 3 4 5 6 7 8; do echo migration $step; sleep 0.3; done; echo serving; sleep 1000";
+    for (line, starts) in [("", true), ("timeout = '2s'", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let rest = format!("{line}\n[client.http]\nbase = 'http://{{ip}}:8000'\nread.get = '/'");
+        let config = support::program("sh script.sh", &rest, script, dir.path());
+        let error = LiveWorld::start(Config { ready_timeout: Duration::from_secs(2), ..config }).err();
+        assert_eq!(error.is_none(), starts, "{error:?}");
+    }
+}
+
 fn a_program_that_never_becomes_ready_is_reported_with_the_reason() {
     let text = error("echo starting; sleep 1000");
-    assert!(text.contains("was not ready within 1s"), "{text}");
+    assert!(text.contains("was not ready within 1s (the role's `timeout`)"), "{text}");
     assert!(
         text.contains("starting") && text.contains("no line of its output matches `^serving$`"),
         "{text}"

@@ -82,7 +82,7 @@ keys! {
             line of the output matches `{ log = \"REGEX\" }`, or `{ command = \"...\" }` exits with 0. An \
             HTTP request or a command is also the node's [health check](recovery.md), and is repeated";
         "timeout": Text, "how long a node may take until then, and how long `join` and `leave` may take \
-            [30s]";
+            [30s, or longer for a [first start](images.md#the-first-start) that makes progress]";
         "leader": Either(&[Text, Table(&CONDITION)]), "when a node leads, in the same forms. Of several, the \
             one that began last is the target `leader` of faults. By default it is \
             [inferred](../guide/explore.md#the-leader)";

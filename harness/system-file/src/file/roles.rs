@@ -20,6 +20,7 @@ use crate::user::User;
 /// A role. Its fields are the keys in `keys.rs`.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are keys of the file")]
+#[expect(clippy::struct_excessive_bools, reason = "the keys are independent")]
 pub struct Role {
     pub name: String,
     pub count: u16,
@@ -39,6 +40,8 @@ pub struct Role {
     pub(crate) peer: Option<Template>,
     pub ready: Option<NodeCondition>,
     pub timeout: Duration,
+    /// Whether the file sets no `timeout`, so that progress extends it in the first start.
+    pub has_default_timeout: bool,
     pub leader: Option<NodeCondition>,
 }
 
@@ -222,6 +225,7 @@ impl Role {
             env: table.entries("env")?.iter().map(variable).collect::<Result<_, _>>()?,
             peer: table.read("peer", peer)?,
             ready: table.read("ready", condition)?,
+            has_default_timeout: !table.has("timeout"),
             timeout: table.read("timeout", Field::duration)?.unwrap_or(timeout),
             leader: table.read("leader", condition)?,
             count,

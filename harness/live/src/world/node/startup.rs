@@ -7,6 +7,7 @@ use rashomon_core::Time;
 #[derive(Debug)]
 pub(crate) struct Startup {
     incarnation: u32,
+    first_started_at: Time,
     started_at: Time,
     deadline: Time,
     is_ready: bool,
@@ -19,6 +20,7 @@ impl Default for Startup {
     fn default() -> Self {
         Self {
             incarnation: 0,
+            first_started_at: Time::MAX,
             started_at: Time::ZERO,
             deadline: Time::MAX,
             is_ready: false,
@@ -36,7 +38,13 @@ impl Startup {
 
     /// Records the start of a process that must be ready by `deadline`.
     pub(crate) fn begin(&mut self, now: Time, deadline: Time) {
-        *self = Startup { incarnation: self.incarnation, started_at: now, deadline, ..Startup::default() };
+        *self = Startup {
+            incarnation: self.incarnation,
+            first_started_at: self.first_started_at.min(now),
+            started_at: now,
+            deadline,
+            ..Startup::default()
+        };
     }
 
     pub(crate) fn mark_ready(&mut self, now: Time) {
@@ -74,6 +82,11 @@ impl Startup {
     /// The number of starts so far.
     pub(crate) fn incarnation(&self) -> u32 {
         self.incarnation
+    }
+
+    /// When the node's first process was started.
+    pub(crate) fn first_started_at(&self) -> Time {
+        self.first_started_at
     }
 
     pub(crate) fn started_at(&self) -> Time {

@@ -79,7 +79,17 @@ fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -
         }
         run.check_nodes()?;
         if run.now() >= end {
-            let text = format!("`{}` does not succeed before any fault{}", op.f, evidence(run, request, &op));
+            let key = if run.plan().system.recovery.is_adaptive {
+                "the role's `timeout`"
+            } else {
+                "`recovery-timeout`"
+            };
+            let text = format!(
+                "`{}` does not succeed before any fault, within {:?} ({key}){}",
+                op.f,
+                run.baseline().warm_up_timeout,
+                evidence(run, request, &op)
+            );
             return Err(InterpreterError::NoService(text).into());
         }
         if std::mem::take(&mut is_first) {

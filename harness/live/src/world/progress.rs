@@ -1,0 +1,98 @@
+//! Observes whether nodes that are starting make progress: they print new lines, or use the CPU.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use rashomon_core::{NodeId, Time};
+use rashomon_linux::tree;
+use rashomon_linux::usage::cpu_time;
+use regex_lite::Regex;
+
+use super::node::{NodeState, ProcessState};
+use crate::supervisor::SUPERVISOR_PREFIX;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// A program that only polls for another one uses less than this share of a CPU.
+const BUSY_SHARE: f64 = 0.1;
+/// A crash loop is no progress, so a restarted process counts only after this time.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
+
+/// The progress of a group of nodes. They share it, since one may be waiting for another.
+#[derive(Debug)]
+pub(super) struct Progress {
+    /// When a node last made progress.
+    pub(super) latest: Time,
+    sampled: Time,
+    nodes: BTreeMap<NodeId, Activity>,
+}
+
+/// What one node has done so far.
+#[derive(Debug, Default)]
+struct Activity {
+    /// Its lines, without timestamps and addresses.
+    lines: BTreeSet<String>,
+    cpu: Duration,
+}
+
+impl Progress {
+    pub(super) fn new(now: Time) -> Progress {
+        Progress { latest: now, sampled: now, nodes: BTreeMap::new() }
+    }
+
+    /// Takes a sample of these nodes, if one is due.
+    pub(super) fn observe<'a>(&mut self, now: Time, nodes: impl Iterator<Item = &'a NodeState>) {
+        let elapsed = now.since(self.sampled);
+        if elapsed < SAMPLE_INTERVAL {
+            return;
+        }
+        self.sampled = now;
+        for NodeState { node, process, startup, .. } in nodes {
+            let ProcessState::Running(process) = process else { continue };
+            let pids = tree::descendants(process.pid()).unwrap_or_default();
+            let cpu = Duration::from_nanos(pids.into_iter().filter_map(cpu_time).sum());
+            let is_active = self.nodes.entry(*node).or_default().update(&process.last_lines(), cpu, elapsed);
+            let is_stable = startup.incarnation() == 1 || now.since(startup.started_at()) >= STABLE_AFTER;
+            if is_active && is_stable {
+                self.latest = now;
+            }
+        }
+    }
+}
+
+impl Activity {
+    /// Adds a sample. Returns whether it shows progress in the time since the last one.
+    fn update(&mut self, lines: &[String], cpu: Duration, elapsed: Duration) -> bool {
+        static STAMP: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(r"\d+([:.,]\d+)+").expect("the pattern is valid"));
+        let known = self.lines.len();
+        let own = lines.iter().filter(|line| !line.starts_with(SUPERVISOR_PREFIX));
+        self.lines.extend(own.map(|line| STAMP.replace_all(line, "").into_owned()));
+        let is_busy = cpu.saturating_sub(self.cpu) > elapsed.mul_f64(BUSY_SHARE);
+        self.cpu = cpu;
+        is_busy || self.lines.len() > known
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_lines_and_work_are_progress_but_polling_is_not() {
+        let mut activity = Activity::default();
+        for (line, milliseconds, expected) in [
+            ("12:00:01.5 waiting for db", 10, true),
+            ("12:00:02.5 waiting for db", 20, false),
+            ("[rashomon] not ready yet", 30, false),
+            ("migration 1", 30, true),
+            ("migration 2", 30, true),
+            ("migration 2", 500, true),
+            ("migration 2", 510, false),
+        ] {
+            let cpu = Duration::from_millis(milliseconds);
+            let is_active = activity.update(&[line.to_owned()], cpu, Duration::from_secs(1));
+            assert_eq!(is_active, expected, "{line}, {cpu:?}");
+        }
+    }
+}
