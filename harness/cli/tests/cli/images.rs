@@ -38,7 +38,7 @@ client.http.write = { put = "/{key}/{value}", expect = { "/done" = true } }
 fn folder(lines: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let mut archive = tar::Builder::new(File::create(folder.path().join("image.tar")).unwrap());
-    let tools = ["sh", "cat", "mv", "rm", "mkdir"].map(|name| Path::new("/bin").join(name));
+    let tools = ["sh", "cat", "mv", "rm", "mkdir", "sleep"].map(|name| Path::new("/bin").join(name));
     for program in tools.into_iter().chain([example("test-store")]) {
         let libraries =
             String::from_utf8(Command::new("ldd").arg(&program).output().unwrap().stdout).unwrap();
@@ -209,6 +209,27 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
     let found =
         Command::new("grep").args(["-r", "top-secret", "runs"]).current_dir(&folder).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&found.stdout), "");
+}
+
+#[test]
+fn the_test_waits_until_a_service_listens_unless_it_never_does() {
+    let folder = folder("compose = 'compose.yaml'\nroles.app.clients = true\nroles.idle.timeout = '2s'");
+    let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
+    let service = |script| {
+        let entrypoint = ["sh", "-c", script];
+        json!({"image": "store", "expose": ["8000"], "volumes": volumes, "entrypoint": entrypoint})
+    };
+    // It fails if a client writes to the app meanwhile.
+    let mut db = service(
+        r#"before=$(cat /volume/log); sleep 3
+        [ "$before" = "$(cat /volume/log)" ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0"#,
+    );
+    db["depends_on"] = json!({"app": {"condition": "service_healthy"}});
+    let app = json!({"image": "store", "volumes": volumes});
+    project(&folder, &json!({"app": app, "db": db, "idle": service("sleep 1000")}));
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(0).prints("note: idle opened no expected port");
+    assert!(log(&folder, "n2").contains("listening as"));
 }
 
 #[test]

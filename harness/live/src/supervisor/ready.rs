@@ -1,5 +1,6 @@
 //! When a program is ready to serve clients.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -111,17 +112,18 @@ pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), Reason> {
     }
 }
 
-/// Whether a TCP socket in the network of this thread accepts connections from other machines.
-pub(crate) fn is_listening() -> bool {
+/// The TCP ports in the network of this thread that accept connections from other machines.
+pub(crate) fn open_ports() -> BTreeSet<u16> {
     // The parser uses only the byte order.
     let is_little_endian = cfg!(target_endian = "little");
     let system =
         ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
     let table = |name| TcpNetEntries::from_file(format!("/proc/thread-self/net/{name}"), &system).ok();
-    let mut sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
-    sockets.any(|socket| {
+    let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
+    let open = sockets.filter(|socket| {
         socket.state == TcpState::Listen && !socket.local_address.ip().to_canonical().is_loopback()
-    })
+    });
+    open.map(|socket| socket.local_address.port()).collect()
 }
 
 /// The last bytes of a file.

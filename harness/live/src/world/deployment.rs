@@ -24,7 +24,7 @@ use crate::process::control::Report;
 use crate::process::notice::{Notice, OutputLine};
 use crate::process::output::LogFile;
 use crate::supervisor::SupervisedProgram;
-use crate::supervisor::ready::{Ready, check_url, is_listening};
+use crate::supervisor::ready::{Ready, check_url, open_ports};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -191,7 +191,7 @@ impl LiveWorld {
         let (needs_port, start, healthy_since) = (context.is_awaited(), Instant::now(), OnceCell::new());
         Some(Box::new(move |cancelled| {
             // Asked in this order, a port cannot belong to a later server than the healthy one.
-            let has_port = is_listening();
+            let has_port = !open_ports().is_empty();
             match &health {
                 Some(_) if !has_port && start.elapsed() < FIRST_HEALTH_CHECK => Err("it has just started")?,
                 Some(health) => health(cancelled)?,
@@ -351,7 +351,7 @@ impl LiveWorld {
 }
 
 /// The health check of a node: its `ready` if that asks the program, or else the check of its container.
-fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition> {
+pub(super) fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition> {
     if context.process().is_some_and(|process| process.runs_once) {
         return None;
     }
@@ -359,7 +359,7 @@ fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition> {
         Some(ready @ (NodeCondition::Http(..) | NodeCondition::Command(_))) => Some(ready.clone()),
         Some(NodeCondition::Tcp(_) | NodeCondition::Log(_)) => None,
         // A worker may share its image with a server, and fail that server's check without any harm.
-        None if context.container()?.has_foreign_check && !context.is_awaited() => None,
+        None if context.container()?.has_foreign_check() && !context.is_awaited() => None,
         None => context.container()?.health_command().map(NodeCondition::Command),
     }
 }

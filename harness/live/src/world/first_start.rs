@@ -1,16 +1,59 @@
 //! Waits for the first start of the nodes, which may take much longer than a restart.
+//!
+//! A container can be ready while its entrypoint still prepares its data, and few entrypoints survive a fault
+//! at that time. So the run also waits until each container listens on a port, or has become idle.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{NodeId, Time, WorldError};
+use rashomon_system_file::NodeContext;
 
-use super::LiveWorld;
+use super::deployment::health_condition;
 use super::progress::Progress;
+use super::{LiveWorld, doing};
+use crate::supervisor::ready::open_ports;
 
 /// Progress extends a timeout to at most this multiple.
 const MAX_EXTENSION: u32 = 5;
 const POLL: Duration = Duration::from_millis(100);
+
+/// How likely a container is to open a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PortExpectation {
+    Likely,
+    /// Its image has a port, but it may be a worker that shares the image of a server.
+    Possible,
+    Unlikely,
+}
+
+impl PortExpectation {
+    /// `None` if the readiness of the node shows that it has started.
+    fn of(context: NodeContext<'_>) -> Option<PortExpectation> {
+        let container = context.container()?;
+        if context.role().ready.is_some() || context.process()?.runs_once {
+            return None;
+        }
+        let is_server = context.is_awaited() || !container.has_own_command;
+        if !container.options.ports.is_empty() || container.image_has_port() && is_server {
+            Some(PortExpectation::Likely)
+        } else if container.image_has_port() {
+            Some(PortExpectation::Possible)
+        } else {
+            health_condition(context).is_none().then_some(PortExpectation::Unlikely)
+        }
+    }
+
+    /// How long the run waits for the port without any progress.
+    fn idle_timeout(self) -> Duration {
+        Duration::from_secs(match self {
+            PortExpectation::Likely => 30,
+            PortExpectation::Possible => 6,
+            PortExpectation::Unlikely => 2,
+        })
+    }
+}
 
 impl LiveWorld {
     /// Starts the nodes, and waits until all are ready.
@@ -25,6 +68,78 @@ impl LiveWorld {
             self.observe_start(&mut progress, &[]);
             self.pump(self.clock.now() + POLL);
         }
+    }
+
+    /// Waits until each container listens, or is no longer expected to.
+    pub(super) fn await_ports(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
+        let began = self.clock.now();
+        let mut progress = Progress::new(began);
+        // The other nodes may be waiting for a needed one, so their time counts from its start.
+        let mut unblocked = began;
+        let mut awaited = self.nodes.clone();
+        loop {
+            for node in std::mem::take(&mut awaited) {
+                let Some(context) = self.context(node) else { continue };
+                let Some(expectation) = PortExpectation::of(context) else { continue };
+                if self.is_listening(context)? {
+                    continue;
+                }
+                let now = self.clock.now();
+                let is_idle = now.since(progress.latest) >= expectation.idle_timeout();
+                // A worker may be busy forever, so only a node that others need gets all the time.
+                let deadline = if context.is_awaited() && expectation == PortExpectation::Likely {
+                    unblocked = now;
+                    self.start_deadline(node, began, &progress)
+                } else if context.role().has_default_timeout {
+                    unblocked + self.start_timeout(node).min(expectation.idle_timeout() * MAX_EXTENSION)
+                } else {
+                    unblocked + self.start_timeout(node)
+                };
+                if !is_idle && now < deadline {
+                    awaited.push(node);
+                } else if !is_idle || expectation == PortExpectation::Likely {
+                    tracing::warn!("{node} does not listen, and the run goes on");
+                    self.unconfirmed_starts.push(node);
+                }
+            }
+            if awaited.is_empty() {
+                return Ok(());
+            }
+            self.continue_start(&mut progress, &awaited, interrupted)?;
+        }
+    }
+
+    /// The nodes that may not have completed their first start when the run began.
+    pub fn unconfirmed_starts(&self) -> &[NodeId] {
+        &self.unconfirmed_starts
+    }
+
+    /// Whether a container listens on a port that its service declares, or on any if it declares none.
+    fn is_listening(&self, context: NodeContext<'_>) -> Result<bool, WorldError> {
+        let declared = context.container().map_or(&[][..], |container| &container.options.ports);
+        Ok(self.open_ports(context.node)?.iter().any(|port| declared.is_empty() || declared.contains(port)))
+    }
+
+    fn open_ports(&self, node: NodeId) -> Result<BTreeSet<u16>, WorldError> {
+        self.states[&node]
+            .machine
+            .run(|| Ok(open_ports()))
+            .map_err(doing(format!("listing the ports of {node}")))
+    }
+
+    /// Lets the nodes run for a moment, and observes them.
+    fn continue_start(
+        &mut self,
+        progress: &mut Progress,
+        awaited: &[NodeId],
+        interrupted: &AtomicBool,
+    ) -> Result<(), WorldError> {
+        let until = self.clock.now() + POLL;
+        while self.clock.now() < until {
+            self.pump(until);
+        }
+        self.observe_start(progress, awaited);
+        self.check_start(interrupted)
     }
 
     /// Observes the `awaited` nodes and those that are not ready, and extends the deadlines of the latter.

@@ -88,6 +88,7 @@ pub struct LiveWorld {
     exited: Vec<NodeId>,
     /// Whether the first start of the cluster is complete.
     has_started: bool,
+    unconfirmed_starts: Vec<NodeId>,
     /// The nodes whose first start has not begun.
     unstarted: Vec<NodeId>,
     /// The nodes that a healed fault has released, and that wait for the roles in their `after`.
@@ -180,7 +181,7 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        let mut started = world.await_ready(interrupted);
+        let mut started = world.await_ready(interrupted).and_then(|()| world.await_ports(interrupted));
         if !world.config.defers_setup {
             started = started.and_then(|()| world.run_setup(interrupted));
         }
@@ -248,6 +249,7 @@ impl LiveWorld {
             events: VecDeque::new(),
             exited: Vec::new(),
             has_started: false,
+            unconfirmed_starts: Vec::new(),
             unstarted: nodes.clone(),
             returning: Vec::new(),
             threads: Vec::new(),

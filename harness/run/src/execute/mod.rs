@@ -374,6 +374,7 @@ fn perform(
         untested.extend(random.learned.avoided.untested());
     }
     untested.extend(crate::verdict::untested_data(&mut record, !names.is_empty(), world.as_mut()));
+    record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
     let connections = world.connections();
     write_trace(world.as_mut(), folder)?;
 

@@ -50,6 +50,17 @@ pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     if is_generated { format!("{reason}\n{}", rashomon_system_file::Program::HOW_TO_EDIT) } else { reason }
 }
 
+/// Names the nodes that a fault may have hit in their first start.
+pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> {
+    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    let text = format!(
+        "{} opened no expected port before the test began, and may still have been starting. A role's \
+         `ready` says what to wait for, and `timeout` how long",
+        plan.system.names().apply(&nodes.join(", "))
+    );
+    (!nodes.is_empty()).then(|| Note::new(NoteKind::Scope, text))
+}
+
 /// The keys of a Compose project that had no effect.
 pub(super) fn ignored_keys(plan: &Plan) -> impl Iterator<Item = Note> {
     let lines = plan.system.kind.program().into_iter().flat_map(|program| &program.notes);

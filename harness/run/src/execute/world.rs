@@ -32,6 +32,11 @@ pub trait RunWorld: World {
         Vec::new()
     }
 
+    /// The nodes that may not have completed their first start when the run began.
+    fn unconfirmed_starts(&self) -> &[NodeId] {
+        &[]
+    }
+
     /// The findings in the output of each node.
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         BTreeMap::new()
@@ -82,6 +87,10 @@ impl RunWorld for SimWorld {
 }
 
 impl RunWorld for LiveWorld {
+    fn unconfirmed_starts(&self) -> &[NodeId] {
+        LiveWorld::unconfirmed_starts(self)
+    }
+
     fn disk_servers(&self) -> Vec<i32> {
         LiveWorld::disk_servers(self)
     }

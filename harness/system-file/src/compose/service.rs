@@ -121,6 +121,7 @@ impl Service {
         service.keys["image"] = literal(&service.image).into();
         service.keys["count"] = service.count.into();
         service.options.may_be_job = true;
+        service.options.ports.clone_from(&service.ports);
         if service.runs_once {
             service.keys["once"] = true.into();
         }

@@ -57,6 +57,8 @@ pub struct Options {
     pub dropped_capabilities: Option<CapabilitySet>,
     /// More lines for `/etc/hosts`.
     pub hosts: String,
+    /// The TCP ports in the container that the service publishes or exposes.
+    pub ports: Vec<u16>,
     /// The published TCP ports, each with the port in the container.
     pub(crate) published: Vec<(u16, u16)>,
 }
@@ -72,8 +74,8 @@ pub struct Container {
     pub user: ImageUser,
     /// Replaces the entrypoint and the command of the image.
     entrypoint: Option<Vec<Template>>,
-    /// Whether the health check is the image's, while the command is not.
-    pub has_foreign_check: bool,
+    /// Whether the command is not the image's. The image's ports and health check may then not apply.
+    pub has_own_command: bool,
 }
 
 /// A node that mounts a volume or a path.
@@ -124,9 +126,18 @@ impl Container {
         let user = own.as_ref().map(Field::checked_text).transpose()?.or(image.config.user.clone());
         let user = image.user(&user.unwrap_or_default(), &options.groups);
         let user = user.map_err(|reason| own.as_ref().unwrap_or(field).error(reason))?;
-        let has_foreign_check =
-            options.health.test.is_empty() && (entrypoint.is_some() || table.has("command"));
-        Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint, has_foreign_check })
+        let has_own_command = entrypoint.is_some() || table.has("command");
+        Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint, has_own_command })
+    }
+
+    /// Whether the health check is the image's, while the command is not.
+    pub fn has_foreign_check(&self) -> bool {
+        self.has_own_command && self.options.health.test.is_empty()
+    }
+
+    /// Whether its image exposes a TCP port.
+    pub fn image_has_port(&self) -> bool {
+        self.image.config.exposed_ports.iter().flatten().any(|(port, _)| !port.ends_with("/udp"))
     }
 
     pub(crate) fn entrypoint(&self) -> Vec<Template> {

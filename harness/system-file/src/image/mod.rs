@@ -50,6 +50,7 @@ pub struct ImageConfig {
     cmd: Option<Vec<String>>,
     working_dir: Option<String>,
     volumes: Option<BTreeMap<String, serde_json::Value>>,
+    exposed_ports: Option<BTreeMap<String, serde_json::Value>>,
     pub(crate) healthcheck: Option<HealthCheck>,
     pub(crate) stop_signal: Option<String>,
 }
