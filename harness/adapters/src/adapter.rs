@@ -15,6 +15,11 @@ use crate::{CLIENT, Endpoint, SharedState, Template, Tls, etcd, http, nats, post
 /// Fills in the placeholders of one node.
 pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
 
+/// The placeholder in a base URL for the port on which the node turns out to answer HTTP.
+pub const HTTP_PORT: &str = "http-port";
+/// The placeholder for the `Host` header of requests to that port. Only adapters use it.
+pub const HTTP_HOST: &str = "http-host";
+
 /// A protocol over TCP, as a system file configures it.
 pub trait Adapter: Debug + Send + Sync {
     /// Whether clients can send requests like this one. An error says what is missing.
@@ -68,6 +73,12 @@ pub enum ClientProtocol {
 }
 
 impl ClientProtocol {
+    /// Whether the ports of the nodes must be probed for the value of [`HTTP_PORT`].
+    pub fn needs_http_port(&self) -> bool {
+        let ClientProtocol::Adapter(adapter) = self else { return false };
+        adapter.base().is_some_and(|base| base.fields().any(|name| name == HTTP_PORT))
+    }
+
     /// Parses a `[client.*]` table. Returns the operation timeout, the protocol, and an error if the client
     /// command is not executable. `examples` are the example requests of all workloads.
     pub fn read<'a>(

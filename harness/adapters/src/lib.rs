@@ -29,7 +29,7 @@ mod postgres;
 mod redis;
 mod zookeeper;
 
-pub use adapter::{Adapter, ClientProtocol, Expand};
+pub use adapter::{Adapter, ClientProtocol, Expand, HTTP_HOST, HTTP_PORT};
 pub use client_keys::CLIENT;
 pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
 pub use reply::beginning;

@@ -147,6 +147,12 @@ impl<'a> NodeContext<'a> {
         }
     }
 
+    /// The host and port at which a browser would reach this port of the node, if Docker ran it.
+    pub fn published_host(self, port: u16) -> String {
+        let outside = self.container().and_then(|container| container.options.published_as(port));
+        format!("localhost:{}", outside.unwrap_or(port))
+    }
+
     /// The names that the system file or the Compose project has chosen for the node.
     fn chosen_names(self) -> impl Iterator<Item = String> {
         let role = self.role();

@@ -54,12 +54,14 @@ impl Program {
         adapter.describe(kind)
     }
 
-    /// Like [`Program::describe`], with the whole URL at this host. The default is the type itself.
-    pub fn describe_at(&self, kind: &str, host: &str) -> String {
+    /// Like [`Program::describe`], with the whole URL at this host. `port` is the value of
+    /// `{http-port}`. The default is the type itself.
+    pub fn describe_at(&self, kind: &str, host: &str, port: &str) -> String {
         let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else {
             return kind.to_owned();
         };
-        let base = adapter.base().map(|base| base.expand(|_| host)).unwrap_or_default();
+        let value = |name: &str| if name == rashomon_adapters::HTTP_PORT { port } else { host };
+        let base = adapter.base().map(|base| base.expand(value)).unwrap_or_default();
         adapter.describe(kind).map_or(kind.to_owned(), |text| {
             text.replacen(' ', &format!(" {}", base.trim_end_matches('/')), 1)
         })

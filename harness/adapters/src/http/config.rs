@@ -12,7 +12,7 @@ use super::Http;
 use super::error_body::ErrorRules;
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::selector::Selector;
-use crate::adapter::{Adapter, Expand, socket_address};
+use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT, socket_address};
 use crate::client_keys::{HTTP, HTTP_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
@@ -28,6 +28,8 @@ type Headers = Vec<(HeaderName, Template)>;
 pub(crate) struct HttpClient {
     /// The base URL: `http://` or `https://`, a host and an optional path.
     pub(crate) base: Template,
+    /// The default `Host` header, if it is not the host of the base URL.
+    host: Option<Template>,
     pub(crate) tls: Option<Tls>,
     /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
@@ -76,7 +78,10 @@ pub(crate) enum HttpBody {
 impl HttpClient {
     pub(crate) fn read(mut table: Table, types: &RequestTypes) -> Result<HttpClient, ProgramError> {
         let field = table.need("base")?;
-        let base = field.template(&[])?;
+        let is_probed = field.raw()?.starts_with(&format!("http://{{ip}}:{{{HTTP_PORT}}}"));
+        let base = field.template(if is_probed { &[HTTP_PORT] } else { &[] })?;
+        let host =
+            is_probed.then(|| field.parse_template(&format!("{{{HTTP_HOST}}}"), &[HTTP_HOST])).transpose()?;
         let tls = match (base.expand(|_| "").split_once("://"), table.take("tls")) {
             (Some(("http", _)), None) => None,
             (Some(("http", _)), Some(tls)) => {
@@ -120,7 +125,17 @@ impl HttpClient {
             requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
             crate::secrets::expect_tokens();
         }
-        Ok(HttpClient { base, tls, fail, errors, any_status, requests, logs_in: login.is_some(), affixes })
+        Ok(HttpClient {
+            base,
+            host,
+            tls,
+            fail,
+            errors,
+            any_status,
+            requests,
+            logs_in: login.is_some(),
+            affixes,
+        })
     }
 
     /// Turns a string that a request has made of a number, such as `"item 7"`, back into that number.
@@ -303,7 +318,7 @@ impl Adapter for HttpClient {
         let tls = self.tls.as_ref().map(|tls| tls.of_node(host, expand));
         let session = self.logs_in.then(Session::default);
         let http = Http {
-            host: host.to_owned(),
+            host: self.host.as_ref().map_or_else(|| host.to_owned(), expand),
             prefix: prefix.trim_end_matches('/').to_owned(),
             tls,
             client: self,

@@ -351,7 +351,7 @@ fn a_secret_is_not_replaced_in_the_name_of_an_image() {
 #[test]
 fn a_compose_file_alone_has_the_test_that_new_writes() {
     let folder = folder("");
-    project(&folder, &json!({"app": {"image": "store"}}));
+    project(&folder, &json!({"worker": {"image": "store"}}));
     wait(with_engine(&folder, "test compose.yaml").spawn().unwrap()).exits(254).logs("[client.http]");
     let server = json!({"image": "store", "ports": [{"target": 8000}]});
     project(&folder, &json!({"adminer": server, "app": server}));
@@ -361,6 +361,23 @@ fn a_compose_file_alone_has_the_test_that_new_writes() {
         let ended = outcome.ended.exits(0).prints("`GET http://app:8000/`").prints("never reached adminer.");
         ended.prints("checked recovery, and no data").prints("Antithesis test templates");
     }
+}
+
+#[test]
+fn the_ports_of_a_service_are_probed_for_http() {
+    let folder = folder("");
+    let file = r#"name = "store"
+        compose = "compose.yaml"
+        workloads = ["recovery"]
+        roles.app.timeout = "3s"
+        client.http = { base = "http://{ip}:{http-port}", home.get = "/a", any-status = true }
+    "#;
+    fs::write(folder.path().join("store.toml"), file).unwrap();
+    project(&folder, &json!({"app": {"image": "store", "expose": ["80", "8000"]}}));
+    let Some(outcome) = test(&folder, &[]) else { return };
+    outcome.ended.exits(0).prints("`GET http://app:8000/a`");
+    project(&folder, &json!({"app": {"image": "store", "environment": {"BEHAVIOUR": "tls"}}}));
+    test(&folder, &[]).unwrap().ended.exits(254).logs("port 8000: ").logs("`timeout`");
 }
 
 #[test]

@@ -20,7 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Waker};
 
-use rashomon_adapters::{ClientProtocol, Endpoint, json_lines, secrets};
+use rashomon_adapters::{
+    Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, Template, json_lines, secrets,
+};
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{Call, NodeId, Reason, Time};
@@ -60,18 +62,13 @@ impl AnyServer {
         environment: ClientEnvironment<'_>,
     ) -> Result<AnyServer, String> {
         Ok(match &context.program.client {
-            ClientProtocol::Adapter(adapter) => AnyServer::Tcp(
-                (0..2)
-                    .map(|_| Arc::clone(adapter).endpoint(&|text| context.expand(text), environment.shared))
-                    .collect::<Result<_, _>>()
-                    .map_err(|reason| secrets::redact(&reason.to_string()))?,
-                context
-                    .program
-                    .in_requests
-                    .iter()
-                    .map(|name| (name.clone(), context.value(name).into()))
-                    .collect(),
-            ),
+            // The endpoints are added when the port is known.
+            ClientProtocol::Adapter(_) if context.program.client.needs_http_port() => {
+                AnyServer::Tcp(Vec::new(), Body::new())
+            }
+            ClientProtocol::Adapter(adapter) => {
+                AnyServer::of_adapter(adapter, context, environment.shared, None)?
+            }
             ClientProtocol::None => AnyServer::Tcp(Vec::new(), Body::new()),
             ClientProtocol::Stdio => AnyServer::Stdio(json_lines::endpoint(stdio::address(context))),
             ClientProtocol::Command(command) => {
@@ -79,6 +76,26 @@ impl AnyServer {
                 AnyServer::Command(client.map_err(|error| format!("preparing its clients: {error}"))?)
             }
         })
+    }
+
+    /// A node whose protocol the harness speaks. `http_port` is the result of probing its ports.
+    pub(crate) fn of_adapter(
+        adapter: &Arc<dyn Adapter>,
+        context: NodeContext<'_>,
+        shared: &SharedState,
+        http_port: Option<u16>,
+    ) -> Result<AnyServer, String> {
+        let value = |name: &str| match (name, http_port) {
+            (HTTP_PORT, Some(port)) => port.to_string(),
+            (HTTP_HOST, Some(port)) => context.published_host(port),
+            _ => context.value(name),
+        };
+        let endpoints = (0..2)
+            .map(|_| Arc::clone(adapter).endpoint(&|text: &Template| text.expand(value), shared))
+            .collect::<Result<_, _>>()
+            .map_err(|reason| secrets::redact(&reason.to_string()))?;
+        let values = context.program.in_requests.iter().map(|name| (name.clone(), value(name).into()));
+        Ok(AnyServer::Tcp(endpoints, values.collect()))
     }
 
     /// Makes one attempt. `until` is extended by the time that a client program needs to start.
@@ -152,6 +169,11 @@ impl ClientPool {
         let requests = AtomicU64::new(0);
         let shared = Shared { clock, start, servers, connector, presence, requests, notices };
         ClientPool { runtime: runtime.clone(), policy, shared: Arc::new(shared) }
+    }
+
+    /// Changes how a node is reached, before the first call.
+    pub(crate) fn replace_server(&mut self, node: NodeId, server: AnyServer) {
+        Arc::get_mut(&mut self.shared).expect("no call is open").servers.insert(node, server);
     }
 
     /// Begins a call and sends its first request.

@@ -162,6 +162,13 @@ fn get(url: &str, tls: Option<&Tls>) -> io::Result<u16> {
     }
 }
 
+/// Sends `GET /` to an address, and returns the status of the reply.
+pub(crate) fn probe(address: &str, host: &str, timeout: Duration) -> io::Result<u16> {
+    let stream = connect(address)?;
+    stream.set_read_timeout(Some(timeout))?;
+    status(stream, host, "/")
+}
+
 fn status(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<u16> {
     // Send the request in one write: a program may answer the first part that it reads, and close the
     // connection.

@@ -208,14 +208,19 @@ impl LiveWorld {
     /// Returns an error if the system file must say whether a service is a job.
     pub fn check_jobs(&self) -> Result<(), WorldError> {
         let Some((node, role)) = &self.possible_job else { return Ok(()) };
-        let mut reason = format!(
+        let reason = format!(
             "the service {role} exited with status 0. If it is a job, set `roles.{role}.once = true`. If it must keep \
              running, set `once = false`, and the exit counts as a crash"
         );
+        Err(self.with_advice(*node, reason))
+    }
+
+    /// An error that a change of the system file can fix. It has advice if the user has no such file.
+    pub(super) fn with_advice(&self, node: NodeId, mut reason: String) -> WorldError {
         if self.config.program.as_ref().is_some_and(|program| program.is_generated) {
             reason.extend(["\n", Program::HOW_TO_EDIT]);
         }
-        Err(WorldError::Node { node: *node, reason })
+        WorldError::Node { node, reason }
     }
 
     /// Deletes the data of a node that is down.

@@ -120,7 +120,7 @@ impl LiveWorld {
         Ok(self.open_ports(context.node)?.iter().any(|port| declared.is_empty() || declared.contains(port)))
     }
 
-    fn open_ports(&self, node: NodeId) -> Result<BTreeSet<u16>, WorldError> {
+    pub(super) fn open_ports(&self, node: NodeId) -> Result<BTreeSet<u16>, WorldError> {
         self.states[&node]
             .machine
             .run(|| Ok(open_ports()))
@@ -128,7 +128,7 @@ impl LiveWorld {
     }
 
     /// Lets the nodes run for a moment, and observes them.
-    fn continue_start(
+    pub(super) fn continue_start(
         &mut self,
         progress: &mut Progress,
         awaited: &[NodeId],
@@ -158,7 +158,7 @@ impl LiveWorld {
     }
 
     /// The end of a wait for a node. A default `timeout` counts from the latest progress.
-    fn start_deadline(&self, node: NodeId, began: Time, progress: &Progress) -> Time {
+    pub(super) fn start_deadline(&self, node: NodeId, began: Time, progress: &Progress) -> Time {
         let timeout = self.start_timeout(node);
         if self.context(node).is_some_and(|context| context.role().has_default_timeout) {
             (progress.latest.max(began) + timeout).min(began + timeout * MAX_EXTENSION)

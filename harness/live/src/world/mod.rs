@@ -6,6 +6,7 @@ mod disks;
 mod evidence;
 mod faults;
 mod first_start;
+mod http_port;
 mod node;
 mod points;
 mod processes;
@@ -181,7 +182,10 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
-        let mut started = world.await_ready(interrupted).and_then(|()| world.await_ports(interrupted));
+        let mut started = world
+            .await_ready(interrupted)
+            .and_then(|()| world.await_ports(interrupted))
+            .and_then(|()| world.find_http_ports(interrupted));
         if !world.config.defers_setup {
             started = started.and_then(|()| world.run_setup(interrupted));
         }

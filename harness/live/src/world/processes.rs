@@ -33,7 +33,7 @@ impl LiveWorld {
         self.check_jobs()?;
         for state in self.states.values() {
             if let ProcessState::Crashed(reason) = &state.process {
-                return Err(WorldError::Node { node: state.node, reason: reason.clone() });
+                return Err(self.with_advice(state.node, reason.clone()));
             }
         }
         if let Some(Event::InvalidOutput { node, line }) =

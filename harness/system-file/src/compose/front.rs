@@ -9,6 +9,7 @@ use regex_lite::Regex;
 
 use super::service::text;
 use super::{Project, Service};
+use crate::Options;
 
 /// Words in the names and images of reverse proxies.
 const PROXIES: &str = "nginx caddy traefik haproxy envoy httpd apache openresty varnish kong proxy gateway";
@@ -67,16 +68,37 @@ impl Service {
         Some((port, found.get(2).map_or("/", |path| path.as_str()).to_owned()))
     }
 
+    /// The port that is most likely to answer HTTP, as far as the Compose file shows.
     fn http_port(&self) -> Option<u16> {
         let flag = Regex::new(r"(?:0\.0\.0\.0:|--port[ =])(\d+)").expect("the pattern is valid");
         let of_command = flag.captures(text(&self.keys["command"])).and_then(|found| found[1].parse().ok());
-        let all = self.ports.iter().copied().chain(self.health_url().map(|(port, _)| port)).chain(of_command);
-        all.filter(|port| !OTHER_PROTOCOLS.contains(port))
-            .min_by_key(|port| (self.published_as(*port).is_none(), !USUAL_PORTS.contains(port), *port != 80))
+        let others = self.health_url().map(|(port, _)| port).into_iter().chain(of_command);
+        self.options.http_candidates(others).into_iter().find(|port| !OTHER_PROTOCOLS.contains(port))
+    }
+}
+
+impl Options {
+    /// The declared ports and these others. Those that are likely to serve users over HTTP come first.
+    pub fn http_candidates(&self, others: impl Iterator<Item = u16>) -> Vec<u16> {
+        let mut ports = Vec::new();
+        for port in self.ports.iter().copied().chain(others) {
+            if !ports.contains(&port) {
+                ports.push(port);
+            }
+        }
+        ports.sort_by_key(|port| {
+            (
+                OTHER_PROTOCOLS.contains(port),
+                self.published_as(*port).is_none(),
+                !USUAL_PORTS.contains(port),
+                *port != 80,
+            )
+        });
+        ports
     }
 
-    fn published_as(&self, port: u16) -> Option<u16> {
-        self.options.published.iter().find(|(_, own)| *own == port).map(|(outside, _)| *outside)
+    pub(crate) fn published_as(&self, port: u16) -> Option<u16> {
+        self.published.iter().find(|(_, own)| *own == port).map(|(outside, _)| *outside)
     }
 }
 
@@ -90,22 +112,27 @@ fn needed(service: &Service, all: &[Service]) -> usize {
     found.len()
 }
 
-/// The service that gets the requests, and its port.
-fn front(all: &[Service]) -> Option<(&Service, u16)> {
+/// The service that gets the requests.
+fn front(all: &[Service]) -> Option<&Service> {
     let is_own = |service: &Service| all.iter().any(|other| other.is_built && other.image == service.image);
     let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
     let servers = all.iter().filter(|one| one.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
+    // The image may open a port that the Compose file does not mention.
+    let may_answer =
+        |one: &&Service| one.http_port().is_some() || one.ports.is_empty() && !has_word(&one.role, SECONDARY);
     // Of equals, the first one wins.
-    servers.rev().filter_map(|service| Some((service, service.http_port()?))).max_by_key(|(service, port)| {
+    servers.rev().filter(may_answer).max_by_key(|service| {
+        let port = service.http_port();
         let is_proxy = service.is_one_of(PROXIES);
         (
+            port.is_some(),
             service.refused.is_empty(),
             is_proxy || is_own(service),
             !has_word(&service.role, SECONDARY),
             service.is_published,
             is_proxy,
             needed(service, all),
-            USUAL_PORTS.contains(port),
+            port.is_some_and(|port| USUAL_PORTS.contains(&port)),
         )
     })
 }
@@ -136,17 +163,24 @@ impl Project {
 
     /// The system file that checks whether the project recovers. `None` if no service seems to answer HTTP.
     pub fn recovery_test(&self, name: &str, compose: &str) -> Option<String> {
-        let (service, port) = front(&self.services)?;
-        let host = service.published_as(port).unwrap_or(port);
-        let health = service.health_url().filter(|(own, path)| *own == port && path != "/");
+        let service = front(&self.services)?;
+        // A health check shows that its port speaks HTTP.
+        let health = service.health_url().filter(|(port, _)| service.http_port() == Some(*port));
+        let address = match health {
+            Some((port, _)) => {
+                let outside = service.options.published_as(port).unwrap_or(port);
+                format!("base = \"http://{{ip}}:{port}\"\nheaders.Host = \"localhost:{outside}\"")
+            }
+            None => "base = \"http://{ip}:{http-port}\"".to_owned(),
+        };
+        let health = health.filter(|(_, path)| path != "/");
         let health = health.map(|(_, path)| format!("health = {{ get = \"{path}\" }}\n")).unwrap_or_default();
         Some(format!(
             r#"{}defaults = {{ rate = 20, concurrency = 1 }}
 
 # Each request must succeed again after every fault. Add requests that need your other services.
 [client.http]
-base = "http://{{ip}}:{port}"
-headers.Host = "localhost:{host}"
+{address}
 timeout = "3s"
 any-status = true
 home = {{ get = "/" }}
@@ -179,7 +213,7 @@ mod tests {
         let project = json!({"name": "nginx-flower-redis", "services": services});
         let entries = services.as_object().unwrap().iter();
         let all: Vec<Service> = entries.map(|(name, keys)| Service::read(name, keys, &project)).collect();
-        front(&all).map(|(service, port)| format!("{}:{port}", service.role)).unwrap_or_default()
+        front(&all).map(|one| format!("{}:{}", one.role, one.http_port().unwrap_or(0))).unwrap_or_default()
     }
 
     #[test]
@@ -193,6 +227,8 @@ mod tests {
         all["tasks"]["command"] = json!(["celery", "flower"]);
         assert_eq!(chosen(&all), "");
         for (name, keys, expected) in [
+            ("worker", service("", &[], &["db"]), ""),
+            ("wiki", service("", &[], &["db"]), "wiki:0"),
             ("blog", service("wordpress", &[80], &["db", "broker"]), "blog:80"),
             ("web", service("", &[9229, 4000], &["db"]), "web:4000"),
             ("frontend", service("", &[3000], &["web"]), "web:4000"),

@@ -97,6 +97,9 @@ pub(super) fn read(
         if role.clients && matches!(client, ClientProtocol::Stdio) && role.launch.process().is_none() {
             return Err(field.error("[client.stdio] needs nodes that the harness starts, not `hosts`"));
         }
+        if role.clients && client.needs_http_port() && role.launch.container().is_none() {
+            return Err(field.error("`{http-port}` needs an `image` in each role that gets requests"));
+        }
         sum += role.count;
         if sum > MAX_NODES {
             return Err(field.error(format!("the roles have more than {MAX_NODES} nodes")));

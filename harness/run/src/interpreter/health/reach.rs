@@ -22,8 +22,9 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
         let status = await_reply(run, thread, request)?["status"].as_u64();
         let node = serving(run.roles(), &run.workload().request(request).body)[0];
         let host = run.roles().of(node).map_or("", |role| &role.name);
+        let port = used_ports(run, host);
         let status = status.map(|status| format!(" (status {status})")).unwrap_or_default();
-        described.push(format!("`{}`{status}", program.describe_at(&request.f, host)));
+        described.push(format!("`{}`{status}", program.describe_at(&request.f, host, &port)));
     }
     let before: BTreeMap<_, _> = run.delivered().into_iter().collect();
     for request in (0..ROUNDS).flat_map(|_| &requests) {
@@ -67,6 +68,15 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
         run.report(Report::Note(Note::new(NoteKind::Scope, secrets::redact(&text))));
     }
     Ok(())
+}
+
+/// The ports of a role to which clients have connected.
+fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
+    let has_role = |node| run.roles().of(node).is_some_and(|own| own.name == role);
+    let connections = run.world().connections().into_iter();
+    let used = connections.filter(|(link, _)| link.from == NodeId::CLIENTS && has_role(link.to));
+    let ports: BTreeSet<String> = used.map(|(_, port)| port.to_string()).collect();
+    Vec::from_iter(ports).join("|")
 }
 
 fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
