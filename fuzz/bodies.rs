@@ -261,7 +261,7 @@ const COMPOSE: &str = r#"{"name": "shop", "services": {
 fn compose(bytes: &[u8]) {
     let test = rashomon_system_file::Project::fuzz(bytes).and_then(|project| {
         let _ = (project.notes(), project.refusals());
-        project.recovery_test("shop", "compose.yaml")
+        project.recovery_test("shop", &["compose.yaml".to_owned()])
     });
     assert!(test.is_some() || bytes != COMPOSE.as_bytes(), "mutations must start from a valid project");
 }

@@ -15,7 +15,7 @@ use super::file::workload::CustomWorkload;
 use super::file::{self, Folder, Selection};
 use super::image::{ExportImage, no_images};
 use super::installation::{Installation, local_command};
-use super::templates;
+use super::{Project, templates};
 
 /// A workload that a system file may name.
 #[derive(Clone, Copy, Debug)]
@@ -115,8 +115,8 @@ pub struct Program {
     pub client: ClientProtocol,
     /// Its own tests.
     pub tests: Option<super::TestSuite>,
-    /// Whether it is the test of a Compose file alone, which has no system file.
-    pub is_generated: bool,
+    /// For the test of a Compose file alone: the command that writes it as a system file.
+    pub new_command: Option<String>,
     pub(super) installation: Installation,
 }
 
@@ -141,39 +141,44 @@ impl Program {
         Program::parse(&folder, &name, selection, known, export)
     }
 
-    /// What the user of a Compose file alone can do about an error.
-    pub const HOW_TO_EDIT: &str =
-        "`rashomon new test.toml` writes this test as a system file that you can change";
+    /// Adds to an error what the user of a Compose file alone can do about it.
+    pub fn with_advice(&self, reason: &str) -> String {
+        self.new_command.as_ref().map_or_else(|| reason.to_owned(), |command| how_to_edit(reason, command))
+    }
 
-    /// The [recovery test](super::Project::recovery_test) of a Compose file, as a system of this name.
+    /// The [recovery test](Project::recovery_test) of one or more Compose files, as a system of this name.
     pub fn of_compose(
-        path: &Path,
+        files: &[PathBuf],
         name: &str,
         selection: &Selection,
         export: ExportImage,
     ) -> Result<Program, ProgramError> {
-        crate::secrets::keep_path(path);
+        for file in files {
+            crate::secrets::keep_path(file);
+        }
+        let path = &files[0];
         let wrong = |reason| ProgramError { origin: path.display().to_string(), line: None, reason };
-        let compose = path.file_name().unwrap_or_default().to_string_lossy();
         let folder = |files| Folder::Disk(path.with_file_name(""), files);
-        let public = format!("{name} {compose} recovery localhost");
-        let project = super::Project::read(&[folder(Vec::new()).path().join(&*compose)], &public);
-        let text = project.map_err(|error| wrong(error.to_string()))?.recovery_test(name, &compose);
+        let root = folder(Vec::new()).path();
+        let names = Project::names_in(&root, files);
+        let paths: Vec<PathBuf> = names.iter().map(|name| root.join(name)).collect();
+        let project = Project::read(&paths, &format!("{name} {} recovery localhost", names.join(" ")));
+        let text = project.map_err(|error| wrong(error.to_string()))?.recovery_test(name, &names);
+        let compose = super::compose::key_value(&names);
+        let command = Project::new_command(files);
         let text = text.ok_or_else(|| {
             wrong(format!(
                 "found no URL to test: no service of your own publishes or exposes an HTTP port. Write a file such \
                  as this test.toml, and run `rashomon test test.toml`:\n\n  name = \"{name}\"\n  \
-                 compose = \"{compose}\"\n  workloads = [\"recovery\"]\n  roles.SERVICE.clients = true\n\n  \
+                 compose = {compose}\n  workloads = [\"recovery\"]\n  roles.SERVICE.clients = true\n\n  \
                  [client.http]\n  base = \"http://{{ip}}:PORT\"\n  home = {{ get = \"/\" }}\n\n\
-                 Without HTTP, [tests] runs your own commands, and `rashomon new test.toml` has clients for some databases"
+                 Without HTTP, [tests] runs your own commands, and `{command}` has clients for some databases"
             ))
         })?;
-        let file = format!("{compose}.generated.toml");
+        let file = format!("{}.generated.toml", names[0]);
         match Program::parse(&folder(vec![(file.clone(), text)]), &file, selection, &[], export) {
-            Ok(program) => Ok(Program { is_generated: true, ..program }),
-            Err(error) if error.origin == file => {
-                Err(wrong(format!("{}\n{}", error.reason, Program::HOW_TO_EDIT)))
-            }
+            Ok(program) => Ok(Program { new_command: Some(command), ..program }),
+            Err(error) if error.origin == file => Err(wrong(how_to_edit(&error.reason, &command))),
             Err(error) => Err(error),
         }
     }
@@ -212,4 +217,8 @@ impl Program {
         users.try_for_each(|user| user.ids().map(drop))?;
         Ok(version)
     }
+}
+
+fn how_to_edit(reason: &str, new_command: &str) -> String {
+    format!("{reason}\n`{new_command}` writes this test as a system file that you can change")
 }

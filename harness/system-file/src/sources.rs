@@ -275,7 +275,7 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
 }
 
 /// The shortest way from `folder` to `path`, which are both absolute. Links are not followed.
-fn relative(path: &Path, folder: &Path) -> PathBuf {
+pub(crate) fn relative(path: &Path, folder: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {
         if part == Component::ParentDir {

@@ -364,6 +364,30 @@ fn a_compose_file_alone_has_the_test_that_new_writes() {
 }
 
 #[test]
+fn compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_out() {
+    let folder = folder("");
+    let socket = json!([{"type": "bind", "source": "/var/run/docker.sock", "target": "/socket"}]);
+    project(&folder, &json!({"app": {"image": "store"}, "updater": {"image": "store", "volumes": socket}}));
+    fs::remove_file(folder.path().join("compose.yaml")).unwrap();
+    for name in ["stack.yml", "own/ci.yml", ".gitlab-ci.yml"] {
+        fs::write(folder.path().join(name), "services:").unwrap();
+    }
+    for (file, flags, value) in [
+        ("new.toml", "", r#""stack.yml""#),
+        ("own/new.toml", " --compose stack.yml,own/ci.yml", r#"["../stack.yml","ci.yml"]"#),
+    ] {
+        wait(with_engine(&folder, &format!("new {file}{flags}")).spawn().unwrap()).exits(0);
+        let text = fs::read_to_string(folder.path().join(file)).unwrap();
+        assert!(text.contains(&format!("compose = {value}\n")), "{text}");
+    }
+    fs::remove_file(folder.path().join("calls")).unwrap();
+    let Some(outcome) = test_file(&folder, "stack.yml,own/ci.yml", &[]) else { return };
+    outcome.ended.exits(0).prints("left out: updater (`volumes`").prints("--compose");
+    let calls = fs::read_to_string(folder.path().join("calls")).unwrap();
+    assert!(calls.contains("/stack.yml --file ") && calls.contains("/own/ci.yml config"), "{calls}");
+}
+
+#[test]
 fn the_ports_of_a_service_are_probed_for_http() {
     let folder = folder("");
     let file = r#"name = "store"

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 
 use rashomon_core::{NodeId, WorldError};
 use rashomon_linux::mount::mount_private;
-use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Program, Restart};
+use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
 use super::suite::HOST_NAME;
 use super::{LiveWorld, doing};
@@ -217,8 +217,8 @@ impl LiveWorld {
 
     /// An error that a change of the system file can fix. It has advice if the user has no such file.
     pub(super) fn with_advice(&self, node: NodeId, mut reason: String) -> WorldError {
-        if self.config.program.as_ref().is_some_and(|program| program.is_generated) {
-            reason.extend(["\n", Program::HOW_TO_EDIT]);
+        if let Some(program) = &self.config.program {
+            reason = program.with_advice(&reason);
         }
         WorldError::Node { node, reason }
     }

@@ -46,8 +46,10 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
 /// Why a system did not serve, with advice if the user has no file to change.
 pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     let reason = plan.system.names().apply(reason);
-    let is_generated = plan.system.kind.program().is_some_and(|program| program.is_generated);
-    if is_generated { format!("{reason}\n{}", rashomon_system_file::Program::HOW_TO_EDIT) } else { reason }
+    match plan.system.kind.program() {
+        Some(program) => program.with_advice(&reason),
+        None => reason,
+    }
 }
 
 /// Names the nodes that a fault may have hit in their first start.

@@ -26,6 +26,8 @@ pub struct PlanFile {
     #[arg(skip)]
     pub version: u32,
     /// A system file, a Compose file, or a name from `rashomon list systems`.
+    ///
+    /// Several Compose files are merged: `compose.yaml,ci.yaml`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
     /// The number of nodes.

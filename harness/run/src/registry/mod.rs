@@ -17,7 +17,7 @@ pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
 pub use rashomon_system_file::{Folder, Program, Selection};
 
-pub use programs::{is_program, programs, read as read_program, split_variant, variants};
+pub use programs::{is_program, programs, read as read_program, split_files, split_variant, variants};
 
 /// The systems of a program, and the workloads and checkers that it has besides the built-in ones.
 #[derive(Default)]

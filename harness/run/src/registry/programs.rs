@@ -1,7 +1,7 @@
 //! External programs, described by system files. Some of these files are bundled with Rashomon.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,15 @@ fn has_extension(name: &str, wanted: &str) -> bool {
 
 fn is_compose(name: &str) -> bool {
     has_extension(name, "yaml") || has_extension(name, "yml")
+}
+
+/// The files in an argument. Only Compose files can be a list, as in `compose.yaml,ci.yaml`.
+pub fn split_files(argument: &str) -> Vec<PathBuf> {
+    if argument.split(',').all(is_compose) {
+        argument.split(',').map(PathBuf::from).collect()
+    } else {
+        vec![argument.into()]
+    }
 }
 
 fn is_path(name: &str) -> bool {
@@ -93,7 +102,8 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         })
         .collect();
     let program = if is_compose(path) {
-        Program::of_compose(path.as_ref(), &name_of_project(path.as_ref()), &selection, cache::files)
+        let files = split_files(path);
+        Program::of_compose(&files, &name_of_project(&files[0]), &selection, cache::files)
     } else if is_path(path) {
         let built_in = |name: &str| names().any(|known| known == name).then(|| folder_of(name));
         Program::read_selected(Path::new(path), &selection, &requests, built_in, cache::files)

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use regex_lite::Regex;
 
-use super::service::text;
+use super::service::{elements, entries, text};
 use super::{Project, Service};
 use crate::Options;
 
@@ -57,6 +57,17 @@ impl Service {
 
     fn is_tool(&self) -> bool {
         self.is_one_of(TOOLS) || has_word(text(&self.keys["command"]), "flower locust rq-dashboard")
+    }
+
+    /// Whether it depends on the other service, or has one of its names in a variable or in its command.
+    fn needs(&self, other: &Service) -> bool {
+        let variables = entries(&self.keys["env"]).map(|(_, value)| value);
+        let values = variables.chain([&self.keys["command"], &self.keys["entrypoint"]]);
+        let is_separator = |c: char| !c.is_alphanumeric() && !"-_.".contains(c);
+        let mut words = values.flat_map(|value| text(value).split(is_separator));
+        let names = || elements(&other.keys["aliases"]).chain([&other.keys["hostname"]]);
+        self.dependencies.iter().any(|(role, _)| *role == other.role)
+            || words.any(|word| names().any(|name| name == word))
     }
 
     /// The port and the path of the URL in its health check.
@@ -117,6 +128,8 @@ fn front(all: &[Service]) -> Option<&Service> {
     let is_own = |service: &Service| all.iter().any(|other| other.is_built && other.image == service.image);
     let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
     let servers = all.iter().filter(|one| one.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
+    // Requests can go around a proxy that cannot run.
+    let servers = servers.filter(|one| one.refused.is_empty() || !one.is_one_of(PROXIES));
     // The image may open a port that the Compose file does not mention.
     let may_answer =
         |one: &&Service| one.http_port().is_some() || one.ports.is_empty() && !has_word(&one.role, SECONDARY);
@@ -137,18 +150,30 @@ fn front(all: &[Service]) -> Option<&Service> {
     })
 }
 
+/// The roles that cannot run, and that neither the requests to `servers` nor the remaining services need.
+fn dispensable<'a>(all: &'a [Service], servers: &[&str]) -> Vec<&'a str> {
+    let active = all.iter().filter(|one| one.count > 0);
+    let (mut kept, mut refused): (Vec<_>, Vec<_>) =
+        active.partition(|one| one.refused.is_empty() || servers.contains(&one.role.as_str()));
+    while let Some(service) = kept.pop() {
+        kept.extend(refused.extract_if(.., |other| service.needs(other) && !other.is_tool()));
+    }
+    refused.into_iter().map(|service| service.role.as_str()).collect()
+}
+
 impl Project {
     /// The beginning of a system file, in which these roles get the requests of a workload.
-    pub fn file_head(&self, name: &str, compose: &str, workload: &str, servers: &[&str]) -> String {
-        let compose = serde_json::Value::from(super::service::literal(compose));
+    pub fn file_head(&self, name: &str, compose: &[String], workload: &str, servers: &[&str]) -> String {
+        let compose = super::key_value(compose);
         let mut lines = vec![
             format!("name = \"{name}\"\ncompose = {compose}\nworkloads = [\"{workload}\"]\n"),
             "# The services that get requests.".to_owned(),
         ];
         lines.extend(servers.iter().map(|role| format!("roles.{role}.clients = true")));
+        let dispensable = dispensable(&self.services, servers);
         for service @ Service { role, refused, .. } in &self.services {
             if let Some((key, _)) = refused.first() {
-                let comment = if service.is_tool() && !servers.contains(&role.as_str()) { "" } else { "# " };
+                let comment = if dispensable.contains(&role.as_str()) { "" } else { "# " };
                 lines.push(format!(
                     "# Leaves out a service whose `{key}` is refused.\n{comment}roles.{role} = false"
                 ));
@@ -162,7 +187,7 @@ impl Project {
     }
 
     /// The system file that checks whether the project recovers. `None` if no service seems to answer HTTP.
-    pub fn recovery_test(&self, name: &str, compose: &str) -> Option<String> {
+    pub fn recovery_test(&self, name: &str, compose: &[String]) -> Option<String> {
         let service = front(&self.services)?;
         // A health check shows that its port speaks HTTP.
         let health = service.health_url().filter(|(port, _)| service.http_port() == Some(*port));
@@ -209,10 +234,14 @@ mod tests {
         json!({key: image, "ports": ports, "depends_on": needs})
     }
 
-    fn chosen(services: &Value) -> String {
+    fn read(services: &Value) -> Vec<Service> {
         let project = json!({"name": "nginx-flower-redis", "services": services});
         let entries = services.as_object().unwrap().iter();
-        let all: Vec<Service> = entries.map(|(name, keys)| Service::read(name, keys, &project)).collect();
+        entries.map(|(name, keys)| Service::read(name, keys, &project)).collect()
+    }
+
+    fn chosen(services: &Value) -> String {
+        let all = read(services);
         front(&all).map(|one| format!("{}:{}", one.role, one.http_port().unwrap_or(0))).unwrap_or_default()
     }
 
@@ -238,6 +267,25 @@ mod tests {
             all[name] = keys;
             assert_eq!(chosen(&all), expected, "with {name}");
         }
+    }
+
+    #[test]
+    fn a_refused_service_is_left_out_only_if_nothing_needs_it() {
+        let mut all = json!({
+            "app": service("", &[], &["db"]),
+            "db": service("postgres", &[], &["vpn"]),
+            "vpn": service("wireguard", &[], &[]),
+            "cache": service("redis", &[], &[]),
+            "edge": service("traefik", &[80], &["app", "socket"]),
+            "socket": service("socat", &[], &[]),
+        });
+        all["app"]["environment"] = json!({"CACHE": "redis://cache:6379", "MODE": "edge-case"});
+        for name in ["db", "vpn", "cache", "edge", "socket"] {
+            all[name]["privileged"] = true.into();
+        }
+        assert_eq!(chosen(&all), "app:0");
+        assert_eq!(dispensable(&read(&all), &["app"]), ["edge", "socket"]);
+        assert!(dispensable(&read(&all), &["edge"]).is_empty());
     }
 
     #[test]

@@ -39,14 +39,46 @@ pub struct Project {
     compose: Compose,
     /// The services of the active profiles, by name.
     pub services: Vec<Service>,
-    /// The services that the system file leaves out.
+    /// The services that the system file leaves out, each with the reason if it cannot run.
     left_out: Vec<String>,
 }
 
 impl Project {
-    /// The name of the file that Compose would use in this folder.
-    pub fn find(folder: &Path) -> Option<&'static str> {
-        FILE_NAMES.into_iter().find(|name| folder.join(name).is_file())
+    /// The file that Compose would use in this folder, or else the only YAML file there that has services.
+    pub fn find(folder: &Path) -> Option<PathBuf> {
+        if let Some(usual) = FILE_NAMES.iter().map(|name| folder.join(name)).find(|file| file.is_file()) {
+            return Some(usual);
+        }
+        let has_services = |file: &PathBuf| {
+            // Hidden files with this key configure CI.
+            file.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.'))
+                && file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
+                && std::fs::read_to_string(file)
+                    .is_ok_and(|text| text.lines().any(|line| line.starts_with("services:")))
+        };
+        let mut files = folder.read_dir().ok()?.flatten().map(|entry| entry.path()).filter(has_services);
+        files.next().filter(|_| files.next().is_none())
+    }
+
+    /// The names by which a system file in this absolute folder refers to these files.
+    pub fn names_in(folder: &Path, files: &[PathBuf]) -> Vec<String> {
+        let resolve = |folder: &Path| folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+        let name = |file: &PathBuf| {
+            // A file that is a link belongs to the project around the link.
+            let parent = resolve(&std::path::absolute(file).unwrap_or_default().with_file_name(""));
+            let path = parent.join(file.file_name().unwrap_or_default());
+            crate::sources::relative(&path, &resolve(folder)).display().to_string()
+        };
+        files.iter().map(name).collect()
+    }
+
+    /// The command that writes the test of these files as a system file.
+    pub(crate) fn new_command(files: &[PathBuf]) -> String {
+        let list = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(",");
+        if Project::find(Path::new(".")) == Some(Path::new(".").join(&list)) {
+            return "rashomon new test.toml".to_owned();
+        }
+        format!("rashomon new test.toml --compose {}", shlex::try_quote(&list).unwrap_or_default())
     }
 
     /// Reads a project, and makes the values of its variables secrets. `public` is a text that results
@@ -140,6 +172,14 @@ impl Project {
     }
 }
 
+/// The value of the key `compose` for these files.
+pub(crate) fn key_value(names: &[String]) -> Value {
+    match names {
+        [name] => service::literal(name).into(),
+        _ => names.iter().map(|name| service::literal(name)).collect(),
+    }
+}
+
 /// Adds the override file that a plain `docker compose up` would read.
 fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
     let mut all = files.to_vec();
@@ -191,8 +231,14 @@ pub(super) fn merge(
         |service: &Service| own.iter().any(|role| role.name == service.role && role.flag() == Ok(false));
     // The file's `false` removes these empty roles.
     let removed = project.services.iter().filter(|service| is_removed(service));
-    let mut roles: Vec<(String, Value)> = removed.map(|service| (service.role.clone(), json!({}))).collect();
-    project.left_out = roles.iter().map(|(role, _)| role.clone()).collect();
+    let mut roles: Vec<(String, Value)> =
+        removed.clone().map(|service| (service.role.clone(), json!({}))).collect();
+    project.left_out = removed
+        .map(|service| match service.refused.first() {
+            Some((key, reason)) => format!("{} (`{key}`: {reason})", service.role),
+            None => service.role.clone(),
+        })
+        .collect();
     project.services.retain(|service| !is_removed(service) && (service.count > 0 || keys(service).is_some()));
     let refusals = project.refusals();
     if !refusals.is_empty() {

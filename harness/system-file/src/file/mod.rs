@@ -108,7 +108,7 @@ fn parse_variant(
         known: Vec::new(),
         notes: notes.chain(suite::unused_templates(&roles, tests.as_ref())).collect(),
         tests,
-        is_generated: false,
+        new_command: None,
         summary: file
             .read("summary", public)?
             .unwrap_or_else(|| "a program that a system file describes".to_owned()),

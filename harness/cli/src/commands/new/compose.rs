@@ -53,7 +53,7 @@ fn servers(services: &[Service]) -> (Vec<&str>, Protocol) {
 }
 
 /// The text of the file.
-pub(super) fn text(name: &str, compose: &str, project: &Project) -> String {
+pub(super) fn text(name: &str, compose: &[String], project: &Project) -> String {
     let (roles, (port, _, workload, client)) = servers(&project.services);
     project.file_head(name, compose, workload, &roles) + &client.replace("PORT", &port.to_string())
 }

@@ -17,6 +17,9 @@ use crate::input::plan::{program, quoted};
 pub(crate) struct NewArguments {
     /// The file, such as `kv.toml`.
     pub(crate) file: PathBuf,
+    /// The Compose files of the project, such as `stack.yaml,ci.yaml` [default: the one beside the file].
+    #[arg(long, value_name = "FILES", value_delimiter = ',', conflicts_with = "no_compose")]
+    pub(crate) compose: Vec<PathBuf>,
     /// Describe a program, even if the folder has a Compose file.
     #[arg(long)]
     pub(crate) no_compose: bool,
@@ -28,40 +31,23 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
     let path = &arguments.file;
     let shown = path.display();
     if path.extension().is_none_or(|extension| extension != "toml") {
-        return fail(Exit::Usage, &format!("{shown}: the name of a system file ends with .toml"));
+        return fail(
+            Exit::Usage,
+            &format!("{shown}: the name of a system file ends with .toml; `--compose` names a Compose file"),
+        );
     }
     let folder = std::path::absolute(path).unwrap_or_default().with_file_name("");
-    let (text, advice) = match Project::find(&folder).filter(|_| !arguments.no_compose) {
-        None => (text(path), "Change `command` in it to that of your program".to_owned()),
-        Some(file) => match Project::read(&[folder.join(file)], name(path)) {
-            Ok(project) => {
-                project.notes().iter().for_each(|note| errln!("note: {note}"));
-                project
-                    .refusals()
-                    .iter()
-                    .for_each(|reason| errln!("warning: {file} cannot be tested as it is: {reason}"));
-                match project.recovery_test(name(path), file) {
-                    Some(text) => (
-                        text,
-                        format!(
-                            "It checks that the services of {file} recover. Add requests or tests if you like"
-                        ),
-                    ),
-                    None => (
-                        compose::text(name(path), file, &project),
-                        format!(
-                            "No service of {file} seems to answer HTTP. Check which ones get requests, and how"
-                        ),
-                    ),
-                }
-            }
-            Err(error) => {
-                return fail(
-                    Exit::Usage,
-                    &format!("{file}: {error}\n`--no-compose` writes a file for a program instead"),
-                );
-            }
-        },
+    let mut files = arguments.compose.clone();
+    if files.is_empty() && !arguments.no_compose {
+        files.extend(Project::find(&folder));
+    }
+    let (text, advice) = if files.is_empty() {
+        (text(path), "Change `command` in it to that of your program".to_owned())
+    } else {
+        match describe_project(name(path), &folder, &files) {
+            Ok(described) => described,
+            Err(reason) => return fail(Exit::Usage, &reason),
+        }
     };
     let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     match written {
@@ -75,6 +61,27 @@ pub(crate) fn run(arguments: &NewArguments) -> Exit {
         }
         Err(error) => fail(Exit::Usage, &format!("{shown}: {error}")),
     }
+}
+
+/// The text of a system file in `folder` for these Compose files, and advice for the user.
+fn describe_project(name: &str, folder: &Path, files: &[PathBuf]) -> Result<(String, String), String> {
+    let names = Project::names_in(folder, files);
+    let shown = names.join(", ");
+    let paths: Vec<PathBuf> = names.iter().map(|name| folder.join(name)).collect();
+    let project = Project::read(&paths, name)
+        .map_err(|error| format!("{shown}: {error}\n`--no-compose` writes a file for a program instead"))?;
+    project.notes().iter().for_each(|note| errln!("note: {note}"));
+    project.refusals().iter().for_each(|reason| errln!("warning: a part of {shown} cannot run: {reason}"));
+    Ok(match project.recovery_test(name, &names) {
+        Some(text) => (
+            text,
+            format!("It checks that the services of {shown} recover. Add requests or tests if you like"),
+        ),
+        None => (
+            compose::text(name, &names, &project),
+            format!("No service of {shown} seems to answer HTTP. Check which ones get requests, and how"),
+        ),
+    })
 }
 
 /// The name of the system in a file of this name.

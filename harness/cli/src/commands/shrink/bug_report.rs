@@ -35,7 +35,9 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
         program.is_some_and(|program| program.custom_workloads.iter().any(|own| own.name == plan.workload));
     let workload = registry::workload(&plan.workload).filter(|_| !is_custom);
     let mut stored = plan.to_file();
-    stored.system = plan.system.argument().rsplit('/').next().map(str::to_owned);
+    let files = registry::split_files(plan.system.argument());
+    let file_names: Vec<_> = files.iter().filter_map(|file| file.file_name()?.to_str()).collect();
+    stored.system = Some(file_names.join(","));
     let report = BugReport {
         finding,
         expected: &expected(class, &finding.checker, plan),

@@ -57,8 +57,11 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
         ));
     }
     if run.plan().test_command(TestCommand::Verify).is_none() {
-        let file =
-            if program.is_generated { "write this test with `rashomon new test.toml`, and " } else { "" };
+        let file = program
+            .new_command
+            .as_ref()
+            .map(|command| format!("write this test with `{command}`, and "))
+            .unwrap_or_default();
         notes.push(format!(
             "this test checked recovery, and no data. To check data, {file}add your own tests as [tests], or a \
              workload such as `records`"
