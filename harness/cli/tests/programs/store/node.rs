@@ -162,7 +162,8 @@ impl Node {
             ("redirects", _) if self.primary.is_some() => (503, "not the leader"),
             ("rejects", _) if self.primary.is_some() => (409, "not the leader"),
             ("read-only", true) => (507, "read only"),
-            ("write-outage", true) if (count > 10 || self.has_restarted) && self.is_in_outage() => {
+            // The outage begins after the baseline, which is not measured.
+            ("write-outage", true) if (count > 115 || self.has_restarted) && self.is_in_outage() => {
                 (507, "compacting")
             }
             // Otherwise new writes could replace all lost values before a client reads one.
