@@ -22,7 +22,7 @@ pub use model::verdict::{
     Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
     UsedImage,
 };
-pub use model::{assertions, comparison, logs, measurement, services, untested, verdict};
+pub use model::{assertions, comparison, logs, measurement, services, trials, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};
 pub use store::{
     Finding, HistoryWriter, JudgedTimeline, LinkReport, Network, NodeReport, RecoveryWriter, RunFolder,

@@ -1,6 +1,7 @@
 //! The progress of a run as events: the terminal and the log of a CI job show the same ones.
 
 use rashomon_core::{FaultId, FaultKind, NodeNames, Op, Time};
+use rashomon_results::trials::TrialResult;
 
 /// The parts of a run, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +60,8 @@ pub enum Event<'a> {
     Injected(FaultId, FaultKind, &'a str),
     /// A fault is healed.
     Healed(FaultId),
+    /// A trial has ended. It comes again if the checkers later find a violation after its fault.
+    Trial(&'a TrialResult),
     /// An invariant or a checker was violated.
     Violation(&'a str),
     /// Something went wrong that will be in the verdict.
@@ -96,6 +99,7 @@ impl Observer for Logged<'_> {
             Event::Phase(phase) => tracing::info!("phase: {}", phase.title()),
             Event::Injected(id, kind, target) => tracing::info!("fault {} injected: {kind} {target}", id.0),
             Event::Healed(id) => tracing::info!("fault {} healed", id.0),
+            Event::Trial(result) => tracing::info!("trial: {result}"),
             Event::Violation(text) => tracing::warn!("violation: {text}"),
             Event::Problem(text) => tracing::warn!("{text}"),
             Event::Op(_) | Event::Tick(_) => {}

@@ -12,5 +12,6 @@ pub mod measurement;
 pub(crate) mod plan;
 pub(crate) mod suite;
 pub mod services;
+pub mod trials;
 pub mod untested;
 pub mod verdict;

@@ -15,6 +15,7 @@ use rashomon_core::{Assertion, FaultKind, Map, ParseError, Validity, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::model::services::ServiceTable;
+use crate::model::trials::TrialResult;
 use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
 use crate::text::describe;
@@ -137,6 +138,9 @@ pub struct Case {
     /// What the faults did to each service of a program.
     #[serde(default, skip_serializing_if = "ServiceTable::is_empty")]
     pub services: ServiceTable,
+    /// The trials of a program, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<TrialResult>,
     /// The tested and untested kinds of fault.
     #[serde(flatten)]
     pub faults: CaseFaults,
@@ -155,6 +159,7 @@ impl Case {
             points: verdict.points.clone(),
             assertions: verdict.assertions.clone(),
             services: verdict.services.clone(),
+            trials: verdict.trials.clone(),
             faults: CaseFaults::new(verdict),
             ..Case::plain(name.into(), verdict.valid, verdict.summary.clone(), verdict.info.clone())
         }

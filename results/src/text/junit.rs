@@ -2,13 +2,16 @@
 //!
 //! The file of a run has a test case per checker, one for fault coverage and one for the run itself. The file
 //! of a [`Suite`] has a test case per case. Invalid maps to a failure, unknown to an error, and vacuous and
-//! known to skipped. Every test case names the command that repeats it.
+//! known to skipped. Every test case names the command that repeats it. Both files also have a test case per
+//! trial.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use maud::{Markup, PreEscaped, html};
 use rashomon_core::{Validity, Verdict};
 
+use crate::model::trials::{TrialResult, TrialStatus};
 use crate::model::untested;
 use crate::store::{document, redact};
 use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite, UntestedFault};
@@ -65,6 +68,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
     };
     let mut cases: Vec<TestCase> =
         verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
+    cases.extend(trials(&verdict.trials, "rashomon.trials"));
     cases.push(case("fault coverage", coverage(verdict)));
     cases.extend(untested_faults(&verdict.untested_faults));
     let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
@@ -91,6 +95,11 @@ pub fn render_suite(suite: &Suite) -> String {
     all.extend(status(suite.status, suite.valid));
     all.extend(properties(&suite.info));
     let mut cases: Vec<TestCase> = suite.cases.iter().map(of_suite).collect();
+    for result in &suite.cases {
+        // With one run, the seed is left out, so that CI can follow a trial from build to build.
+        let run = if suite.cases.len() > 1 { format!(".{}", result.name) } else { String::new() };
+        cases.extend(trials(&result.trials, &format!("{}{run}.trials", class(&result.info))));
+    }
     cases.extend(untested_faults(&suite.untested_faults));
     if !suite.problems.is_empty() {
         cases.push(case("all cases ran", problems(&suite.problems)));
@@ -225,15 +234,42 @@ fn of_suite(result: &Case) -> TestCase {
             Outcome::Failure(with_story(problem("invalid", &result.summary, &text), result.findings.first()))
         }
     };
-    let class: Vec<&str> =
-        [&result.info.system, &result.info.workload].into_iter().flatten().map(String::as_str).collect();
     TestCase {
-        class: if class.is_empty() { "rashomon".to_owned() } else { class.join(".") },
+        class: class(&result.info),
         seconds: Some(result.info.seconds),
         properties: properties(&result.info),
         output: command,
         ..case(&result.name, outcome)
     }
+}
+
+fn class(info: &RunInfo) -> String {
+    let parts: Vec<&str> = [&info.system, &info.workload].into_iter().flatten().map(String::as_str).collect();
+    if parts.is_empty() { "rashomon".to_owned() } else { parts.join(".") }
+}
+
+/// A case for each trial. Repeated names get a number, since many tools merge cases with one name.
+fn trials(trials: &[TrialResult], class: &str) -> Vec<TestCase> {
+    let mut counts = BTreeMap::<&str, u32>::new();
+    let mut cases = Vec::new();
+    for TrialResult { name, status, summary, duration, .. } in trials {
+        let count = counts.entry(name).or_default();
+        *count += 1;
+        let name = if *count > 1 { format!("{name} ({count})") } else { name.clone() };
+        let outcome = match status {
+            TrialStatus::Passed => Outcome::Success,
+            TrialStatus::Skipped => Outcome::Skipped(summary.clone()),
+            TrialStatus::Known => Outcome::Skipped(format!("known: {summary}")),
+            TrialStatus::Failed => Outcome::Failure(problem("invalid", summary, summary)),
+        };
+        cases.push(TestCase {
+            class: class.to_owned(),
+            seconds: Some(duration.as_secs_f64()),
+            output: (*status == TrialStatus::Passed).then(|| summary.clone()),
+            ..case(&name, outcome)
+        });
+    }
+    cases
 }
 
 fn case(name: &str, outcome: Outcome) -> TestCase {

@@ -24,6 +24,7 @@ use crate::output::results::{conclude, conclude_suite, print, print_paragraph, s
 #[command(after_help = "\
 Examples:
   rashomon test compose.yaml
+  rashomon test compose.yaml --only 'kill db'
   rashomon test raft
   rashomon test raft --bug local-read
   rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7
@@ -37,6 +38,11 @@ Examples:
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
+    /// Run only the trials that have this name or these words, such as 'kill db' or db.
+    ///
+    /// May be given more than once. If no trial matches, the error lists them.
+    #[arg(long, value_name = "TRIAL", help_heading = "Faults")]
+    pub(crate) only: Vec<String>,
     /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark.
     /// Needs `--fabric tun`.
     #[arg(long)]
@@ -159,7 +165,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let flags = &arguments.plan;
     let full_length = if arguments.full_length { " --full-length" } else { "" };
     if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
-        let mut plan = scheduled(&schedule);
+        let mut plan = scheduled(&schedule).select_trials(&arguments.only)?;
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
         let command = plan::command_as_given("test", &plan, flags) + full_length;
         return Ok(repeated(arguments, plan, &command));
@@ -168,17 +174,23 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let request = PlanRequest::read(flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
+    let plan_of = |seed| request.plan(None, seed)?.select_trials(&arguments.only);
+    let only: Vec<String> =
+        arguments.only.iter().map(|name| format!(" --only {}", plan::quoted(name))).collect();
     let command = |plan: &Plan| {
-        plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
+        plan::command("test", plan, flags)
+            + replay.as_deref().unwrap_or_default()
+            + &only.concat()
+            + full_length
     };
     let Some(seeds) = arguments.seeds else {
-        let plan = request.plan(None, request.seed().unwrap_or_else(plan::fresh_seed))?;
+        let plan = plan_of(request.seed().unwrap_or_else(plan::fresh_seed))?;
         let command = command(&plan);
         return Ok(repeated(arguments, plan, &command));
     };
-    let plan = request.plan(None, request.seed().unwrap_or(0))?;
+    let plan = plan_of(request.seed().unwrap_or(0))?;
     let run = |position| {
-        let plan = request.plan(None, plan.seed.0.saturating_add(position))?;
+        let plan = plan_of(plan.seed.0.saturating_add(position))?;
         Ok(Run { name: seed_name(plan.seed.0), command: command(&plan), plan })
     };
     let runs = arguments.shard.shard.positions(seeds).map(run).collect::<Result<_, PlanError>>()?;

@@ -42,11 +42,12 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         plan.seed
     );
     list_roles(plan);
-    if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some()) {
+    if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some() && random.only.is_empty()) {
         errln!("runs until each service has had its trials, for at most {} s", plan.time_limit.as_secs());
     }
     if !shows_bars() {
-        return Box::new(Log { status, last: Time::ZERO });
+        let has_trials = plan.system.kind.is_program() && plan.nemesis.closed_loop().is_some();
+        return Box::new(Log { status, last: Time::ZERO, has_trials });
     }
     let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
     let style = ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is well formed");
@@ -104,7 +105,7 @@ impl Status {
             },
             Event::Injected(id, kind, target) => drop(self.faults.insert(*id, format!("{kind} {target}"))),
             Event::Healed(id) => drop(self.faults.remove(id)),
-            Event::Problem(_) | Event::Violation(_) => {}
+            Event::Trial(_) | Event::Problem(_) | Event::Violation(_) => {}
             Event::Tick(now) => {
                 self.now = *now;
                 let seconds = now.since(self.window.0).as_secs_f64();
@@ -150,6 +151,7 @@ impl Observer for Line {
             Event::Violation(text) => {
                 self.bar.println(format!("  {:.3} s  violation: {text}", self.status.now.as_secs_f64()));
             }
+            Event::Trial(result) => self.bar.println(format!("  {result}")),
             Event::Problem(problem) => self.bar.println(format!("  {problem}")),
             Event::Phase(_) | Event::Injected(..) | Event::Healed(_) | Event::Tick(_) => {
                 self.bar.set_message(self.status.line());
@@ -168,6 +170,8 @@ impl Drop for Line {
 struct Log {
     status: Status,
     last: Time,
+    /// Whether each trial has a line, in place of each fault.
+    has_trials: bool,
 }
 
 impl Observer for Log {
@@ -176,14 +180,20 @@ impl Observer for Log {
         match event {
             Event::Phase(Phase::Main) | Event::Op(_) | Event::Healed(_) => {}
             Event::Phase(phase) => errln!("{}", phase.title()),
+            Event::Injected(..) if self.has_trials => {}
             Event::Injected(_, kind, target) => {
                 errln!("{:7.3} s  {kind} {target}", self.status.now.as_secs_f64());
             }
             Event::Violation(text) => errln!("{:7.3} s  violation: {text}", self.status.now.as_secs_f64()),
+            Event::Trial(result) => {
+                self.last = self.status.now;
+                errln!("  {result}");
+            }
             Event::Problem(problem) => errln!("problem: {problem}"),
             Event::Tick(now) => {
+                let interval = Duration::from_secs(if self.has_trials { 30 } else { 5 });
                 if self.status.phase == Some(Phase::Main)
-                    && now.since(self.last.max(self.status.start)) >= Duration::from_secs(5)
+                    && now.since(self.last.max(self.status.start)) >= interval
                 {
                     self.last = *now;
                     errln!("{}", self.status.line());

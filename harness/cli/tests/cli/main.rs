@@ -31,5 +31,6 @@ mod scripted;
 mod shell;
 mod suite;
 mod system_files;
+mod trials;
 mod values;
 mod word_count;

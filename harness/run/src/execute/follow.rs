@@ -66,7 +66,11 @@ impl Observer for Follower<'_> {
                     self.observer.event(&Event::Violation(&violation));
                 }
             }
-            Event::Phase(_) | Event::Injected(..) | Event::Healed(_) | Event::Problem(_) => {}
+            Event::Phase(_)
+            | Event::Injected(..)
+            | Event::Healed(_)
+            | Event::Trial(_)
+            | Event::Problem(_) => {}
         }
         self.observer.event(event);
     }

@@ -40,7 +40,7 @@ use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, services};
+use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, services, trials};
 use crate::{SystemKind, registry};
 pub use live::{live, shell};
 pub use maelstrom::{MaelstromTest, maelstrom};
@@ -490,6 +490,8 @@ fn execute(
     if plan.system.kind.is_program() {
         let own = services::table(&record, &plan, &roles, &connections, &verdict.findings);
         verdict.services = ServiceTable::merged(earlier.iter().map(|run| &run.services).chain([&own]));
+        verdict.trials = earlier.last().map(|run| run.trials.clone()).unwrap_or_default();
+        verdict.trials.extend(trials::conclude(&record, &plan, &verdict.findings, observer));
     }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict }

@@ -62,6 +62,14 @@ pub struct Reached {
     pub learned: Learned,
 }
 
+/// A trial that has just begun.
+#[derive(Debug)]
+pub(crate) struct NewTrial {
+    pub(crate) name: String,
+    /// Whether it is meant to have no fault.
+    pub(crate) is_quiet: bool,
+}
+
 #[derive(Debug)]
 struct Active {
     id: FaultId,
@@ -87,6 +95,7 @@ pub struct ClosedLoop {
     pub(super) crashes: CrashSearch,
     pub(super) trials: Trials,
     trial: Option<Trial>,
+    pub(super) new_trial: Option<NewTrial>,
     round: Option<Round>,
     /// The extra trials that are left for kinds that take no effect.
     retries: Vec<FaultKind>,
@@ -127,7 +136,7 @@ impl ClosedLoop {
         let max_reserve = timeouts.run / (plan.kinds.len() as u32 + 1);
         ClosedLoop {
             timeouts,
-            at_least: plan.at_least,
+            at_least: if plan.only.is_empty() { plan.at_least } else { Some(Duration::ZERO) },
             reserve: RESERVE.min(max_reserve),
             max_reserve,
             checkpoint_times: Vec::new(),
@@ -135,9 +144,10 @@ impl ClosedLoop {
             crashes: CrashSearch::new(plan),
             trials: Trials::new(plan, roles, rng),
             trial: None,
+            new_trial: None,
             round: None,
             retries: plan.kinds.repeat(RETRIES),
-            further: if plan.search { FURTHER_TRIALS } else { 0 },
+            further: if plan.search && plan.only.is_empty() { FURTHER_TRIALS } else { 0 },
             // The first trial has no fault.
             steps: [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::Checkpoint].into(),
             since: Time::ZERO,
@@ -325,6 +335,7 @@ impl ClosedLoop {
             None if is_enough => return self.wake = None,
             None if let Some(steps) = self.crashes.trial(now, nodes, rng) => {
                 self.further = self.further.saturating_sub(self.crashes.replaces_mixed_trials(nodes).into());
+                self.new_trial = Some(NewTrial { name: "crash points".to_owned(), is_quiet: false });
                 return self.steps = steps.into();
             }
             None => {
@@ -356,6 +367,7 @@ impl ClosedLoop {
         self.steps.extend([Step::HealAll, Step::Recover]);
         self.steps.extend((!self.crashes.replaces_mixed_trials(nodes)).then_some(Step::Rest));
         self.steps.push_back(Step::Checkpoint);
+        self.new_trial = Some(NewTrial { name: trial.to_string(), is_quiet: trial == Trial::Quiet });
         self.trial = Some(trial);
     }
 

@@ -27,6 +27,7 @@ use rashomon_core::{
 
 use crate::plan::{Nemesis, ProbeMatch};
 pub use avoidance::Avoidance;
+use closed_loop::NewTrial;
 pub use closed_loop::{ClosedLoop, Reached, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use learned::{Learned, Reaction};
@@ -37,6 +38,7 @@ use recorded::RecordedFaults;
 pub(crate) use rounds::LONG_ROUND;
 use script::ScriptedFaults;
 pub use stalls::Write;
+pub(crate) use trials::{round_name, selectable_trials};
 
 /// The longest time by which the wait for a crash point that a plan names extends the run.
 const POINT_WAIT: Duration = Duration::from_secs(10);
@@ -131,6 +133,11 @@ impl FaultScheduler {
         if let Kind::ClosedLoop(closed) = &mut self.kind {
             closed.trials.calls.extend(calls);
         }
+    }
+
+    /// The trial that a closed loop has begun since the last call.
+    pub(crate) fn take_new_trial(&mut self) -> Option<NewTrial> {
+        if let Kind::ClosedLoop(closed) = &mut self.kind { closed.new_trial.take() } else { None }
     }
 
     /// Ends a closed loop early. Returns false for other faults.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use rashomon_core::{FaultKind, Rng, Roles};
+use rashomon_core::{FaultKind, Rng, Roles, Seed};
 
 use super::patterns::{LONG_OUTAGE, Pattern, QUIET_TIME};
 use crate::plan::Random;
@@ -59,7 +59,7 @@ impl Trial {
     }
 }
 
-/// The name in the table of a search.
+/// The name in results, and in the table of a search.
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -71,7 +71,14 @@ impl fmt::Display for Trial {
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => write!(f, "{kind} at messages"),
             Trial::Quiet => f.write_str("quiet minute"),
-            Trial::Mixed(pattern) => write!(f, "{pattern:?}"),
+            Trial::Mixed(pattern) => f.write_str(match pattern {
+                Pattern::Hold => "mixed: hold",
+                Pattern::Burst => "mixed: burst",
+                Pattern::DuringRecovery => "mixed: during recovery",
+                Pattern::Escalation => "mixed: escalation",
+                Pattern::Chase => "mixed: chase",
+                Pattern::Dense => "mixed: dense",
+            }),
         }
     }
 }
@@ -111,6 +118,10 @@ impl Trials {
             calls: BTreeSet::new(),
             tries: plan.learned.trials.clone(),
         };
+        if !plan.only.is_empty() {
+            trials.ordinary.retain(|trial| plan.only.contains(&trial.to_string()));
+            trials.rounds.retain(|kind| plan.only.contains(&round_name(*kind)));
+        }
         let is_power = |trial: &&Trial| trial.kind() == Some(FaultKind::PowerOff);
         let is_single = roles.iter().map(|(_, nodes)| nodes.len()).sum::<usize>() == 1;
         let failures = POWER_FAILURES * if is_single { 2 } else { 1 };
@@ -267,6 +278,19 @@ impl Trials {
     }
 }
 
+/// The name of the trial with a round of this kind.
+pub(crate) fn round_name(kind: FaultKind) -> String {
+    Trial::Round(kind).to_string()
+}
+
+/// The trials that are known before a run, by their names.
+pub(crate) fn selectable_trials(plan: &Random, roles: &Roles) -> BTreeMap<String, FaultKind> {
+    // The seed decides only their order.
+    let ordinary = ordinary(&plan.kinds, roles, &mut Seed(0).rng());
+    let all = ordinary.into_iter().chain(plan.round_kinds().into_iter().map(Trial::Round));
+    all.filter_map(|trial| Some((trial.to_string(), trial.kind()?))).collect()
+}
+
 /// The number of roles that need a role, directly or through others.
 fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
     let mut found = BTreeSet::from([role]);
@@ -315,7 +339,7 @@ fn ordinary(kinds: &[FaultKind], roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
 #[cfg(test)]
 mod tests {
     use rashomon_core::FaultKind::{Clock, Kill, Pause, PowerOff};
-    use rashomon_core::{NodeId, RoleInfo, Seed};
+    use rashomon_core::{NodeId, RoleInfo};
 
     use super::*;
 
@@ -409,6 +433,6 @@ mod tests {
         };
         let long = "long kill app";
         assert_eq!([count(true, 100, long), count(true, 40, long), count(false, 100, long)], [1, 0, 0]);
-        assert!(count(true, 100, "Dense") >= 4 && count(false, 100, "Dense") == 0);
+        assert!(count(true, 100, "mixed: dense") >= 4 && count(false, 100, "mixed: dense") == 0);
     }
 }

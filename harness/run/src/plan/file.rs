@@ -253,6 +253,8 @@ pub struct Random {
     pub no_slow_disk: bool,
     /// Whether a closed loop also searches the crash points of a program, with `kill` and `power-off`.
     pub crash_points: bool,
+    /// In a closed loop, the names of the only trials to run. Empty means all.
+    pub only: Vec<String>,
     /// In a closed loop, what the earlier runs of a search have observed.
     pub learned: Learned,
 }
@@ -295,6 +297,8 @@ struct NemesisFile {
     no_slow_disk: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     crash_points: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    only: Vec<String>,
     #[serde(skip_serializing_if = "Learned::is_empty")]
     learned: Learned,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -321,6 +325,7 @@ impl TryFrom<NemesisFile> for Nemesis {
             search: file.search,
             no_slow_disk: file.no_slow_disk,
             crash_points: file.crash_points,
+            only: file.only,
             learned: file.learned,
         };
         match (file.kinds, file.script, file.recorded) {
@@ -351,6 +356,7 @@ impl From<Nemesis> for NemesisFile {
                 search: random.search,
                 no_slow_disk: random.no_slow_disk,
                 crash_points: random.crash_points,
+                only: random.only,
                 learned: random.learned,
                 ..NemesisFile::default()
             },

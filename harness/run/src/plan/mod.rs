@@ -16,6 +16,7 @@ mod points;
 mod programs;
 pub(crate) mod replay;
 mod schema;
+mod selection;
 mod shell;
 pub(crate) mod system;
 mod timetable;
@@ -139,6 +140,9 @@ impl Faults {
         if random.crash_points && !random.closed_loop {
             return Err("`crash-points` is for a `closed-loop`");
         }
+        if !random.only.is_empty() && !random.closed_loop {
+            return Err("`only` is for a `closed-loop`");
+        }
         if random.search && !random.closed_loop {
             return Err("`search` is for a `closed-loop`");
         }
@@ -150,6 +154,7 @@ impl Faults {
         if interval.is_some() || random.kinds.is_empty() {
             (random.closed_loop, random.crash_points, random.at_least) = (false, false, None);
             random.search = false;
+            random.only.clear();
         }
         if !random.closed_loop {
             random.interval = Some(timetable.interval);

@@ -4,6 +4,7 @@ use rashomon_core::{Fault, FaultId, FaultKind, NodePhase, Point, Target};
 
 use super::{Capabilities, Nemesis, Plan, ScriptStep};
 use crate::System;
+use crate::nemesis::round_name;
 
 /// Whether a kind of fault can wait for a crash point.
 pub(crate) fn takes_crash_point(kind: FaultKind) -> bool {
@@ -68,7 +69,8 @@ impl Nemesis {
 impl super::Random {
     /// The kinds that a closed loop tries at message points, the cheapest first.
     pub(crate) fn round_kinds(&self) -> Vec<FaultKind> {
-        let has_rounds = self.search || self.kinds.iter().any(|kind| kind.is_connection());
+        let is_selected = self.only.contains(&round_name(FaultKind::Kill));
+        let has_rounds = self.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
         let all = [FaultKind::Reset, FaultKind::Stall, FaultKind::Kill, FaultKind::Blackhole];
         all.into_iter().filter(|kind| has_rounds && self.kinds.contains(kind)).collect()
     }

@@ -16,6 +16,7 @@ mod excuses;
 mod gaps;
 mod known;
 pub(crate) mod services;
+pub(crate) mod trials;
 
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,8 @@
 //! Builds the table of services against faults.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use rashomon_core::{Link, Roles, Time};
 use rashomon_results::measurement::Recovery;
 use rashomon_results::services::{Connection, ServiceCell, ServiceTable};
@@ -37,21 +40,32 @@ pub(crate) fn table(
             continue;
         }
         let recovery = Recovery::after(fault.id, &record.recoveries);
-        let latest = recovery.map_or(next, |recovery| recovery.recovered.unwrap_or(recovery.until));
-        let outages = record.outages.iter().filter(|outage| outage.end > fault.from && outage.start < latest);
-        let outages = outages.map(|outage| outage.start.max(fault.from)..outage.end.min(next));
-        let longest = outages.map(|outage| outage.end.since(outage.start)).max();
+        let longest = longest_outage(&record.outages, fault.from..next, recovery);
         for service in &fault.services {
             table.add(ServiceCell {
                 service: service.clone(),
                 fault: fault.kind,
                 tries: 1,
                 took_effect: fault.took_effect,
-                outage: plan.has_clients().then(|| longest.unwrap_or_default().into()),
+                outage: plan.has_clients().then(|| longest.into()),
                 recovery: recovery.and_then(Recovery::length).map(Time::from),
                 status,
             });
         }
     }
     table
+}
+
+/// The longest outage within a span that began before the end of this recovery.
+pub(super) fn longest_outage(
+    outages: &[Range<Time>],
+    span: Range<Time>,
+    recovery: Option<&Recovery>,
+) -> Duration {
+    let latest = recovery.map_or(span.end, |recovery| recovery.recovered.unwrap_or(recovery.until));
+    let outages = outages.iter().filter(|outage| outage.start < latest);
+    outages
+        .map(|outage| outage.end.min(span.end).since(outage.start.max(span.start)))
+        .max()
+        .unwrap_or_default()
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::measurement::{Measurement, Recovery};
 use crate::model::services::ServiceTable;
+use crate::model::trials::TrialResult;
 use crate::text::describe;
 use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
@@ -51,6 +52,9 @@ pub struct RunVerdict {
     /// What the faults did to each service of a program.
     #[serde(default, skip_serializing_if = "ServiceTable::is_empty")]
     pub services: ServiceTable,
+    /// The trials of a program, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<TrialResult>,
     /// The verdict of each checker.
     pub checkers: Vec<Verdict>,
     /// The effect of each requested kind of fault.
@@ -349,6 +353,7 @@ impl RunVerdict {
             noun: None,
             names: NodeNames::default(),
             services: ServiceTable::default(),
+            trials: Vec::new(),
             checkers,
             coverage,
             problems,

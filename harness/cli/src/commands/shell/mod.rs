@@ -74,6 +74,7 @@ impl Observer for Messages {
             | Event::Op(_)
             | Event::Injected(..)
             | Event::Healed(_)
+            | Event::Trial(_)
             | Event::Tick(_) => return,
             Event::Phase(phase) => return errln!("{}", phase.title()),
             Event::Violation(text) => format!("violation: {text}"),

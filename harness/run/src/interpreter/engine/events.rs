@@ -79,6 +79,7 @@ impl Interpreter<'_> {
                 self.carry_out(command)?;
             }
         }
+        self.record_new_trial(now);
         self.faults.membership.act(self.world);
         self.faults.breakpoints.replace(self.faults.scheduler.breakpoints(), self.world)
     }

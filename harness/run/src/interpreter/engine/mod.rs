@@ -8,6 +8,7 @@ mod backoff;
 mod recovery;
 mod services;
 mod suite;
+mod trials;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -39,6 +39,8 @@ impl Interpreter<'_> {
     pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
         self.is_by_hand = shell.is_some();
         let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
+        // A failure of the harness may have left it open.
+        self.end_trial(false);
         self.report_repetitions();
         let record = &mut self.reporter.record;
         if let Some(error) = &failure {
@@ -69,6 +71,7 @@ impl Interpreter<'_> {
         {
             self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
         }
+        self.end_trial(false);
         self.stop_observing_faults()?;
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
         self.reporter.observer.event(&Event::Phase(Phase::Draining));

@@ -16,7 +16,7 @@ const MIN_OUTAGE: Duration = Duration::from_millis(50);
 pub(crate) struct Outages {
     reads: Requests,
     writes: Requests,
-    ended: Vec<Range<Time>>,
+    pub(crate) ended: Vec<Range<Time>>,
 }
 
 #[derive(Debug, Default)]

@@ -19,6 +19,7 @@ use rashomon_results::{
 
 use super::{MAX_KEPT, TICK};
 use crate::nemesis::Learned;
+use crate::verdict::trials::TrialSpan;
 use crate::verdict::{InjectedFault, Late, Observation, Work};
 use state::StateRecorder;
 
@@ -159,6 +160,8 @@ pub struct Record {
     pub measurement: Option<Box<Measurement>>,
     /// When the system recovered from each fault.
     pub(crate) recoveries: Vec<Recovery>,
+    /// The trials of a program.
+    pub(crate) trials: Vec<TrialSpan>,
     /// The names of the operations that were writes.
     pub(crate) write_operations: Vec<String>,
     /// What each requested kind of fault did.
@@ -211,6 +214,7 @@ impl Record {
             silent: Vec::new(),
             measurement: None,
             recoveries: Vec::new(),
+            trials: Vec::new(),
             write_operations: Vec::new(),
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),

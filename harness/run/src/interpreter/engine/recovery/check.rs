@@ -79,7 +79,10 @@ impl Interpreter<'_> {
             self.open_timeline(if is_first { Requests::OneOfEach } else { Requests::Window })?;
         }
         // A measurement needs an even load, so it has `verify` only at the end.
-        self.await_judgement(if is_first || self.meter.is_some() { Verify::Skip } else { Verify::Run })
+        self.await_judgement(if is_first || self.meter.is_some() { Verify::Skip } else { Verify::Run })?;
+        // A failure has ended the timeline.
+        self.end_trial(self.recovery.timeline.is_some());
+        Ok(())
     }
 
     /// Waits until acknowledged work is visible, or will not become so. Fails if final reads would mistake

@@ -96,7 +96,7 @@ impl Interpreter<'_> {
                 let Tally { total, errors } =
                     timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
                 format!(
-                    "{} of {} {what} failed in {seconds}, and {errors} of {total} before the first fault",
+                    "{} of {} {what} failed in {seconds}, and {errors} of {total} in the baseline",
                     results.errors, results.total
                 )
             }

@@ -221,6 +221,11 @@ impl Interpreter<'_> {
             && suspicious.contains(&self.now().since(timeline.healed))
     }
 
+    /// The recovery from the latest fault, as it was last judged.
+    pub(super) fn current_recovery(&self) -> Option<Recovery> {
+        Some(recovery_of(self.recovery.timeline.as_ref()?, self.recovery.judgement.as_ref()?))
+    }
+
     /// Judges the current timeline for the last time.
     pub(super) fn close_timeline(&mut self) -> Fallible {
         self.sample_nodes();
@@ -239,12 +244,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         if !timeline.faults.is_empty() {
-            self.reporter.record.recoveries.push(Recovery {
-                faults: timeline.faults.clone(),
-                healed: timeline.healed,
-                recovered: if let Judgement::At(time) = judgement { Some(time) } else { None },
-                until: timeline.until,
-            });
+            self.reporter.record.recoveries.push(recovery_of(&timeline, &judgement));
         }
         if self.enforces_recovery() || self.recovery.is_checking {
             self.report_recovery(&timeline, &judgement);
@@ -256,5 +256,14 @@ impl Interpreter<'_> {
     /// Adds a timeline to the files of the run.
     pub(crate) fn store_timeline(&mut self, timeline: Timeline, judgement: Judgement) -> Fallible {
         Ok(self.history.sink().recovery(&JudgedTimeline { judgement, timeline })?)
+    }
+}
+
+fn recovery_of(timeline: &Timeline, judgement: &Judgement) -> Recovery {
+    Recovery {
+        faults: timeline.faults.clone(),
+        healed: timeline.healed,
+        recovered: if let Judgement::At(time) = judgement { Some(*time) } else { None },
+        until: timeline.until,
     }
 }

@@ -1,0 +1,40 @@
+//! Records when the trials of a program begin and end.
+
+use rashomon_core::Time;
+
+use super::Interpreter;
+use crate::progress::Event;
+use crate::verdict::trials::TrialSpan;
+
+impl Interpreter<'_> {
+    /// Records the trial that a closed loop has just begun, if any.
+    pub(super) fn record_new_trial(&mut self, now: Time) {
+        let Some(trial) = self.faults.scheduler.take_new_trial() else { return };
+        if self.plan.system.kind.is_program() {
+            self.end_trial(false);
+            let span = TrialSpan {
+                name: trial.name,
+                is_quiet: trial.is_quiet,
+                from: now,
+                until: Time::MAX,
+                has_passed: false,
+            };
+            self.reporter.record.trials.push(span);
+        }
+    }
+
+    /// Ends the current trial, if any. One that has not passed is reported later, with its finding.
+    pub(super) fn end_trial(&mut self, has_passed: bool) {
+        let latest = self.current_recovery();
+        let record = &mut self.reporter.record;
+        let Some(span) = record.trials.last_mut().filter(|span| span.until == Time::MAX) else { return };
+        span.until = self.world.now();
+        span.has_passed = has_passed;
+        if has_passed {
+            let earlier = record.recoveries.iter().filter(|recovery| recovery.healed >= span.from);
+            let recoveries: Vec<_> = earlier.cloned().chain(latest).collect();
+            let outages = self.plan.has_clients().then_some(&self.outages.ended[..]);
+            self.reporter.observer.event(&Event::Trial(&span.result(&record.faults, outages, &recoveries)));
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Gives each trial of a closed loop its result.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rashomon_core::Time;
+use rashomon_results::measurement::Recovery;
+use rashomon_results::trials::{TrialResult, TrialStatus};
+use rashomon_results::{RunFinding, Status};
+
+use super::InjectedFault;
+use super::services::longest_outage;
+use crate::interpreter::Record;
+use crate::plan::Plan;
+use crate::progress::{Event, Observer};
+
+/// When a trial took place.
+#[derive(Clone, Debug)]
+pub(crate) struct TrialSpan {
+    pub(crate) name: String,
+    /// Whether it is meant to have no fault.
+    pub(crate) is_quiet: bool,
+    pub(crate) from: Time,
+    /// When it ended. [`Time::MAX`] until then.
+    pub(crate) until: Time,
+    /// Whether its recovery check has passed.
+    pub(crate) has_passed: bool,
+}
+
+impl TrialSpan {
+    /// The result without the findings. `outages` is `None` without clients.
+    pub(crate) fn result(
+        &self,
+        faults: &[InjectedFault],
+        outages: Option<&[Range<Time>]>,
+        recoveries: &[Recovery],
+    ) -> TrialResult {
+        let own: Vec<&InjectedFault> =
+            faults.iter().filter(|fault| (self.from..self.until).contains(&fault.from)).collect();
+        let recoveries: Vec<&Recovery> =
+            own.iter().filter_map(|fault| Recovery::after(fault.id, recoveries)).collect();
+        let start = own.iter().find(|fault| fault.kind.is_outage()).map_or(self.from, |fault| fault.from);
+        let outage = outages.map(|all| longest_outage(all, start..self.until, recoveries.last().copied()));
+        let has_effect = outage > Some(Duration::ZERO)
+            || own.iter().any(|fault| fault.took_effect || fault.kind.ends_process());
+        let (status, summary) = if !self.has_passed {
+            (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
+        } else if has_effect || self.is_quiet {
+            (TrialStatus::Passed, describe(outage, recoveries.into_iter().filter_map(Recovery::length).max()))
+        } else {
+            (TrialStatus::Skipped, "no fault took effect".to_owned())
+        };
+        TrialResult {
+            name: self.name.clone(),
+            status,
+            summary,
+            faults: own.iter().map(|fault| fault.id).collect(),
+            duration: self.until.since(self.from).into(),
+        }
+    }
+}
+
+fn describe(outage: Option<Duration>, recovery: Option<Duration>) -> String {
+    let outage = outage.map(|length| {
+        if length.is_zero() {
+            "no outage".to_owned()
+        } else {
+            format!("outage {:.1} s", length.as_secs_f64())
+        }
+    });
+    let recovery = recovery.map(|length| format!("recovered after {:.1} s", length.as_secs_f64()));
+    outage.into_iter().chain(recovery).collect::<Vec<_>>().join(", ")
+}
+
+/// The results of all trials of a run. A finding belongs to the trial of the fault that it names. Without
+/// one, it belongs to the trial that has not passed its check, if there is one.
+///
+/// The observer gets the results that it has not seen during the run.
+pub(crate) fn conclude(
+    record: &Record,
+    plan: &Plan,
+    findings: &[RunFinding],
+    observer: &mut dyn Observer,
+) -> Vec<TrialResult> {
+    let outages = plan.has_clients().then_some(&record.outages[..]);
+    let mut results = Vec::new();
+    for span in &record.trials {
+        let mut result = span.result(&record.faults, outages, &record.recoveries);
+        let is_own =
+            |finding: &&RunFinding| finding.fault.map_or(!span.has_passed, |id| result.faults.contains(&id));
+        if let Some(finding) = findings.iter().rev().filter(is_own).max_by_key(|finding| finding.status()) {
+            result.summary = plan.system.names().apply(&finding.sentence);
+            result.status = match finding.status() {
+                Status::Invalid => TrialStatus::Failed,
+                Status::Known => TrialStatus::Known,
+                Status::Valid | Status::Unknown => TrialStatus::Skipped,
+            };
+        }
+        if !span.has_passed || matches!(result.status, TrialStatus::Failed | TrialStatus::Known) {
+            observer.event(&Event::Trial(&result));
+        }
+        results.push(result);
+    }
+    results
+}
