@@ -64,7 +64,8 @@ def store(verb, key="", element=""):
     save()
 
 
-def ask(store, *words, timeout=None):
+# Without a timeout, the front would wait forever for a store that has lost its power.
+def ask(store, *words, timeout=10):
     connection = http.client.HTTPConnection(store, 8000, timeout=timeout)
     connection.request("GET", "/" + "/".join(words))
     return json.load(connection.getresponse()) or []

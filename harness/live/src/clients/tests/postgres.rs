@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use rashomon_core::ReasonKind;
 use rashomon_core::rpc::{ErrorCode, RpcError};
 
 use super::*;
@@ -143,12 +144,15 @@ fn an_error_rolls_a_statement_back_unless_it_ends_the_session() {
         ("40001", ErrorCode::TxnConflict),
         ("40P01", ErrorCode::TxnConflict),
         ("23505", ErrorCode::Abort),
-        ("53100", ErrorCode::Abort),
         // A standby: another node can write.
         ("25006", ErrorCode::TemporarilyUnavailable),
     ] {
         fail(&write(error("ERROR", code)), meaning, code);
     }
+    let Attempt::Classified(ReasonKind::Unavailable, full_disk) = write(error("ERROR", "53100")) else {
+        panic!("a full disk refuses service")
+    };
+    fail(&full_disk, ErrorCode::Abort, "53100");
     // Other databases with this protocol may not know how a transaction ended.
     indeterminate(&write(error("ERROR", "40003")), "40003");
     indeterminate(&write(error("FATAL", "57P01")), "57P01");
