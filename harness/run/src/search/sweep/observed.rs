@@ -98,6 +98,10 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
     while kinds.len() < spare.len() {
         kinds.extend(spare.pop());
     }
+    // A run that takes no node away tests no recovery, and a short search may have no other run.
+    if !kinds.iter().any(|kind| kind.is_outage()) {
+        kinds.extend(spare.into_iter().find(|kind| kind.is_outage()));
+    }
     let is_ordinary =
         |kind: &FaultKind| DEFAULT_KINDS.contains(kind) || *kind == FaultKind::Stop || kind.is_connection();
     kinds.extend(
@@ -228,6 +232,7 @@ mod tests {
         let (kill, power_off) = (FaultKind::Kill, FaultKind::PowerOff);
         assert_eq!(sets, [[kill].into(), [power_off].into(), [kill, power_off].into()].into());
         assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
+        assert!((0..30).all(|seed| drawn("loss,kill", seed).kinds().contains(&kill)));
         let injected: Vec<_> =
             check(&drawn("power-off", 1)).coverage.iter().map(|fault| fault.kind).collect();
         assert_eq!(injected, [power_off]);
