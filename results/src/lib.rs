@@ -29,5 +29,5 @@ pub use store::{
     Schedule, ScheduleEntry, ScheduleEvent, ScheduleWriter, Shrunk, Size, StoreError,
 };
 pub use text::describe::counted;
-pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error};
+pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, quotes};
 pub use text::{disruption, junit, markdown, terminal};

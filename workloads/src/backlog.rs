@@ -1,6 +1,7 @@
 //! Work that a system has acknowledged, and that no read has shown yet.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 use rashomon_core::{Kind, NodeId, Op, Time, Value};
 
@@ -19,6 +20,7 @@ pub struct Backlog {
     sum: i64,
     forgotten: i64,
     canary: Option<Canary>,
+    wait: Option<Range<Time>>,
 }
 
 /// One write that every node must show. Other writes leave the backlog when any node shows them, so a
@@ -91,6 +93,11 @@ impl Backlog {
         self.progress
     }
 
+    /// The time from the oldest write that the latest read has missed until that read. Each is returned once.
+    pub fn take_wait(&mut self) -> Option<Range<Time>> {
+        self.wait.take()
+    }
+
     /// The key with waiting writes whose last read is the oldest, after the time of that read.
     pub fn next_read(&self) -> Option<(Time, Option<&String>)> {
         self.keys.iter().map(|(key, waiting)| (waiting.last_read, key.as_ref())).min()
@@ -157,6 +164,7 @@ impl Backlog {
         if waiting.writes.extract_if(.., |number, _| is_shown(*number)).count() > 0 {
             self.progress = op.time;
         }
+        self.wait = waiting.writes.values().next().map(|acknowledged| *acknowledged..op.time);
         if waiting.writes.is_empty() {
             self.keys.remove(&op.key);
         }

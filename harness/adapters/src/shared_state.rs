@@ -1,6 +1,7 @@
 //! What the clients of all nodes have seen in one run.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,14 @@ pub struct SharedState {
     last_seen: Arc<Mutex<BTreeMap<u64, i64>>>,
     /// By the type of request.
     requests: Arc<Mutex<BTreeMap<String, Acceptance>>>,
+    hosts: Arc<Mutex<Hosts>>,
+}
+
+/// Where a redirect can lead within the system.
+#[derive(Debug, Default)]
+struct Hosts {
+    by_name: BTreeMap<String, Ipv4Addr>,
+    by_published_port: BTreeMap<u16, SocketAddrV4>,
 }
 
 #[derive(Debug)]
@@ -24,6 +33,26 @@ enum Acceptance {
 }
 
 impl SharedState {
+    /// Adds the names of a node, and its published ports: each as the port at `localhost`, and its own.
+    pub fn add_host(&self, ip: Ipv4Addr, names: impl Iterator<Item = String>, published: &[(u16, u16)]) {
+        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        hosts.by_name.extend(names.chain([ip.to_string()]).map(|name| (name, ip)));
+        hosts
+            .by_published_port
+            .extend(published.iter().map(|(outside, own)| (*outside, SocketAddrV4::new(ip, *own))));
+    }
+
+    /// The address that the server at `sender` means by this host and port. `None` if it is outside the
+    /// system.
+    pub(crate) fn address_of(&self, host: &str, port: u16, sender: SocketAddrV4) -> Option<SocketAddrV4> {
+        let hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        if ["localhost", "127.0.0.1", "0.0.0.0"].contains(&host) {
+            // A server in a container may not know under which port it is published.
+            return hosts.by_published_port.get(&port).copied().or((port == sender.port()).then_some(sender));
+        }
+        hosts.by_name.get(host).map(|ip| SocketAddrV4::new(*ip, port))
+    }
+
     /// Records that a request of this type has succeeded, so the system file describes it correctly.
     pub(crate) fn accept(&self, kind: &str) {
         self.requests

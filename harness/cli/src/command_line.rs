@@ -27,7 +27,7 @@ const VERSION: &str = match option_env!("RASHOMON_VERSION") {
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Print the harness log of each live run to standard error.
+    /// Print all evidence, notes and statistics of a verdict, and the harness log of each live run.
     #[arg(long, short = 'v', global = true, hide_short_help = true)]
     pub(crate) verbose: bool,
 }

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use rashomon_results::RunInfo;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::Observer;
-use rashomon_run::verdict::check::Limits;
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::exit::CommandError;
@@ -58,13 +57,8 @@ impl Driver {
         let shared = Settings {
             out: out.to_owned(),
             executable: PathBuf::from("/proc/self/exe"),
-            command: String::new(),
             system_version: env!("CARGO_PKG_VERSION").to_owned(),
-            keep_packets: false,
-            full_length: false,
-            use_known: false,
-            limits: Limits::default(),
-            keep_data: false,
+            ..Settings::default()
         };
         let is_exclusive = plans.iter().any(|plan| plan.is_exclusive());
         Ok(Driver {

@@ -7,6 +7,7 @@
 //! makes many runs, and [`shrink`] reduces a failing run to a small [`Schedule`] that can be repeated.
 
 pub mod plan;
+mod budget;
 pub mod registry;
 pub mod custom;
 pub mod nemesis;
@@ -22,6 +23,7 @@ pub mod shrink;
 #[path = "../../../checkers/tests/checkers/cases.rs"]
 mod cases;
 
+pub use budget::TimeBudget;
 pub use execute::{
     Finished, FinishedRun, MaelstromTest, RunError, RunWorld, Settings, Threads, in_memory, info, live,
     maelstrom, scheduled, scheduled_in, shell, side_by_side, simulated,

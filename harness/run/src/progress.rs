@@ -43,7 +43,7 @@ impl Phase {
             Phase::FinalReads => "final reads",
             Phase::Stopping => "stopping nodes",
             Phase::Checking => "checking",
-            Phase::Repeating => "inconclusive: repeating the run without the suspected cause",
+            Phase::Repeating => "inconclusive: repeating the last trials without the suspected cause",
             Phase::Reporting => "writing the report",
         }
     }
@@ -62,6 +62,8 @@ pub enum Event<'a> {
     Healed(FaultId),
     /// A trial has ended. It comes again if the checkers later find a violation after its fault.
     Trial(&'a TrialResult),
+    /// A failure has ended a run, and a fresh cluster goes on with the test.
+    FreshCluster,
     /// An invariant or a checker was violated.
     Violation(&'a str),
     /// Something went wrong that will be in the verdict.
@@ -102,7 +104,7 @@ impl Observer for Logged<'_> {
             Event::Trial(result) => tracing::info!("trial: {result}"),
             Event::Violation(text) => tracing::warn!("violation: {text}"),
             Event::Problem(text) => tracing::warn!("{text}"),
-            Event::Op(_) | Event::Tick(_) => {}
+            Event::Op(_) | Event::Tick(_) | Event::FreshCluster => {}
         }
         match event {
             Event::Injected(id, kind, target) => {

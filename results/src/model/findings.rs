@@ -74,6 +74,12 @@ pub struct RunFinding {
     pub symptom: String,
     /// The first failure in one sentence, after the faults that may have caused it.
     pub sentence: String,
+    /// The same failure without the faults, for the line of its trial. It is not stored.
+    #[serde(skip)]
+    pub effect: String,
+    /// The folder with the evidence, if another cluster of the test has shown the finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
     /// The fault that the sentence names, if it names only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<FaultId>,
@@ -109,18 +115,6 @@ impl RunFinding {
             Status::Known | Status::Valid => "known",
             Status::Unknown => "undecided",
         }
-    }
-
-    /// Lines for a terminal: the reason of a known finding, or the entry for a new one. They must not be
-    /// wrapped, so that they can be copied.
-    pub fn advice(&self) -> Vec<String> {
-        let mut lines: Vec<_> =
-            self.known.iter().map(|entry| format!("  reason  {}", entry.reason_line())).collect();
-        if let Some(entry) = &self.entry {
-            lines.push("  to accept it, add this to the system file:".to_owned());
-            lines.extend(entry.lines().map(|line| format!("    {line}")));
-        }
-        lines
     }
 
     /// The sentence and the new lines of the logs.

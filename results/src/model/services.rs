@@ -1,6 +1,6 @@
 //! What each kind of fault did to each service of a program, and which services call each other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{FaultKind, Time};
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,23 @@ pub struct ServiceTable {
     pub faults: BTreeSet<FaultKind>,
     /// The pairs that were tried.
     pub cells: Vec<ServiceCell>,
+    /// What notices the absence of each service that keeps running. Empty if there is only one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub observed: BTreeMap<String, Observed>,
     /// The TCP connections that were observed.
     pub connections: BTreeSet<Connection>,
+}
+
+/// What notices the absence of a service. A recovery check shows only that much about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Observed {
+    /// Nothing has noticed it.
+    No,
+    /// The service is known to come back, but not that others can use it again.
+    ByOwnHealthCheck,
+    /// A request, a test or the health check of another service depends on it.
+    ByOthers,
 }
 
 /// The worst results of one kind of fault at one service.
@@ -91,9 +106,62 @@ impl ServiceTable {
             table.services.iter().for_each(|service| all.add_service(service));
             table.cells.iter().for_each(|cell| all.add(cell.clone()));
             all.faults.extend(&table.faults);
+            for (service, observed) in &table.observed {
+                let best = all.observed.entry(service.clone()).or_insert(*observed);
+                *best = (*best).max(*observed);
+            }
             all.connections.extend(table.connections.iter().cloned());
         }
         all
+    }
+
+    /// What has observed a service. `None` if no fault has hit it alone.
+    fn observer(&self, service: &str) -> Option<Observed> {
+        let cells = self.cells.iter().filter(|cell| cell.service == service);
+        match cells.map(|cell| cell.status).max()? {
+            Status::Valid => self.observed.get(service).copied(),
+            // The finding shows that something depends on the service.
+            Status::Known | Status::Unknown | Status::Invalid => Some(Observed::ByOthers),
+        }
+    }
+
+    pub(crate) fn is_unobserved(&self, service: &str) -> bool {
+        self.observer(service) == Some(Observed::No)
+    }
+
+    /// How many services had a fault that something could notice: `2 of 7 services checked`. `None` if there
+    /// is only one service, or no such kind of fault.
+    pub(crate) fn headline(&self) -> Option<String> {
+        let checked = self.observed.keys().filter(|name| self.observer(name) > Some(Observed::No)).count();
+        let text = format!("{checked} of {} services checked", self.observed.len());
+        (!self.observed.is_empty() && !self.faults.is_empty()).then_some(text)
+    }
+
+    /// A label and a text for the services about which the table says little or nothing.
+    pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
+        let mut gaps = Vec::new();
+        for (observer, label, reason) in [
+            (Observed::No, "not observed: ", "no request, health check or test noticed the faults there"),
+            (
+                Observed::ByOwnHealthCheck,
+                "health check only: ",
+                "no request or test noticed the faults there",
+            ),
+        ] {
+            let names = self.observed.keys().filter(|name| self.observer(name) == Some(observer));
+            let names: Vec<&str> = names.map(String::as_str).collect();
+            if !names.is_empty() {
+                gaps.push((label, format!("{} ({reason})", names.join(", "))));
+            }
+        }
+        gaps
+    }
+
+    /// The services that have a row. A job that runs once has none.
+    pub(crate) fn row_names(&self) -> impl Iterator<Item = &String> {
+        let has_row =
+            |name: &&String| self.observed.is_empty() || self.observed.contains_key(*name) || *name == ALL;
+        self.services.iter().filter(has_row)
     }
 
     pub(crate) fn cell(&self, service: &str, fault: FaultKind) -> Option<&ServiceCell> {
@@ -109,6 +177,7 @@ impl ServiceTable {
         match cell.status {
             Status::Invalid | Status::Unknown => "FINDING".to_owned(),
             Status::Known => "known finding".to_owned(),
+            Status::Valid if self.is_unobserved(service) => "not observed".to_owned(),
             Status::Valid
                 if !cell.took_effect && !fault.ends_process() && cell.outage <= Some(Time::ZERO) =>
             {
@@ -130,7 +199,7 @@ impl ServiceTable {
             let cells = self.faults.iter().map(|fault| self.text(service, *fault));
             [crate::text::describe::clean(service, 40)].into_iter().chain(cells).collect()
         };
-        let rows = [head.collect()].into_iter().chain(self.services.iter().map(row));
+        let rows = [head.collect()].into_iter().chain(self.row_names().map(row));
         if self.faults.is_empty() { Vec::new() } else { rows.collect() }
     }
 }

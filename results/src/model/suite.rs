@@ -20,8 +20,8 @@ use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
 use crate::text::describe;
 use crate::{
-    CaseFaults, EntryInfo, FindingGroup, PointCoverage, RunFinding, RunFolder, RunInfo, RunVerdict, Status,
-    StoreError, UntestedFault,
+    CaseFaults, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder, RunInfo, RunVerdict,
+    Status, StoreError, UntestedFault,
 };
 
 /// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
@@ -211,6 +211,9 @@ pub struct Suite {
     /// What the searches could have drawn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spaces: Vec<SearchSpace>,
+    /// The notes of the runs that a reader of the summary needs, and those about the budget.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Note>,
     /// The cases.
     pub cases: Vec<Case>,
 }
@@ -291,14 +294,20 @@ impl Suite {
             unused_known: findings::unused(&cases),
             points: cases.iter().map(|case| &case.points).collect(),
             spaces: Vec::new(),
+            notes: Vec::new(),
             shard: None,
             never_held: assertions::never_held(&cases),
-            untested_faults: untested::of_cases(&cases),
+            untested_faults: untested::of_cases(&cases, &[]),
             expected,
             problems,
             errors,
             cases,
         }
+    }
+
+    /// Adds what the searches could have drawn, and lists the faults that they had no time for.
+    pub fn with_spaces(self, spaces: Vec<SearchSpace>) -> Suite {
+        Suite { untested_faults: untested::of_cases(&self.cases, &spaces), spaces, ..self }
     }
 
     /// The table of services against faults over all cases. It is empty if they have several systems.
@@ -355,7 +364,13 @@ impl Suite {
         let mut spaces: Vec<_> = suites.iter().flat_map(|suite| suite.spaces.clone()).collect();
         spaces.dedup();
         let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
+        let mut notes = Vec::new();
         for suite in suites {
+            for note in suite.notes {
+                if !notes.contains(&note) {
+                    notes.push(note);
+                }
+            }
             problems.extend(suite.errors);
             commands.entry((suite.name, suite.info.command)).or_default().extend(suite.cases);
         }
@@ -368,7 +383,7 @@ impl Suite {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });
-        Suite { spaces, ..Suite::new(name, info, expected, cases, problems) }
+        Suite { notes, ..Suite::new(name, info, expected, cases, problems) }.with_spaces(spaces)
     }
 
     /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.

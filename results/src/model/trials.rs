@@ -21,31 +21,90 @@ pub struct TrialResult {
     /// How long it took, with its recovery check.
     #[serde(rename = "duration_ns")]
     pub duration: Time,
+    /// The command that runs only this trial, if it has failed and has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    /// The folder of its run, if the test had several clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
 }
 
 /// How a trial ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum TrialStatus {
     /// The system recovered, and no finding names a fault of this trial.
     Passed,
     /// The trial shows nothing: its faults had no effect, or its check came to no result.
     Skipped,
+    /// The system recovered, but nothing had noticed that the service was away.
+    Unobserved,
+    /// A failure or the time limit came first.
+    NotRun,
     /// It has a finding that a `[[known]]` entry accepts.
     Known,
     /// It has a new finding.
     Failed,
 }
 
+impl TrialStatus {
+    /// The word at the beginning of a trial's line.
+    pub(crate) fn mark(self) -> &'static str {
+        match self {
+            TrialStatus::Passed => "ok",
+            TrialStatus::Skipped | TrialStatus::Unobserved | TrialStatus::NotRun => "--",
+            TrialStatus::Known => "known",
+            TrialStatus::Failed => "FAIL",
+        }
+    }
+}
+
+impl TrialResult {
+    /// A result without faults and without a duration.
+    pub fn new(name: String, status: TrialStatus, summary: String) -> TrialResult {
+        TrialResult {
+            name,
+            status,
+            summary,
+            faults: Vec::new(),
+            duration: Time::ZERO,
+            command: None,
+            run: None,
+        }
+    }
+}
+
+/// Counts the results: `1 passed, 1 failed; 12 not run (--keep-going runs them)`. `None` without trials.
+pub(crate) fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Option<String> {
+    let trials: Vec<&TrialResult> = trials.into_iter().collect();
+    let with = |status| trials.iter().filter(move |trial| trial.status == status);
+    let mut parts = vec![format!("{} passed", with(TrialStatus::Passed).count())];
+    for (status, word) in [
+        (TrialStatus::Failed, "failed"),
+        (TrialStatus::Known, "known"),
+        (TrialStatus::Unobserved, "not observed"),
+        (TrialStatus::Skipped, "without a result"),
+    ] {
+        match with(status).count() {
+            0 => {}
+            count => parts.push(format!("{count} {word}")),
+        }
+    }
+    let rest = with(TrialStatus::NotRun)
+        .next()
+        .map(|first| format!("; {} not run ({})", with(TrialStatus::NotRun).count(), first.summary));
+    (!trials.is_empty()).then(|| parts.join(", ") + &rest.unwrap_or_default())
+}
+
 /// One line for a terminal.
 impl fmt::Display for TrialResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = match self.status {
-            TrialStatus::Passed => "ok",
-            TrialStatus::Skipped => "--",
-            TrialStatus::Known => "known",
-            TrialStatus::Failed => "FAIL",
-        };
-        write!(f, "{mark:5} {:24}  {}", describe::clean(&self.name, 80), describe::clean(&self.summary, 200))
+        let mark = self.status.mark();
+        write!(
+            f,
+            "{mark:5} {:24}  {}",
+            describe::clean(&self.name, 80),
+            describe::shortened(&self.summary, 100)
+        )
     }
 }

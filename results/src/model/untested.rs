@@ -6,7 +6,7 @@ use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
 use crate::text::describe;
-use crate::{Case, Coverage, Ended, RunVerdict, Status};
+use crate::{Case, Coverage, Ended, RunVerdict, SearchSpace, Status};
 
 /// A kind of fault that was requested but never took effect, or could not affect all data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,6 +20,20 @@ pub struct UntestedFault {
     pub partial: bool,
     /// Why the fault was not tested, and how to enable it.
     pub reason: String,
+    /// Whether the search ended before the fault had its turn.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_time: bool,
+}
+
+impl UntestedFault {
+    /// A fault that was possible, and had no effect.
+    pub fn new(kind: FaultKind, reason: String) -> UntestedFault {
+        UntestedFault { kind, possible: true, partial: false, reason, no_time: false }
+    }
+
+    fn without_time(kind: FaultKind) -> UntestedFault {
+        UntestedFault { no_time: true, ..UntestedFault::new(kind, "a longer search has them".to_owned()) }
+    }
 }
 
 /// The fault coverage of one case of a suite.
@@ -50,6 +64,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
     let missing = verdict.coverage.iter().filter(is_missing).map(|fault| {
         let reason = match (fault.injected, fault.idle) {
             _ if verdict.ended == Ended::Shell => "no request or message met it",
+            (0, _) if verdict.ended == Ended::Budget => return UntestedFault::without_time(fault.kind),
             (0, _) => "never injected; try a longer --time-limit",
             (_, true) if fault.kind.is_connection() => {
                 "it needs TCP calls between nodes, and none came; it does not apply to UDP"
@@ -57,13 +72,14 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             (_, true) => "there was nothing to affect; try another --workload or a higher --rate",
             (_, false) => "try a longer --time-limit or a higher --rate",
         };
-        UntestedFault { kind: fault.kind, possible: true, partial: false, reason: reason.to_owned() }
+        UntestedFault::new(fault.kind, reason.to_owned())
     });
     one_per_kind(known.iter().cloned().chain(missing).collect())
 }
 
 /// The faults that were requested for a system but took effect in none of its cases, or only partly in one.
-pub(crate) fn of_cases(cases: &[Case]) -> Vec<UntestedFault> {
+/// A search that has found nothing also lists the faults of its space that no case has drawn.
+pub(crate) fn of_cases(cases: &[Case], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
     let effective: BTreeSet<_> = cases
         .iter()
         .flat_map(|case| case.faults.effective.iter().map(|kind| (&case.info.system, *kind)))
@@ -74,12 +90,20 @@ pub(crate) fn of_cases(cases: &[Case]) -> Vec<UntestedFault> {
             .iter()
             .filter(|fault| fault.partial || !effective.contains(&(&case.info.system, fault.kind)))
     });
-    one_per_kind(untested.cloned().collect())
+    let mut untested: Vec<UntestedFault> = untested.cloned().collect();
+    if cases.iter().all(|case| case.status != Status::Invalid) {
+        for space in spaces {
+            let system = Some(space.system.clone());
+            let missing = space.faults.iter().filter(|kind| !effective.contains(&(&system, **kind)));
+            untested.extend(missing.copied().map(UntestedFault::without_time));
+        }
+    }
+    one_per_kind(untested)
 }
 
 fn one_per_kind(mut faults: Vec<UntestedFault>) -> Vec<UntestedFault> {
     faults.sort_unstable();
-    faults.sort_by_key(|fault| (fault.kind, !fault.partial));
+    faults.sort_by_key(|fault| (fault.kind, !fault.partial, fault.no_time));
     faults.dedup_by_key(|fault| fault.kind);
     faults
 }
@@ -88,11 +112,15 @@ fn one_per_kind(mut faults: Vec<UntestedFault>) -> Vec<UntestedFault> {
 pub fn listed(faults: &[UntestedFault]) -> Vec<(&'static str, String)> {
     let mut groups: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for fault in faults {
-        groups.entry((fault.possible, fault.partial, &fault.reason)).or_default().push(fault.kind.name());
+        groups
+            .entry((fault.possible, fault.partial, fault.no_time, &fault.reason))
+            .or_default()
+            .push(fault.kind.name());
     }
-    let lines = groups.into_iter().map(|((possible, partial, reason), kinds)| {
+    let lines = groups.into_iter().map(|((possible, partial, no_time, reason), kinds)| {
         let label = match (possible, partial) {
             (false, _) => "not possible: ",
+            (true, false) if no_time => "no time for: ",
             (true, false) => "no effect: ",
             (true, true) => "not fully tested: ",
         };
@@ -123,6 +151,7 @@ mod tests {
             possible: false,
             partial: false,
             reason: "use tun".into(),
+            no_time: false,
         });
         verdict.info.system = Some(system.to_owned());
         let suite = Suite::new("test", RunInfo::default(), 1, vec![Case::new("", &verdict)], vec![]);
@@ -132,10 +161,10 @@ mod tests {
     #[test]
     fn a_partial_fault_is_listed_although_it_took_effect() {
         let mut cases = suite("a", 1).cases;
-        let partial = UntestedFault { kind: Kill, possible: true, partial: true, reason: "why".into() };
+        let partial = UntestedFault { partial: true, ..UntestedFault::new(Kill, "why".into()) };
         cases[0].faults.untested.push(partial.clone());
         cases.extend(suite("a", 0).cases);
-        assert!(of_cases(&cases).contains(&partial));
+        assert!(of_cases(&cases, &[]).contains(&partial));
     }
 
     #[test]

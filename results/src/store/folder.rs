@@ -74,6 +74,11 @@ impl RunFolder {
         Ok(RunFolder { path })
     }
 
+    /// Points the link `latest` beside this folder to it.
+    pub fn make_latest(&self) -> Result<(), StoreError> {
+        point_latest(self.path.parent().unwrap_or(Path::new("")), &self.id())
+    }
+
     /// Opens the folder of a run. A link such as `latest` is followed.
     pub fn open(path: &Path) -> Result<RunFolder, StoreError> {
         let path = match fs::read_link(path) {

@@ -66,6 +66,12 @@ pub fn cause(anomaly: &Anomaly) -> Option<String> {
     }
 }
 
+/// Whether a sentence already has this line of a log, although it may have shortened the line.
+pub fn quotes(sentence: &str, line: &str) -> bool {
+    const ENOUGH: usize = 150;
+    sentence.contains(&format!("{:.ENOUGH$}", line.trim()))
+}
+
 /// Whether a line of a log looks like an error.
 pub fn is_error(line: &str) -> bool {
     let line = line.to_lowercase();

@@ -252,15 +252,19 @@ fn class(info: &RunInfo) -> String {
 fn trials(trials: &[TrialResult], class: &str) -> Vec<TestCase> {
     let mut counts = BTreeMap::<&str, u32>::new();
     let mut cases = Vec::new();
-    for TrialResult { name, status, summary, duration, .. } in trials {
+    for TrialResult { name, status, summary, duration, command, .. } in trials {
         let count = counts.entry(name).or_default();
         *count += 1;
         let name = if *count > 1 { format!("{name} ({count})") } else { name.clone() };
         let outcome = match status {
             TrialStatus::Passed => Outcome::Success,
-            TrialStatus::Skipped => Outcome::Skipped(summary.clone()),
+            TrialStatus::Skipped | TrialStatus::Unobserved => Outcome::Skipped(summary.clone()),
+            TrialStatus::NotRun => Outcome::Skipped(format!("not run ({summary})")),
             TrialStatus::Known => Outcome::Skipped(format!("known: {summary}")),
-            TrialStatus::Failed => Outcome::Failure(problem("invalid", summary, summary)),
+            TrialStatus::Failed => {
+                let again = command.as_ref().map(|command| format!("\nrepeat it with: {command}"));
+                Outcome::Failure(problem("invalid", summary, &(summary.clone() + &again.unwrap_or_default())))
+            }
         };
         cases.push(TestCase {
             class: class.to_owned(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::Validity;
 
 use crate::model::services::LEGEND;
-use crate::model::{assertions, untested};
+use crate::model::{assertions, trials, untested};
 use crate::text::describe;
 use crate::{Case, Status, Suite};
 
@@ -15,7 +15,9 @@ const CASES: usize = 100;
 
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
-    let mut page = format!("## {}: {}\n\n", word(suite.status), text(&suite.name));
+    let services = suite.services();
+    let checked = services.headline().map(|text| format!(" ({text})")).unwrap_or_default();
+    let mut page = format!("## {}: {}{checked}\n\n", word(suite.status), text(&suite.name));
     if let Some(group) = suite.findings().first().filter(|group| group.finding.entry.is_some()) {
         let _ = writeln!(page, "**{}**\n", text(&group.finding.sentence));
         for line in &group.finding.new_lines {
@@ -28,14 +30,19 @@ pub fn render(suite: &Suite) -> String {
         let _ = writeln!(page, "\n**{}**", text(problem));
     }
     findings(suite, &mut page);
-    for (number, row) in suite.services().rows().iter().enumerate() {
+    for (number, row) in services.rows().iter().enumerate() {
         let cells = row.iter().fold("|".to_owned(), |line, cell| format!("{line} {} |", text(cell)));
         let _ = match number {
             0 => writeln!(page, "\nEach cell has {LEGEND}.\n\n{cells}\n|{}", "---|".repeat(row.len())),
             _ => writeln!(page, "{cells}"),
         };
     }
-    for (label, line) in untested::listed(&suite.untested_faults) {
+    let tally =
+        trials::tally(suite.cases.iter().flat_map(|case| &case.trials)).map(|text| ("trials: ", text));
+    let notes = suite.notes.iter().filter(|note| note.kind.is_in_summary(suite.status));
+    let gaps = [services.gaps(), untested::listed(&suite.untested_faults)].concat();
+    for (label, line) in tally.into_iter().chain(gaps).chain(notes.map(|note| ("note: ", note.text.clone())))
+    {
         let _ = writeln!(page, "\n**{}** {}", label.trim_end(), text(&line));
     }
     if !suite.never_held.is_empty() {

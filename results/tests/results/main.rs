@@ -4,5 +4,6 @@ mod folder;
 mod isolation;
 mod page;
 mod sample;
+mod services;
 mod spacetime;
 mod terminal;

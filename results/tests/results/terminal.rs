@@ -2,23 +2,31 @@
 
 use std::path::Path;
 
-use rashomon_core::{Cause, FaultKind, History, Problem, Time, Verdict};
-use rashomon_results::terminal::{Shown, render};
+use rashomon_core::{Cause, FaultKind, Problem, Time, Verdict};
+use rashomon_results::terminal::{Shown, Style, render};
 use rashomon_results::{Coverage, Ended, Finding, RunVerdict, Shrunk, Size, Totals};
 
 use crate::sample::{Sample, Wanted, sample};
 
+const NARROW: Style = Style { colour: false, width: 80, verbose: false };
+const VERBOSE: Style = Style { verbose: true, ..NARROW };
+
+fn styled(sample: &Sample, verdict: &RunVerdict, style: Style) -> String {
+    let report = Some(Path::new("runs/raft-20261120T153324Z/report.html"));
+    render(
+        &Shown { plan: Some(&sample.plan), history: Some(&sample.history), report, ..Shown::new(verdict) },
+        style,
+    )
+}
+
 fn shown(sample: &Sample, verdict: &RunVerdict) -> String {
-    render(&Shown {
-        verdict,
-        plan: Some(&sample.plan),
-        history: Some(&sample.history),
-        shrunk: None,
-        run: Some(Path::new("runs/raft-20261120T153324Z")),
-        report: Some(Path::new("runs/raft-20261120T153324Z/report.html")),
-        colour: false,
-        width: 80,
-    })
+    styled(sample, verdict, NARROW)
+}
+
+#[test]
+fn a_verbose_run() {
+    let sample = sample(Wanted::default());
+    insta::assert_snapshot!(styled(&sample, &sample.verdict, VERBOSE));
 }
 
 #[test]
@@ -54,16 +62,7 @@ fn a_recorded_history_with_nothing_else() {
     let totals = Totals { ops: 2, ok: 2, duration: Time(5_000_000), ..Totals::default() };
     let checkers = vec![Verdict::valid("linearizable", "2 ops on 1 key are linearizable")];
     let verdict = RunVerdict::new(checkers, vec![], vec![], totals, Ended::Recorded);
-    let text = render(&Shown {
-        verdict: &verdict,
-        plan: None,
-        history: Some(&History::default()),
-        shrunk: None,
-        run: None,
-        report: None,
-        colour: false,
-        width: 80,
-    });
+    let text = render(&Shown::new(&verdict), NARROW);
     insta::assert_snapshot!(text);
 }
 
@@ -71,17 +70,7 @@ fn a_recorded_history_with_nothing_else() {
 fn colour_adds_nothing_but_colour() {
     let sample = sample(Wanted::default());
     let plain = shown(&sample, &sample.verdict);
-    let shown = Shown {
-        verdict: &sample.verdict,
-        plan: Some(&sample.plan),
-        history: Some(&sample.history),
-        shrunk: None,
-        run: Some(Path::new("runs/raft-20261120T153324Z")),
-        report: Some(Path::new("runs/raft-20261120T153324Z/report.html")),
-        colour: true,
-        width: 80,
-    };
-    let coloured = render(&shown);
+    let coloured = styled(&sample, &sample.verdict, Style { colour: true, ..NARROW });
     let mut bare = String::new();
     let mut rest = coloured.as_str();
     while let Some(start) = rest.find('\x1b') {
@@ -119,18 +108,7 @@ fn every_fault_of_a_shrunk_run_is_needed() {
         took_ms: 1,
         unfinished,
     };
-    let text = |shrunk: &Shrunk| {
-        render(&Shown {
-            verdict: &verdict,
-            plan: None,
-            history: None,
-            shrunk: Some(shrunk),
-            run: None,
-            report: None,
-            colour: false,
-            width: 100,
-        })
-    };
+    let text = |shrunk: &Shrunk| render(&Shown { shrunk: Some(shrunk), ..Shown::new(&verdict) }, VERBOSE);
     let (minimal, unfinished) = (text(&shrunk(false)), text(&shrunk(true)));
     assert!(minimal.contains("0  needed for the failure\n") && !minimal.contains("vacuous"), "{minimal}");
     assert!(!unfinished.contains("needed"), "{unfinished}");

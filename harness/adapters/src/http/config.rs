@@ -11,6 +11,7 @@ use rashomon_core::rpc::RequestExample;
 use super::Http;
 use super::error_body::ErrorRules;
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
+use super::pages::{PageEndpoint, UsualReply};
 use super::selector::Selector;
 use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT, socket_address};
 use crate::client_keys::{HTTP, HTTP_REQUEST};
@@ -318,14 +319,18 @@ impl Adapter for HttpClient {
         let tls = self.tls.as_ref().map(|tls| tls.of_node(host, expand));
         let session = self.logs_in.then(Session::default);
         let http = Http {
+            address,
             host: self.host.as_ref().map_or_else(|| host.to_owned(), expand),
             prefix: prefix.trim_end_matches('/').to_owned(),
             tls,
             client: self,
             session: session.clone(),
             shared: shared.clone(),
-            usual: super::UsualStatus::default(),
+            usual: UsualReply::default(),
         };
+        if http.client.any_status && session.is_none() {
+            return Ok(Box::new(PageEndpoint::new(http)));
+        }
         let server = Server::new(address, http);
         Ok(match session {
             Some(session) => Box::new(LoginEndpoint { server, session, turn: tokio::sync::Mutex::default() }),

@@ -3,14 +3,15 @@
 mod config;
 mod error_body;
 mod login;
+mod pages;
 mod reply;
 mod selector;
 mod stream;
-mod usual_status;
 
 use std::error::Error as _;
 use std::fmt;
 use std::future::poll_fn;
+use std::net::SocketAddrV4;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Context;
@@ -33,13 +34,14 @@ use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
 use config::{HttpBody, HttpRequest};
 use login::{LOGIN, Session, TOKEN};
+use pages::{Redirect, UsualReply};
 use reply::HttpReply;
 use stream::Stream;
-use usual_status::UsualStatus;
 
 /// One node of a program, over HTTP.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Http {
+    address: SocketAddrV4,
     /// The value of the `Host` header.
     host: String,
     /// The path prefix of each request.
@@ -49,7 +51,7 @@ pub(crate) struct Http {
     /// `None` without a `login`.
     session: Option<Session>,
     shared: SharedState,
-    usual: UsualStatus,
+    usual: UsualReply,
 }
 
 type Driver = http1::Connection<Stream, String>;
@@ -108,7 +110,13 @@ impl Protocol for Http {
         let with_token: Option<Body> = sent.as_ref().map(|sent| {
             request.clone().into_iter().chain([(TOKEN.to_owned(), sent.token.clone().into())]).collect()
         });
-        let mut message = match self.message(expressed, with_token.as_ref().unwrap_or(request)) {
+        let is_page = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
+        let redirect = if is_page { Redirect::of(request) } else { None };
+        let mut message = self.message(expressed, with_token.as_ref().unwrap_or(request));
+        if let Some(redirect) = &redirect {
+            message = message.and_then(|message| redirect.apply(message));
+        }
+        let mut message = match message {
             Ok(message) => message,
             Err(error) => {
                 let text = format!("`{kind}` expands to an invalid request: {error}");
@@ -120,11 +128,14 @@ impl Protocol for Http {
         }
         let is_fresh = sent.as_ref().is_some_and(login::Credentials::is_fresh);
         let line = format!("{} {}", message.method(), message.uri());
+        let page = is_page.then(|| redirect.unwrap_or_else(|| Redirect::start(self.address, &message)));
         let (status, body) = connection.exchange(message).await?;
         let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
-        let is_lenient = self.client.any_status && self.session.is_none() && expressed.expect.is_empty();
-        if is_lenient && self.usual.accepts(kind, reply.effective_status(expressed, &self.client)) {
-            return Ok(success(&format!("{kind}_ok"), [("status".to_owned(), status.as_u16().into())]));
+        if let Some(page) = &page
+            && let status = reply.effective_status(expressed, &self.client)
+            && let Some(attempt) = self.page(kind, page, &reply, status, &connection.headers)
+        {
+            return Ok(attempt);
         }
         let result = match (&self.session, &sent) {
             (Some(session), None) => {

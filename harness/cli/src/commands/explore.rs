@@ -8,9 +8,8 @@ use indicatif::ProgressBar;
 use rashomon_core::FaultKind;
 use rashomon_results::{Case, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::plan::Environment;
-use rashomon_run::progress::NoObserver;
 use rashomon_run::search::sweep::{Experience, describe, not_run};
-use rashomon_run::{FabricKind, FinishedRun, Plan, RunError};
+use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, TimeBudget};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
@@ -18,7 +17,7 @@ use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{conclude_suite, print, print_paragraph, swept_case};
+use crate::output::results::{Highlights, conclude_suite, print, print_paragraph, seed_name, swept_case};
 
 /// Search for bugs in real processes: each seed draws its workload, load and faults.
 ///
@@ -34,7 +33,7 @@ Examples:
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// For how long to search. The last run is shortened to fit, or left out if it would be too short.
+    /// How long the command may take. Trials that do not fit are left out, and checks never are.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
     /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
@@ -66,7 +65,7 @@ struct Exploration<'a> {
 #[derive(Default)]
 struct Results {
     cases: Vec<Case>,
-    has_violation: bool,
+    highlights: Highlights,
     /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
     /// `None` without a closed loop, which counts them.
@@ -77,12 +76,14 @@ struct Results {
 }
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
+    let time = TimeBudget::start(arguments.budget);
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
     let first = request.drawn_with_default_workload(start)?;
     let mut driver =
         Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
     driver.shared.use_known = !arguments.no_known;
+    driver.shared.budget = time;
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
@@ -94,18 +95,17 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let plans = positions.map_while(|(count, position)| {
         let seed = start.wrapping_add(position);
         let mut plan = if position == 0 { Ok(first.clone()) } else { request.drawn(seed) };
-        let left = arguments.budget.saturating_sub(search.driver.elapsed());
-        let fits = plan.as_mut().map_or(true, |plan| search.experience().prepare(plan, left));
+        let fits = plan.as_mut().map_or(true, |plan| search.experience().prepare(plan, time));
         (fits || count == 0).then_some((seed, plan))
     });
     let mut results = Results::default();
     let execute = |(seed, plan): (u64, Result<Plan, _>)| (seed, plan.map(|plan| search.run(plan)));
     search.driver.for_each(plans.fuse(), execute, |(seed, run)| {
         match run {
-            Ok((plan, outcome)) => search.record(&plan, outcome.as_ref(), &mut results),
+            Ok((plan, outcome)) => search.record(&plan, outcome, &mut results),
             Err(error) => results.error = Some((Exit::Usage, format!("seed {seed}: {error}"))),
         }
-        stop_if(results.error.is_some() || results.has_violation && !arguments.keep_going)
+        stop_if(results.error.is_some() || results.highlights.example.is_some() && !arguments.keep_going)
     });
     search.bar.finish_and_clear();
     Ok(search.conclude(results, space(&request, &first), &first, &budget))
@@ -133,42 +133,39 @@ impl Exploration<'_> {
 
     /// Runs a plan, and learns from the run.
     fn run(&self, plan: Plan) -> (Plan, Result<FinishedRun, RunError>) {
-        // The workload and the time limit depend on the position of the run in its search.
+        // The workload depends on the position of the run in its search.
         let mut flags = self.arguments.plan.clone();
         flags.fields.workload = Some(plan.workload.clone());
-        flags.fields.time_limit = Some(plan.time_limit);
-        let begun = self.driver.elapsed();
         self.log(&plan, &describe(&plan));
         let command = plan::command("explore", &plan, &flags) + " --seeds 1";
-        let outcome = self.driver.run(&plan, &command, &mut NoObserver);
+        let name = (self.driver.jobs() > 1).then(|| seed_name(plan.seed.0));
+        let outcome =
+            self.driver.run(&plan, &command, &mut progress::TrialLines::new(&self.bar, name.as_deref()));
         if let Ok(run) = &outcome {
-            self.experience().add(run, self.driver.elapsed().saturating_sub(begun));
+            self.experience().add(run, self.driver.shared.budget);
         }
         (plan, outcome)
     }
 
-    /// Adds a run to the results, and prints it if it is the first with a violation.
-    fn record(&self, plan: &Plan, outcome: Result<&FinishedRun, &RunError>, results: &mut Results) {
-        let verdict = results.add(plan, outcome, self.driver.is_interrupted());
+    fn record(&self, plan: &Plan, outcome: Result<FinishedRun, RunError>, results: &mut Results) {
+        let verdict = results.add(plan, outcome.as_ref(), self.driver.is_interrupted());
         let text = match verdict.status {
-            Status::Valid => "valid".to_owned(),
-            other => format!("{other}: {}", verdict.summary.lines().next().unwrap_or_default()),
+            // The summary at the end may leave this run out.
+            Status::Unknown => format!("unknown: {}", verdict.summary.lines().next().unwrap_or_default()),
+            other => other.to_string(),
         };
         self.log(plan, &text);
-        if let (Ok(outcome), Status::Invalid) = (outcome, verdict.status) {
-            if !results.has_violation && !self.arguments.output.json {
-                self.bar.suspend(|| {
-                    print(outcome);
-                    outln!();
-                });
+        if let Ok(run) = outcome {
+            if self.arguments.output.prints_each_run() {
+                print(&run);
             }
-            results.has_violation = true;
+            results.highlights.add(run);
         }
         self.bar.inc(1);
     }
 
     fn conclude(&self, results: Results, space: SearchSpace, first: &Plan, budget: &str) -> Exit {
-        let Results { mut cases, error, failovers, restarts, kinds, .. } = results;
+        let Results { mut cases, error, failovers, restarts, kinds, highlights } = results;
         let ExploreArguments { output, plan: flags, seeds, shard, .. } = self.arguments;
         let failed = error.as_ref().map_or(Exit::Valid, |(exit, text)| fail(*exit, text));
         if cases.is_empty() && error.is_some() {
@@ -186,13 +183,16 @@ impl Exploration<'_> {
         let mut info = self.driver.suite_info(first, &command);
         info.workload.clone_from(&flags.fields.workload);
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
-        let suite = Suite {
-            shard: shard.part(),
-            spaces: vec![space],
-            ..Suite::new(name, info, count, cases, problems)
-        };
-        let exit = conclude_suite(&suite, output);
-        if !output.json {
+        let mut suite = Suite::new(name, info, count, cases, problems).with_spaces(vec![space]);
+        suite.shard = shard.part();
+        suite.notes = self.experience().overrun().into_iter().chain(highlights.notes).collect();
+        let exit = conclude_suite(&suite, highlights.example.as_ref(), output);
+        if output.json {
+            return exit.max(failed);
+        }
+        // The size of a search matters if it has found nothing.
+        if highlights.example.is_none() || output.prints_each_run() {
+            outln!();
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             print_paragraph(
                 "faults  ",
@@ -207,10 +207,17 @@ impl Exploration<'_> {
                 outln!("  points  {summary}");
             }
             outln!("  report  {}", output.out.join("index.html").display());
-            let violations =
-                suite.findings().into_iter().filter(|group| group.finding.status() == Status::Invalid);
-            for run in violations.filter_map(|group| group.cases[0].info.run.as_ref()) {
-                outln!("  next    {} shrink {}", plan::program(), plan::quoted(run));
+        }
+        if let Some(run) = &highlights.example {
+            outln!(
+                "  next    {} shrink {}",
+                plan::program(),
+                plan::quoted(&run.folder.path().to_string_lossy())
+            );
+            if self.arguments.keep_going {
+                outln!("  all     {}", output.out.join("index.html").display());
+            } else {
+                outln!("  more    --keep-going goes on with the other trials");
             }
         }
         exit.max(failed)

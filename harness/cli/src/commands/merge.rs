@@ -82,7 +82,7 @@ pub(crate) fn run(arguments: &MergeArguments) -> Exit {
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&merged).expect("a suite is plain data"));
     } else {
-        print_suite(&merged);
+        print_suite(&merged, None);
         outln!("\n  index   {}", arguments.out.join("index.html").display());
     }
     Exit::from(merged.status).max(write_files(&merged, &arguments.files))

@@ -5,10 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use indicatif::ProgressBar;
-use rashomon_core::Validity;
 use rashomon_results::{Case, Suite, counted};
 use rashomon_run::plan::{Environment, PlanError};
-use rashomon_run::progress::{NoObserver, Observer};
+use rashomon_run::progress::Observer;
 use rashomon_run::{FabricKind, Plan, Schedule};
 
 use crate::driver::Driver;
@@ -17,7 +16,7 @@ use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{conclude, conclude_suite, print, print_paragraph, seed_name};
+use crate::output::results::{Highlights, conclude, conclude_suite, print, seed_name};
 
 /// Run a system as real processes under faults, and check what its clients saw.
 #[derive(Debug, Args)]
@@ -25,6 +24,7 @@ use crate::output::results::{conclude, conclude_suite, print, print_paragraph, s
 Examples:
   rashomon test compose.yaml
   rashomon test compose.yaml --only 'kill db'
+  rashomon test compose.yaml --keep-going
   rashomon test raft
   rashomon test raft --bug local-read
   rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7
@@ -43,6 +43,9 @@ pub(crate) struct TestArguments {
     /// May be given more than once. If no trial matches, the error lists them.
     #[arg(long, value_name = "TRIAL", help_heading = "Faults")]
     pub(crate) only: Vec<String>,
+    /// Run the remaining trials after a failure, each time with a fresh cluster.
+    #[arg(long)]
+    pub(crate) keep_going: bool,
     /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark.
     /// Needs `--fabric tun`.
     #[arg(long)]
@@ -107,6 +110,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_data = arguments.keep_data;
     driver.shared.full_length = arguments.full_length;
     driver.shared.use_known = !arguments.no_known;
+    driver.shared.keep_going = arguments.keep_going;
+    driver.shared.selects_trials = true;
     if let ([run], None) = (&work.runs[..], arguments.seeds) {
         let outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
         return Ok(conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output));
@@ -118,25 +123,28 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
     };
     let (mut cases, mut problems, mut usage) = (Vec::new(), Vec::new(), None);
+    let mut highlights = Highlights::default();
     let execute = |run: &Run| {
-        // The lines of parallel runs would mix.
-        let mut observer: Box<dyn Observer> =
-            if driver.jobs() == 1 { progress::observer(&run.plan) } else { Box::new(NoObserver) };
+        let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
+            progress::observer(&run.plan)
+        } else {
+            Box::new(progress::TrialLines::new(&bar, Some(&run.name)))
+        };
         (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
     };
     driver.for_each(work.runs.iter(), execute, |(name, outcome)| {
         match outcome {
             Ok(outcome) => {
                 problems.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
-                bar.suspend(|| match outcome.verdict.valid {
-                    _ if arguments.output.json => {}
-                    Validity::Valid => {
-                        outln!("VALID  {name}, {}", outcome.folder.path().display());
-                        outcome.verdict.notes.iter().for_each(|note| print_paragraph("note: ", &note.text));
-                    }
-                    Validity::Unknown | Validity::Invalid => print(&outcome),
-                });
+                if arguments.output.prints_each_run() {
+                    print(&outcome);
+                } else {
+                    bar.suspend(|| {
+                        errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display())
+                    });
+                }
                 cases.push(Case::new(&name, &outcome.verdict));
+                highlights.add(outcome);
             }
             // An error in the system file affects every seed.
             Err(error) if error.is_usage() && cases.is_empty() => {
@@ -158,7 +166,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let mut suite =
         Suite::new(format!("test {}", work.plan.system.name), info, work.runs.len() as u64, cases, problems);
     suite.shard = arguments.shard.shard.part();
-    Ok(conclude_suite(&suite, &arguments.output).max(failed))
+    suite.notes = highlights.notes;
+    Ok(conclude_suite(&suite, highlights.example.as_ref(), &arguments.output).max(failed))
 }
 
 fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
@@ -175,13 +184,8 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
     let plan_of = |seed| request.plan(None, seed)?.select_trials(&arguments.only);
-    let only: Vec<String> =
-        arguments.only.iter().map(|name| format!(" --only {}", plan::quoted(name))).collect();
     let command = |plan: &Plan| {
-        plan::command("test", plan, flags)
-            + replay.as_deref().unwrap_or_default()
-            + &only.concat()
-            + full_length
+        plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
     };
     let Some(seeds) = arguments.seeds else {
         let plan = plan_of(request.seed().unwrap_or_else(plan::fresh_seed))?;
@@ -194,7 +198,13 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
         Ok(Run { name: seed_name(plan.seed.0), command: command(&plan), plan })
     };
     let runs = arguments.shard.shard.positions(seeds).map(run).collect::<Result<_, PlanError>>()?;
-    Ok(Work { runs, command: format!("{} --seeds {seeds}", command(&plan)), plan })
+    Ok(Work { runs, command: format!("{}{} --seeds {seeds}", command(&plan), trial_flags(arguments)), plan })
+}
+
+/// The flags that select trials, for the command of a suite. A run adds those of its own trials itself.
+fn trial_flags(arguments: &TestArguments) -> String {
+    let only = arguments.only.iter().map(|name| format!(" --only {}", plan::quoted(name)));
+    only.chain(arguments.keep_going.then(|| " --keep-going".to_owned())).collect()
 }
 
 /// The same run as often as the arguments say.
@@ -205,7 +215,7 @@ fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work {
         plan: plan.clone(),
         command: command.to_owned(),
     };
-    let all = if times > 1 { format!("{command} --times {times}") } else { command.to_owned() };
+    let all = format!("{command}{} --times {times}", trial_flags(arguments));
     Work { runs: (1..=times).map(run).collect(), command: all, plan }
 }
 

@@ -21,6 +21,13 @@ pub(crate) struct OutputArguments {
     pub(crate) files: FileArguments,
 }
 
+impl OutputArguments {
+    /// Whether a command with several runs prints the verdict of each.
+    pub(crate) fn prints_each_run(&self) -> bool {
+        rashomon_live::logging::is_verbose() && !self.json
+    }
+}
+
 /// Files for a CI system.
 #[derive(Debug, Args)]
 pub(crate) struct FileArguments {

@@ -25,7 +25,7 @@ const HEADINGS: [(&str, &[&str]); 4] = [
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
-const COMMON: [&str; 13] = [
+const COMMON: [&str; 15] = [
     "nodes",
     "bug",
     "set",
@@ -36,6 +36,8 @@ const COMMON: [&str; 13] = [
     "seed",
     "plan",
     "seeds",
+    "only",
+    "keep-going",
     "budget",
     "vary",
     "sim",

@@ -6,10 +6,13 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rashomon_core::{FaultId, Kind, Time};
 use rashomon_results::counted;
+use rashomon_results::trials::TrialStatus;
 use rashomon_run::progress::{Event, Observer, Phase};
 use rashomon_run::{DiskKind, FabricKind, Plan};
 
 use super::terminal::is_terminal;
+
+const FRESH_CLUSTER: &str = "a fresh cluster takes over";
 
 /// Prints which nodes have which role, if a program has several.
 pub(crate) fn list_roles(plan: &Plan) {
@@ -20,7 +23,8 @@ pub(crate) fn list_roles(plan: &Plan) {
 
 /// An observer that writes to standard error.
 pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
-    let status = Status { limit: plan.time_limit, ..Status::default() };
+    let has_trials = plan.system.kind.is_program() && plan.nemesis.closed_loop().is_some();
+    let status = Status { limit: plan.time_limit, has_trials, ..Status::default() };
     let bugs =
         if plan.bugs.is_empty() { String::new() } else { format!(", with bug {}", plan.bugs.join(", ")) };
     let disk = if plan.disk == DiskKind::Default { String::new() } else { format!(", disk {}", plan.disk) };
@@ -46,8 +50,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         errln!("runs until each service has had its trials, for at most {} s", plan.time_limit.as_secs());
     }
     if !shows_bars() {
-        let has_trials = plan.system.kind.is_program() && plan.nemesis.closed_loop().is_some();
-        return Box::new(Log { status, last: Time::ZERO, has_trials });
+        return Box::new(Log { status, last: Time::ZERO });
     }
     let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
     let style = ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is well formed");
@@ -80,6 +83,8 @@ fn target() -> ProgressDrawTarget {
 #[derive(Default)]
 struct Status {
     limit: Duration,
+    /// Whether each trial has a line, in place of each fault and each violation.
+    has_trials: bool,
     phase: Option<Phase>,
     /// When the phase began.
     start: Time,
@@ -105,6 +110,9 @@ impl Status {
             },
             Event::Injected(id, kind, target) => drop(self.faults.insert(*id, format!("{kind} {target}"))),
             Event::Healed(id) => drop(self.faults.remove(id)),
+            Event::FreshCluster => {
+                *self = Status { limit: self.limit, has_trials: self.has_trials, ..Status::default() }
+            }
             Event::Trial(_) | Event::Problem(_) | Event::Violation(_) => {}
             Event::Tick(now) => {
                 self.now = *now;
@@ -148,6 +156,8 @@ impl Observer for Line {
         self.status.update(event);
         match event {
             Event::Op(_) => {}
+            Event::Violation(_) if self.status.has_trials => {}
+            Event::FreshCluster => self.bar.println(FRESH_CLUSTER),
             Event::Violation(text) => {
                 self.bar.println(format!("  {:.3} s  violation: {text}", self.status.now.as_secs_f64()));
             }
@@ -170,17 +180,19 @@ impl Drop for Line {
 struct Log {
     status: Status,
     last: Time,
-    /// Whether each trial has a line, in place of each fault.
-    has_trials: bool,
 }
 
 impl Observer for Log {
     fn event(&mut self, event: &Event<'_>) {
         self.status.update(event);
         match event {
-            Event::Phase(Phase::Main) | Event::Op(_) | Event::Healed(_) => {}
-            Event::Phase(phase) => errln!("{}", phase.title()),
-            Event::Injected(..) if self.has_trials => {}
+            // The other phases are brief.
+            Event::Phase(phase @ (Phase::Starting | Phase::Scenario(_) | Phase::Repeating)) => {
+                errln!("{}", phase.title())
+            }
+            Event::Phase(_) | Event::Op(_) | Event::Healed(_) => {}
+            Event::FreshCluster => errln!("{FRESH_CLUSTER}"),
+            Event::Injected(..) | Event::Violation(_) if self.status.has_trials => {}
             Event::Injected(_, kind, target) => {
                 errln!("{:7.3} s  {kind} {target}", self.status.now.as_secs_f64());
             }
@@ -191,7 +203,7 @@ impl Observer for Log {
             }
             Event::Problem(problem) => errln!("problem: {problem}"),
             Event::Tick(now) => {
-                let interval = Duration::from_secs(if self.has_trials { 30 } else { 5 });
+                let interval = Duration::from_secs(if self.status.has_trials { 30 } else { 5 });
                 if self.status.phase == Some(Phase::Main)
                     && now.since(self.last.max(self.status.start)) >= interval
                 {
@@ -200,6 +212,41 @@ impl Observer for Log {
                 }
             }
         }
+    }
+}
+
+/// Only the lines of the trials, for one of many runs.
+pub(crate) struct TrialLines<'a> {
+    bar: &'a ProgressBar,
+    prefix: String,
+    /// The name of the previous trial.
+    previous: String,
+}
+
+impl<'a> TrialLines<'a> {
+    /// `run` names the run in each line, if others print at the same time.
+    pub(crate) fn new(bar: &'a ProgressBar, run: Option<&str>) -> TrialLines<'a> {
+        let prefix = run.map(|name| format!("{name}:")).unwrap_or_default();
+        TrialLines { bar, prefix, previous: String::new() }
+    }
+}
+
+impl Observer for TrialLines<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        let line = match event {
+            // A search has hundreds of short trials at crash points.
+            Event::Trial(result) if result.status == TrialStatus::Passed && result.name == self.previous => {
+                return;
+            }
+            Event::Trial(result) => {
+                self.previous.clone_from(&result.name);
+                result.to_string()
+            }
+            Event::FreshCluster => FRESH_CLUSTER.to_owned(),
+            Event::Phase(Phase::Repeating) => Phase::Repeating.title().to_owned(),
+            _ => return,
+        };
+        self.bar.suspend(|| errln!("{}  {line}", self.prefix));
     }
 }
 

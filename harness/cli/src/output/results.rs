@@ -1,9 +1,8 @@
 //! How results are printed and written, for one run and for several.
 
-use rashomon_core::Validity;
 use rashomon_results::store::{append_text, write_text};
-use rashomon_results::terminal::{Shown, render, services, wrap};
-use rashomon_results::{Case, RunVerdict, Suite, assertions, index, junit, markdown, untested};
+use rashomon_results::terminal::{Shown, render, render_suite, wrap};
+use rashomon_results::{Case, Note, NoteKind, RunVerdict, Status, Suite, index, junit, markdown};
 use rashomon_run::search::sweep::{describe, is_vacuous};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
@@ -11,24 +10,54 @@ use super::flags::{FileArguments, OutputArguments};
 use super::terminal;
 use crate::exit::{Exit, fail};
 
-/// How many failed cases of a suite are listed on the terminal.
-const FAILURES: usize = 10;
+/// What the summary of several live runs shows of them, apart from their cases.
+#[derive(Default)]
+pub(crate) struct Highlights {
+    /// The first run with a violation.
+    pub(crate) example: Option<FinishedRun>,
+    pub(crate) notes: Vec<Note>,
+    has_runs: bool,
+}
+
+impl Highlights {
+    pub(crate) fn add(&mut self, run: FinishedRun) {
+        let verdict = &run.verdict;
+        // Something was not reached only if no run has reached it.
+        self.notes.retain(|note| note.kind != NoteKind::NotReached || verdict.notes.contains(note));
+        for note in verdict.notes.iter().filter(|note| note.kind.is_in_summary(verdict.status)) {
+            let is_needed = match note.kind {
+                NoteKind::NotReached => !self.has_runs,
+                // A suite lists these assertions itself.
+                NoteKind::NeverHeld => false,
+                NoteKind::LostOperations => verdict.status == Status::Invalid && self.example.is_none(),
+                NoteKind::Scope | NoteKind::IgnoredKeys => !self.notes.contains(note),
+                kind => self.notes.iter().all(|other| other.kind != kind),
+            };
+            if is_needed {
+                self.notes.push(note.clone());
+            }
+        }
+        self.has_runs = true;
+        if verdict.status == Status::Invalid {
+            self.example.get_or_insert(run);
+        }
+    }
+}
 
 /// Prints the verdict on a run for people.
 pub(crate) fn print(outcome: &FinishedRun) {
-    let report = outcome.folder.report_file();
+    out!("{}", with_shown(outcome, |shown| render(shown, terminal::style())));
+}
+
+fn with_shown(outcome: &FinishedRun, render: impl FnOnce(&Shown<'_>) -> String) -> String {
     let shrunk = outcome.folder.shrunk().ok().flatten();
-    let shown = Shown {
+    render(&Shown {
         verdict: &outcome.verdict,
         plan: Some(&outcome.plan),
         history: Some(&outcome.history),
         shrunk: shrunk.as_ref(),
-        run: Some(outcome.folder.path()),
-        report: Some(&report),
-        colour: terminal::has_colour(),
-        width: terminal::width(),
-    };
-    out!("{}", render(&shown));
+        report: Some(&outcome.folder.report_file()),
+    })
 }
 
 /// Prints the result of a command with one run, and writes the files that were asked for.
@@ -44,7 +73,8 @@ pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
     }
     let info = outcome.verdict.info.clone();
     let case = Case::new(seed_name(info.seed.unwrap_or_default()), &outcome.verdict);
-    let written = write_files(&Suite::new(name, info, 1, vec![case], Vec::new()), &output.files);
+    let suite = Suite { notes: outcome.verdict.notes, ..Suite::new(name, info, 1, vec![case], Vec::new()) };
+    let written = write_files(&suite, &output.files);
     let exit = match outcome.failure {
         Some(error) => fail(Exit::Harness, &error),
         None => outcome.verdict.status.into(),
@@ -65,13 +95,13 @@ pub(crate) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
 }
 
 /// Writes the results of a command with several cases beside its runs, and prints them.
-pub(crate) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
+pub(crate) fn conclude_suite(suite: &Suite, example: Option<&FinishedRun>, output: &OutputArguments) -> Exit {
     let kept = suite.write_beside_runs(&output.out).and_then(|_| index::write(&output.out));
     let kept = kept.map_or_else(|error| fail(Exit::Harness, &error), |_| Exit::Valid);
     if output.json {
         outln!("{}", serde_json::to_string_pretty(suite).expect("a suite is plain data"));
     } else {
-        print_suite(suite);
+        print_suite(suite, example);
     }
     Exit::from(suite.status).max(kept).max(write_files(suite, &output.files))
 }
@@ -79,60 +109,22 @@ pub(crate) fn conclude_suite(suite: &Suite, output: &OutputArguments) -> Exit {
 /// Prints `text` wrapped to the terminal width, with `mark` before the first line.
 pub(crate) fn print_paragraph(mark: &str, text: &str) {
     let margin = 2 + mark.chars().count();
-    let lines = wrap(text, terminal::width().min(100).saturating_sub(margin));
+    let lines = wrap(text, terminal::style().width.min(100).saturating_sub(margin));
     for (number, line) in lines.iter().enumerate() {
         let mark = if number == 0 { mark } else { "" };
         outln!("  {mark:<width$}{line}", width = margin - 2);
     }
 }
 
-/// Prints a suite for people: the verdict, and the cases that are not valid.
-pub(crate) fn print_suite(suite: &Suite) {
-    let seconds = suite.info.seconds;
-    outln!("{}  {}", suite.status.to_string().to_uppercase(), suite.name);
-    print_paragraph("", &format!("{}, in {seconds:.1} s", suite.summary));
-    for problem in &suite.problems {
-        print_paragraph("also: ", problem);
-    }
-    for (label, text) in untested::listed(&suite.untested_faults) {
-        print_paragraph(label, &text);
-    }
-    let findings = suite.findings();
-    for group in findings.iter().take(FAILURES) {
-        let text = format!("{}, in {}; the simplest:", group.title, group.frequency());
-        print_paragraph(&format!("{}: ", group.finding.label()), &text);
-        print_case(group.cases[0], &group.finding.sentence);
-        for line in group.finding.advice() {
-            outln!("{line}");
+/// Prints a suite for people, with the evidence of one run that has a violation.
+pub(crate) fn print_suite(suite: &Suite, example: Option<&FinishedRun>) {
+    let style = terminal::style();
+    match example {
+        // With `--verbose`, each run has printed its own evidence.
+        Some(run) if !style.verbose => {
+            out!("{}", with_shown(run, |shown| render_suite(suite, Some(shown), style)))
         }
-    }
-    for entry in &suite.unused_known {
-        print_paragraph("unused: ", &entry.unused_line());
-    }
-    let failed = suite.cases.iter().filter(|case| case.valid != Validity::Valid && !case.vacuous);
-    let mut others: Vec<&Case> = failed.filter(|case| case.findings.is_empty()).collect();
-    others.sort_by_key(|case| std::cmp::Reverse(case.valid));
-    others.iter().take(FAILURES).for_each(|case| print_case(case, &case.summary));
-    match findings.len().saturating_sub(FAILURES) + others.len().saturating_sub(FAILURES) {
-        0 => {}
-        more => outln!("  and {more} more"),
-    }
-    let table = services(&suite.services());
-    if !table.is_empty() {
-        outln!("{}\n", table.join("\n"));
-    }
-    if !suite.never_held.is_empty() {
-        outln!("  assertions that held in no run:");
-        for line in assertions::listed(&suite.never_held) {
-            print_paragraph("- ", &line);
-        }
-    }
-}
-
-fn print_case(case: &Case, text: &str) {
-    print_paragraph("", &format!("{}: {text}", case.name));
-    if let Some(command) = &case.info.command {
-        outln!("  again   {command}");
+        _ => out!("{}", render_suite(suite, None, style)),
     }
 }
 

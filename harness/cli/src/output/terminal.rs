@@ -4,6 +4,8 @@ use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rashomon_results::terminal::Style;
+
 /// [`print!`] that never panics.
 macro_rules! out {
     ($($text:tt)*) => { $crate::output::terminal::write(format_args!($($text)*)) };
@@ -25,9 +27,19 @@ const WIDTH: usize = 80;
 
 /// How many characters fit into a line of standard output.
 pub(crate) fn width() -> usize {
+    known_width().unwrap_or(WIDTH)
+}
+
+fn known_width() -> Option<usize> {
     let columns = || std::env::var("COLUMNS").ok()?.parse().ok();
     let terminal = terminal_size::terminal_size_of(io::stdout()).map(|(width, _)| usize::from(width.0));
-    terminal.or_else(columns).filter(|width| *width > 0).unwrap_or(WIDTH)
+    terminal.or_else(columns).filter(|width| *width > 0)
+}
+
+/// How verdicts are printed. The log of a CI job is wide.
+pub(crate) fn style() -> Style {
+    let width = known_width().unwrap_or(Style::default().width);
+    Style { colour: has_colour(), width, verbose: rashomon_live::logging::is_verbose() }
 }
 
 /// Whether a stream is a terminal that can move its cursor and show colours.
@@ -36,7 +48,7 @@ pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
 }
 
 /// Whether to use colour on standard output.
-pub(crate) fn has_colour() -> bool {
+fn has_colour() -> bool {
     is_terminal(&io::stdout()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 

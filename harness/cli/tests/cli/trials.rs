@@ -1,6 +1,10 @@
-//! Trials as tests: their lines, their cases in `JUnit`, and `--only`.
+//! Trials as tests: their lines, their cases in `JUnit`, `--only`, `--keep-going` and the budget.
 
+use std::collections::BTreeSet;
 use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome};
 use crate::support::{command, run};
@@ -19,7 +23,7 @@ fn only_the_selected_trials_run_and_a_stored_plan_repeats_them() {
     let outcome = store::run(&mut command(&folder, "test store.toml --only pause --only all"));
     let expected = [["pause", "passed"], ["kill all", "passed"]];
     assert_eq!(results(&outcome), expected);
-    outcome.ended.exits(0).logs("recovered after").prints("--only pause --only all");
+    outcome.ended.exits(0).logs("recovered after").prints("--only 'kill all' --only pause");
     fs::copy(folder.path().join("runs/latest/plan.json"), folder.path().join("plan.json")).unwrap();
     assert_eq!(results(&store::run(&mut command(&folder, "test store.toml --plan plan.json"))), expected);
 }
@@ -47,4 +51,73 @@ fn a_name_that_matches_no_trial_lists_them() {
     let folder = store::folder(FILE, "");
     run(&folder, "test store.toml --only db").exits(254).logs("kill, kill all, pause");
     run(&folder, "test store.toml --only kill --nemesis-interval 1s").exits(254).logs("has no trials");
+}
+
+/// An app that needs its database, and a mail server that nothing needs.
+const SERVICES: &str = r#"
+node = false
+nodes = false
+faults = false
+recovery-timeout = "3s"
+defaults = { rate = 200, nemesis = "kill,stop", seed = 1, concurrency = 2 }
+roles.db = { clients = false, command = "test-store correct {node} {ip} {dir} {ip}", ready = "tcp://{ip}:8000" }
+roles.mail = { clients = false, command = "test-store correct {node} {ip} {dir} {ip}", ready = "tcp://{ip}:8000" }
+[roles.app]
+command = "test-store {behaviour} {node} {ip} {dir} {db.ip}"
+ready = "tcp://{ip}:8000"
+after = ["db"]
+"#;
+const NO_RECONNECT: &str = "test store.toml --set behaviour=no-reconnect";
+
+/// The verdict to which the link `latest` leads, and its trials as `NAME: STATUS`, sorted and each once.
+fn latest(folder: &TempDir) -> (Value, Vec<String>) {
+    let verdict: Value =
+        fs::read_to_string(folder.path().join("runs/latest/verdict.json")).unwrap().parse().unwrap();
+    let text = |trial: &Value| ["name", "status"].map(|field| trial[field].as_str().unwrap()).join(": ");
+    let trials: BTreeSet<String> = store::list(&verdict["trials"]).map(text).collect();
+    (verdict, trials.into_iter().collect())
+}
+
+#[test]
+fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
+    let folder = store::folder(SERVICES, "");
+    let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db"))).ended;
+    let ended = ended.exits(1).prints("1 failed; 1 not run (--keep-going runs them)");
+    let ended = ended.prints("--seed 1 --only 'kill db'\n");
+    assert!(ended.stdout.lines().count() <= 35, "{}", ended.stdout);
+}
+
+#[test]
+fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
+    let folder = store::folder(SERVICES, "");
+    let test = format!("{NO_RECONNECT} --only db --only stop");
+    let outcome = store::run(&mut command(&folder, &format!("{test} --keep-going")));
+    outcome.ended.exits(1).prints("2 of 3 services checked").prints("not observed: mail");
+    let (verdict, trials) = latest(&folder);
+    assert_eq!(trials, ["kill db: failed", "stop app: passed", "stop db: failed", "stop mail: unobserved"]);
+    assert_eq!(verdict["status"], "invalid");
+
+    let entries: String = store::list(&verdict["findings"]).filter_map(|one| one["entry"].as_str()).collect();
+    let folder = store::folder(&format!("{SERVICES}{entries}"), "");
+    store::run(&mut command(&folder, &test)).ended.exits(0).prints("KNOWN");
+    assert_eq!(
+        latest(&folder).1,
+        ["kill db: known", "stop app: passed", "stop db: known", "stop mail: unobserved"]
+    );
+}
+
+#[test]
+fn a_green_test_counts_only_the_services_that_a_request_needs() {
+    let folder = store::folder(SERVICES, "");
+    let outcome = store::run(&mut command(&folder, "test store.toml --only stop"));
+    outcome.ended.exits(0).prints("2 of 3 services checked");
+    assert_eq!(latest(&folder).1, ["stop app: passed", "stop db: passed", "stop mail: unobserved"]);
+}
+
+#[test]
+fn a_search_without_time_has_one_trial_and_names_the_other_faults() {
+    let folder = store::folder(FILE, "");
+    let outcome = store::run(&mut command(&folder, "explore store.toml --budget 1s"));
+    assert_eq!(results(&outcome).len(), 1);
+    outcome.ended.exits(0).prints("not even one trial fits").prints("no time for: ");
 }

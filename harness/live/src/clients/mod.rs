@@ -90,6 +90,10 @@ impl AnyServer {
             (HTTP_HOST, Some(port)) => context.published_host(port),
             _ => context.value(name),
         };
+        for (&node, &ip) in context.addresses {
+            let other = NodeContext { node, ..context };
+            shared.add_host(ip, other.names(), &other.published_ports());
+        }
         let endpoints = (0..2)
             .map(|_| Arc::clone(adapter).endpoint(&|text: &Template| text.expand(value), shared))
             .collect::<Result<_, _>>()

@@ -1,58 +1,83 @@
-//! Repeats an inconclusive run to reach a verdict.
+//! Repeats the suspected trials of an inconclusive run, to reach a verdict.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Excuse, Fault, Target, Time};
-use rashomon_results::{Ended, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Settings;
 use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, NoObserver, Observer, Phase};
+use crate::verdict::trials::TrialSpan;
 
 /// A starved system gets this multiple of its recovery timeout.
 const MORE_TIME: u32 = 3;
+/// The time without a fault before the first trial that is repeated.
+const LEAD_TIME: Duration = Duration::from_secs(1);
 
-/// Repeats a run in its folder `experiment`, and returns the new verdict. `None` if there is nothing to
-/// settle.
-pub(super) fn run(
+/// The plan of the control run. `None` if there is nothing to settle.
+///
+/// It begins with the trial of the earliest suspected cause. The trials before that have passed their checks.
+pub(super) fn plan(
     original: &Plan,
-    repeats: u8,
     verdict: &RunVerdict,
+    trials: &[TrialSpan],
+    folder: &RunFolder,
+) -> Result<Option<Plan>, StoreError> {
+    if verdict.status != Status::Unknown || matches!(verdict.ended, Ended::Interrupted | Ended::Failed) {
+        return Ok(None);
+    }
+    let causes = || verdict.excuses.iter().filter(|used| !used.excuse.spec().allows);
+    let Some(earliest) = causes().map(|used| used.from).min() else { return Ok(None) };
+    let Some(mut schedule) = folder.schedule()? else { return Ok(None) };
+    let mut span = verdict.totals.start..verdict.totals.start + verdict.totals.tested.since(Time::ZERO);
+    if let Some(first) = trials.iter().rfind(|trial| trial.from <= earliest && !trial.is_quiet) {
+        schedule.entries.retain(|entry| entry.time >= first.from);
+        span.start = span.start.max(first.from - LEAD_TIME);
+    }
+    let suspects: Vec<Excuse> = causes().map(|used| used.excuse).collect();
+    Ok(Some(without(&suspects, original, span, &schedule.entries)))
+}
+
+/// Runs that plan in the folder `experiment`, and returns its verdict. Fails with a note for the `original`
+/// verdict if the budget has no time for it.
+pub(super) fn run(
+    plan: &Plan,
+    repeats: u8,
+    original: &RunVerdict,
     folder: &RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<Option<RunVerdict>, StoreError> {
-    let suspects: Vec<Excuse> =
-        verdict.excuses.iter().map(|used| used.excuse).filter(|excuse| !excuse.spec().allows).collect();
-    if repeats == 0
-        || suspects.is_empty()
-        || verdict.status != Status::Unknown
-        || matches!(verdict.ended, Ended::Interrupted | Ended::Failed)
-    {
-        return Ok(None);
+) -> Result<RunVerdict, Note> {
+    let needed = original.totals.start.since(Time::ZERO) + plan.time_limit + plan.system.settle;
+    if !settings.budget.with_tolerance().fits(needed) {
+        let text = format!(
+            "the budget had no time for a control run; `rashomon test --replay {}` has one",
+            folder.path().display()
+        );
+        return Err(Note::new(NoteKind::Experiment, text));
     }
-    let Some(schedule) = folder.schedule()? else { return Ok(None) };
     observer.event(&Event::Phase(Phase::Repeating));
-    let plan = without(&suspects, original, verdict, &schedule.entries);
     let settings = Settings { out: folder.path().join("experiment"), ..settings.clone() };
-    Ok(Some(match super::live::run(&plan, repeats - 1, &[], None, &settings, &mut NoObserver, interrupted) {
+    Ok(match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
         Ok(outcome) => outcome.verdict,
-        Err(error) => crate::search::sweep::not_run(&plan, error.to_string()),
-    }))
+        Err(error) => crate::search::sweep::not_run(plan, error.to_string()),
+    })
 }
 
-/// The same seed and the same faults at the same times, without the suspected causes of a failure.
-fn without(suspects: &[Excuse], original: &Plan, verdict: &RunVerdict, schedule: &[ScheduleEntry]) -> Plan {
+/// The same seed and the faults of this span of time, without the suspected causes of a failure.
+fn without(suspects: &[Excuse], original: &Plan, span: Range<Time>, schedule: &[ScheduleEntry]) -> Plan {
     let mut plan = original.clone();
     if suspects.contains(&Excuse::Starvation) {
         Arc::make_mut(&mut plan.system).recovery.timeout =
             plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
-    let (start, tested) = (verdict.totals.start.since(Time::ZERO), verdict.totals.tested.since(Time::ZERO));
-    let mut faults = crate::plan::replay::recorded_since(schedule, start);
+    let tested = span.end.since(span.start);
+    let mut faults = crate::plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
     faults.retain_mut(|recorded| {
         let kind = recorded.disruption.kind();
         let is_suspect = kind.spec().excuses.iter().any(|excuse| suspects.contains(excuse));
@@ -68,4 +93,57 @@ fn without(suspects: &[Excuse], original: &Plan, verdict: &RunVerdict, schedule:
     plan.time_limit = plan.time_limit.min(tested + Duration::from_secs(1));
     plan.nemesis = Nemesis::Recorded(faults);
     plan
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{FaultId, FaultKind, NodeId};
+    use rashomon_results::{ScheduleEvent, Totals, UsedExcuse};
+
+    use super::*;
+    use crate::TimeBudget;
+    use crate::plan::{Faults, parse};
+
+    fn at(second: u32) -> Time {
+        Duration::from_secs(second.into()).into()
+    }
+
+    #[test]
+    fn a_control_run_begins_with_the_suspected_trial_and_needs_time() {
+        let out = tempfile::tempdir().unwrap();
+        let folder = RunFolder::create(out.path(), "run").unwrap();
+        let mut schedule = folder.schedule_writer().unwrap();
+        let mut trials = Vec::new();
+        for second in [10, 20, 30] {
+            let (from, id) = (at(second), FaultId(second));
+            let mut intent = ScheduleEntry::new(from, id, ScheduleEvent::Intent);
+            intent.fault = Some(Fault::Pause { target: Target::One });
+            intent.disruption = Some(Disruption::Pause { nodes: vec![NodeId(1)] });
+            schedule.write(&intent).unwrap();
+            schedule.write(&ScheduleEntry::new(from, id, ScheduleEvent::Injected)).unwrap();
+            trials.push(TrialSpan { name: String::new(), is_quiet: false, from, until: Time::MAX, has_passed: true });
+        }
+        let totals = Totals { start: at(5), tested: at(35), ..Totals::default() };
+        let mut verdict = RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), totals, Ended::FaultsDone);
+        verdict.excuses.push(UsedExcuse {
+            excuse: Excuse::ClockSetBack,
+            fault: Some(FaultKind::Clock),
+            id: None,
+            nodes: Vec::new(),
+            from: at(22),
+            until: at(40),
+            observed: String::new(),
+            count: 1,
+        });
+        let file = parse("plan", r#"{"version": 1, "system": "raft", "time-limit": "60s"}"#).unwrap();
+        let original = Plan::assemble(file, None, None, Faults::default(), 1).unwrap();
+        let control = plan(&original, &verdict, &trials, &folder).unwrap().unwrap();
+        let Nemesis::Recorded(faults) = &control.nemesis else { panic!("the faults are not repeated") };
+        let faults: Vec<_> = faults.iter().map(|fault| (fault.id, fault.at.as_secs())).collect();
+        assert_eq!(faults, [(Some(20), 1), (Some(30), 11)]);
+
+        let settings = Settings { budget: TimeBudget::start(Duration::ZERO), ..Settings::default() };
+        let result = run(&control, 1, &verdict, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
+        assert!(result.unwrap_err().text.contains("no time for a control run"));
+    }
 }

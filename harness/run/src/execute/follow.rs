@@ -70,6 +70,7 @@ impl Observer for Follower<'_> {
             | Event::Injected(..)
             | Event::Healed(_)
             | Event::Trial(_)
+            | Event::FreshCluster
             | Event::Problem(_) => {}
         }
         self.observer.event(event);

@@ -2,17 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
-use rashomon_core::{
-    AnyProbe, DataLoss, FaultKind, Need, NodeId, ProbeKind, RunId, Seed, Time, Validity, WorldError,
-};
+use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError};
 use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, DiskKind, LiveWorld, Traps};
-use rashomon_results::{RunFolder, RunVerdict};
+use rashomon_results::RunFolder;
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::SystemKind;
@@ -20,61 +16,8 @@ use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
 use crate::interpreter::shell::language::{Console, Language};
-use crate::nemesis::Learned;
 use crate::plan::{Nemesis, Plan};
-use crate::progress::{Event, Logged, Observer};
-use crate::search::sweep::SHORTEST_RUN;
-
-/// Maximum number of fresh clusters that take over after known failures.
-const MAX_CONTINUATIONS: usize = 5;
-
-/// Runs the plan against real processes, and returns the last run. An inconclusive run is repeated without
-/// the suspected cause of its failure. After a known failure has ended a run, a fresh cluster takes over. A
-/// run on an exclusive cluster first waits for the end of any other.
-pub fn live(
-    plan: &Plan,
-    settings: &Settings,
-    observer: &mut dyn Observer,
-    interrupted: &AtomicBool,
-) -> Result<FinishedRun, RunError> {
-    static CLUSTER: Mutex<()> = Mutex::new(());
-    let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
-    let (mut plan, mut earlier, mut learned) = (plan.clone(), Vec::new(), Learned::default());
-    loop {
-        // A failure may have two suspected causes, and each repetition removes one.
-        let mut last =
-            run(&plan, 2, &earlier, None, settings, &mut Logged(observer, plan.system.names()), interrupted)?;
-        learned.add(&last.learned);
-        let may_go_on = earlier.len() < MAX_CONTINUATIONS && !interrupted.load(Ordering::Relaxed);
-        let Some(next) = continuation(&plan, &last).filter(|_| may_go_on) else {
-            learned.avoided.relax();
-            last.learned = learned;
-            return Ok(last);
-        };
-        observer.event(&Event::Problem("a known failure has ended the run; a fresh cluster takes over"));
-        last.folder.mark_continued()?;
-        earlier.push(last.verdict);
-        plan = next;
-    }
-}
-
-/// The plan that continues a run, and avoids the known failure that has ended it. `None` if no such failure
-/// has ended it, or if it cannot be avoided.
-fn continuation(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
-    let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
-    random.learned.add(&last.learned);
-    random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
-    let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
-    random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
-    let took = Duration::from_secs(last.verdict.info.seconds as u64);
-    let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
-    (last.verdict.is_cut_short && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
-        nemesis: Nemesis::Random(random),
-        time_limit: plan.time_limit.saturating_sub(took).max(SHORTEST_RUN).min(plan.time_limit),
-        seed,
-        ..plan.clone()
-    })
-}
+use crate::progress::{Logged, Observer};
 
 /// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and
 /// the final reads are used.
@@ -86,13 +29,12 @@ pub fn shell(
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let shell = Shell::new(console, Language::of(plan));
-    run(plan, 0, &[], Some(shell), settings, &mut Logged(observer, plan.system.names()), interrupted)
+    run(plan, 0, Some(shell), settings, &mut Logged(observer, plan.system.names()), interrupted)
 }
 
 pub(super) fn run(
     plan: &Plan,
     repeats: u8,
-    earlier: &[RunVerdict],
     shell: Option<Shell>,
     settings: &Settings,
     observer: &mut dyn Observer,
@@ -105,7 +47,7 @@ pub(super) fn run(
     let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
     // A shell may inject any fault.
     let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
-    let subject = Subject { repeats, earlier: earlier.to_vec(), shell, ..subject };
+    let subject = Subject { repeats, shell, ..subject };
     let mut follower;
     let observer = if settings.full_length {
         observer

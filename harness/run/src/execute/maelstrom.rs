@@ -38,7 +38,6 @@ pub fn maelstrom(
     let subject = Subject {
         rules: None,
         repeats: 0,
-        earlier: Vec::new(),
         shell: None,
         invariants: Vec::new(),
         clients,

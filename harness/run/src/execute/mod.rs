@@ -1,12 +1,14 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
 mod assertions;
+mod clusters;
 mod evidence;
 mod experiment;
 mod follow;
 mod live;
 mod maelstrom;
 mod notes;
+mod settings;
 mod simulated;
 mod threads;
 mod watchdog;
@@ -25,7 +27,7 @@ use rashomon_core::{
     Value, Verdict, WorldError,
 };
 use rashomon_live::LogFindings;
-use rashomon_results::services::ServiceTable;
+use rashomon_results::trials::TrialStatus;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
 use rashomon_system_file::{KnownEntry, secrets};
 use rashomon_workloads::Workload;
@@ -40,54 +42,16 @@ use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, MAX_MATCHED, Triage, decide, services, trials};
+use crate::verdict::{Guarantees, Triage, decide, services, trials};
 use crate::{SystemKind, registry};
-pub use live::{live, shell};
+pub use clusters::live;
+pub use live::shell;
 pub use maelstrom::{MaelstromTest, maelstrom};
+pub use settings::Settings;
 pub(crate) use simulated::{SimulatedRun, simulate};
 pub use simulated::{in_memory, scheduled, scheduled_in, simulated};
 pub use threads::{Threads, side_by_side};
 pub use world::{Finished, RunWorld};
-
-/// Settings of a run that do not affect what happens in it.
-#[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
-pub struct Settings {
-    /// The folder in which the run's folder is created.
-    pub out: PathBuf,
-    /// The program that runs a node when called with `node SYSTEM --config FILE`.
-    pub executable: PathBuf,
-    /// The command that repeats the run, shown in the report.
-    pub command: String,
-    /// The version of the system under test, shown in the report.
-    pub system_version: String,
-    /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
-    pub keep_packets: bool,
-    /// Whether a run against real processes goes on after its first violation.
-    pub full_length: bool,
-    /// Whether the `[[known]]` entries of a system file apply.
-    pub use_known: bool,
-    /// Limits on the checkers' time and memory.
-    pub limits: Limits,
-    /// Whether the data of real nodes is kept after a valid run.
-    pub keep_data: bool,
-}
-
-impl Settings {
-    /// The `[[known]]` entries that apply to a run.
-    fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
-        plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
-    }
-
-    /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
-    fn limits(&self, plan: &Plan) -> Limits {
-        if self.known(plan).is_empty() {
-            self.limits
-        } else {
-            Limits { described: MAX_MATCHED, ..self.limits }
-        }
-    }
-}
 
 /// The result of a run.
 #[derive(Debug)]
@@ -105,6 +69,13 @@ pub struct FinishedRun {
     pub failure: Option<InterpreterError>,
     /// The observations of a closed loop, for the next runs of a search.
     pub learned: Learned,
+}
+
+impl FinishedRun {
+    /// The time before the first trial.
+    pub(crate) fn start_time(&self) -> Duration {
+        self.verdict.totals.start.since(Time::ZERO)
+    }
 }
 
 /// Why a run has no outcome.
@@ -212,16 +183,14 @@ pub(crate) struct Subject {
     rules: Option<CustomTest>,
     /// How often an inconclusive run may be repeated, against real processes.
     repeats: u8,
-    /// The runs that this one continues, since known failures ended them.
-    earlier: Vec<RunVerdict>,
     /// The shell that supplies the operations and faults, if there is one.
     shell: Option<Shell>,
 }
 
 /// The command that repeats the run in this folder.
-fn command(settings: &Settings, folder: &RunFolder, has_shell: bool) -> String {
+fn command(settings: &Settings, plan: &Plan, folder: &RunFolder, has_shell: bool) -> String {
     if !has_shell {
-        return settings.command.clone();
+        return settings.command_for(plan.selected_trials()).unwrap_or_else(|| settings.command.clone());
     }
     let script = folder.path().join(SCRIPT_FILE).display().to_string();
     format!("{} < {}", settings.command, shlex::try_quote(&script).unwrap_or_default())
@@ -237,7 +206,6 @@ impl Subject {
             availability: None,
             rules: Some(rules),
             repeats: 0,
-            earlier: Vec::new(),
             shell: None,
         }
     }
@@ -279,7 +247,6 @@ impl Subject {
             availability: None,
             rules: None,
             repeats: 0,
-            earlier: Vec::new(),
             shell: None,
         }
     }
@@ -312,7 +279,7 @@ fn perform(
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<Performed, RunError> {
     let mut plan = source.interpreter_plan();
-    let command = command(settings, folder, shell.is_some());
+    let command = command(settings, &plan, folder, shell.is_some());
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     crate::plan::portable::store(&plan, folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
@@ -342,8 +309,8 @@ fn perform(
         interrupted,
     );
     let entries = settings.known(source.plan());
-    let (mut record, failure) =
-        source.with_clients(interpreter).with_monitor(monitor).with_known(entries).run_with(shell.as_mut());
+    let interpreter = source.with_clients(interpreter).with_monitor(monitor).with_known(entries);
+    let (mut record, failure) = interpreter.with_budget(settings.budget).run_with(shell.as_mut());
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if let Some(Shell { script, .. }) = shell {
@@ -415,7 +382,7 @@ fn execute(
     let begun = Instant::now();
     let promises: Vec<_> =
         subject.invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
-    let (rules, earlier) = (subject.rules.take(), std::mem::take(&mut subject.earlier));
+    let rules = subject.rules.take();
     let Subject { availability, repeats, .. } = subject;
     let Performed {
         plan,
@@ -460,7 +427,6 @@ fn execute(
         nodes: plan.nodes,
         start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
         is_complete: record.is_complete,
-        earlier: &earlier,
         evidence,
     };
     let conclude = |experiment: Option<&RunVerdict>| {
@@ -468,9 +434,13 @@ fn execute(
         if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
     };
     let mut verdict = conclude(None);
-    if let Some(second) = experiment::run(&plan, repeats, &verdict, &folder, settings, observer, interrupted)?
+    if repeats > 0
+        && let Some(control) = experiment::plan(&plan, &verdict, &record.trials, &folder)?
     {
-        verdict = conclude(Some(&second));
+        match experiment::run(&control, repeats, &verdict, &folder, settings, observer, interrupted) {
+            Ok(second) => verdict = conclude(Some(&second)),
+            Err(note) => verdict.notes.push(note),
+        }
     }
     if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
         verdict.notes.extend(folder.losses(anomaly, &history)?);
@@ -488,10 +458,13 @@ fn execute(
         ..notes::with_seeded_bugs(info(source.plan()), &plan)
     };
     if plan.system.kind.is_program() {
-        let own = services::table(&record, &plan, &roles, &connections, &verdict.findings);
-        verdict.services = ServiceTable::merged(earlier.iter().map(|run| &run.services).chain([&own]));
-        verdict.trials = earlier.last().map(|run| run.trials.clone()).unwrap_or_default();
-        verdict.trials.extend(trials::conclude(&record, &plan, &verdict.findings, observer));
+        verdict.services = services::table(&record, &plan, &roles, &connections, &verdict.findings);
+        verdict.trials = trials::conclude(&record, &plan, &verdict.findings, observer);
+        for trial in &mut verdict.trials {
+            if trial.status == TrialStatus::Failed && plan.can_select(&trial.name) {
+                trial.command = settings.command_for(std::slice::from_ref(&trial.name));
+            }
+        }
     }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict }

@@ -168,7 +168,6 @@ impl Sink for Memory {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
 
     use rashomon_core::Validity;
 
@@ -184,15 +183,10 @@ mod tests {
         let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
         let out = tempfile::tempdir().unwrap();
         let settings = Settings {
-            keep_data: false,
             out: out.path().to_owned(),
-            executable: PathBuf::new(),
-            command: String::new(),
-            system_version: String::new(),
-            keep_packets: false,
             full_length: true,
-            use_known: false,
             limits: Limits { in_memory, ..Limits::default() },
+            ..Settings::default()
         };
         let outcome = simulated(&plan, &settings, &mut NoObserver, &AtomicBool::new(false)).unwrap();
         assert!(outcome.folder.report_file().exists());

@@ -92,7 +92,7 @@ impl Avoidance {
                 count => counted(count as u64, "point", "points"),
             };
             let reason = format!("left out after known failures: {what}");
-            Some(UntestedFault { kind, possible: true, partial: true, reason })
+            Some(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) })
         })
     }
 }

@@ -86,6 +86,10 @@ struct Active {
 pub struct ClosedLoop {
     timeouts: Timeouts,
     at_least: Option<Duration>,
+    /// When the budget of the command ends the faults. [`Time::MAX`] without a budget.
+    budget_end: Time,
+    /// Whether no other run can use the rest of that budget.
+    is_last_run: bool,
     reserve: Duration,
     /// The reserve if all kinds share the run equally.
     max_reserve: Duration,
@@ -137,6 +141,8 @@ impl ClosedLoop {
         ClosedLoop {
             timeouts,
             at_least: if plan.only.is_empty() { plan.at_least } else { Some(Duration::ZERO) },
+            budget_end: Time::MAX,
+            is_last_run: false,
             reserve: RESERVE.min(max_reserve),
             max_reserve,
             checkpoint_times: Vec::new(),
@@ -172,6 +178,16 @@ impl ClosedLoop {
 
     pub(super) fn next_due(&self) -> Option<Time> {
         self.wake
+    }
+
+    pub(super) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
+        self.budget_end = deadline;
+        self.is_last_run = is_last_run;
+    }
+
+    /// When the time limit or the budget ends the faults.
+    fn end(&self) -> Time {
+        self.budget_end.min(Time::ZERO + self.timeouts.run)
     }
 
     /// Whether the run need not go on.
@@ -269,6 +285,7 @@ impl ClosedLoop {
         }
         let (mut commands, mut until) = (Vec::new(), now);
         match step {
+            Step::Inject(_) if now >= self.budget_end => {}
             Step::Inject(fault) if fault.kind().is_disk_error() && now >= self.last_repair() => {}
             Step::Inject(fault) => commands.push(self.inject(fault, false, cluster, rng)),
             Step::Background(fault) => commands.push(self.inject(fault, true, cluster, rng)),
@@ -309,12 +326,14 @@ impl ClosedLoop {
     }
 
     fn begin_trial(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) {
-        let (nodes, left) = (cluster.nodes.len(), (Time::ZERO + self.timeouts.run).since(now));
+        let (nodes, left) = (cluster.nodes.len(), self.end().since(now));
         self.crashes.end_trial(now);
         (self.hit_leader, self.source, self.down_since) = (None, None, None);
         self.stalls.begin_trial();
         self.round = None;
-        let is_enough = self.further == 0 && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
+        let is_enough = self.further == 0
+            && !self.is_last_run
+            && self.at_least.is_some_and(|time| now >= Time::ZERO + time);
         let spare = left.saturating_sub(self.reserve * (self.trials.pending.len() as u32 + 2));
         let length = if self.trials.is_search { LONG_ROUND } else { SHORT_ROUND }.min(self.timeouts.run / 4);
         let last = Trial::Round(FaultKind::Blackhole);
@@ -374,10 +393,12 @@ impl ClosedLoop {
     /// When a wait of this length ends. It is cut short if some kind would otherwise miss its trial.
     fn deadline(&self, length: Duration) -> Time {
         let pending = self.trials.pending.len() as u32;
-        let latest = Time::ZERO + self.timeouts.run.saturating_sub(self.reserve * (pending + 1));
-        let end = self.since + length;
+        let latest = Time::ZERO + self.end().since(Time::ZERO + self.reserve * (pending + 1));
+        // A time limit must have room for every kind. A budget drops kinds rather than make all faults brief.
+        let shortest = if self.end() == self.budget_end { self.reserve } else { self.reserve / 6 };
+        let end = self.budget_end.min(self.since + length);
         let end = if self.broken.is_empty() { end } else { end.min(self.last_repair()) };
-        if pending == 0 { end } else { end.min(latest.max(self.since + self.reserve / 6)) }
+        if pending == 0 { end } else { end.min(latest.max(self.since + shortest)) }
     }
 
     /// The latest time to restart the nodes whose disks have failed.
@@ -489,7 +510,7 @@ impl ClosedLoop {
             Keys::Unaffected => Reaction::NotNeeded,
             Keys::Stalled if now < end => return end,
             // A longer wait cannot bring a failover that has already happened.
-            Keys::Stalled if has_other_leader || end == self.since => return now,
+            Keys::Stalled if has_other_leader || end <= self.since => return now,
             Keys::Stalled => Reaction::NotWithin(waited),
         };
         if may_repeat {
@@ -533,7 +554,7 @@ impl ClosedLoop {
                 self.crashes.miss(&attempt, Duration::ZERO);
             }
         }
-        if self.crashes.attempt.is_none() {
+        if self.crashes.attempt.is_none() && now < self.budget_end {
             self.crashes.attempt = round.choose(now, &self.crashes, cluster.roles, rng);
         }
         if self.crashes.attempt.is_some() || !self.active.is_empty() {

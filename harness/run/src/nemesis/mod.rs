@@ -128,6 +128,19 @@ impl FaultScheduler {
         }
     }
 
+    /// Makes the faults of a closed loop end at this time. The last run of a budget goes on until then.
+    pub(crate) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
+        let deadline = self.elapsed(deadline);
+        if let Kind::ClosedLoop(closed) = &mut self.kind {
+            closed.set_deadline(deadline, is_last_run);
+        }
+    }
+
+    /// The names of the trials that a closed loop must still have.
+    pub(crate) fn remaining_trials(&self) -> Vec<String> {
+        self.closed_loop().map(|closed| closed.trials.remaining()).unwrap_or_default()
+    }
+
     /// Records which roles need which others, for a closed loop.
     pub fn observe_calls(&mut self, calls: impl IntoIterator<Item = (String, String)>) {
         if let Kind::ClosedLoop(closed) = &mut self.kind {

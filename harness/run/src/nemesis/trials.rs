@@ -173,6 +173,12 @@ impl Trials {
         }
     }
 
+    /// The names of the trials on the agenda, and of the round that ends the run.
+    pub(super) fn remaining(&self) -> Vec<String> {
+        let last = self.pending.contains(&FaultKind::Blackhole).then_some(Trial::Round(FaultKind::Blackhole));
+        self.agenda.iter().chain(&last).map(Trial::to_string).collect()
+    }
+
     /// Whether a trial of this kind is on the agenda.
     pub(super) fn plans(&self, kind: FaultKind) -> bool {
         self.agenda.iter().any(|trial| trial.kind() == Some(kind))

@@ -63,6 +63,7 @@ impl Choice {
             {
                 let reason = "the connections of `hosts` do not pass the harness".to_owned();
                 return (nodes > 1).then_some(UntestedFault {
+                    no_time: false,
                     kind,
                     possible: false,
                     partial: false,
@@ -76,7 +77,7 @@ impl Choice {
             let fits = is_applicable(kind, system, nodes)
                 && programs::supports(kind, system).is_ok()
                 && (system.kind.is_program() || Capabilities::SIMULATION.supports(kind, false).is_ok());
-            fits.then_some(UntestedFault { kind, possible: false, partial: false, reason })
+            fits.then_some(UntestedFault { possible: false, ..UntestedFault::new(kind, reason) })
         };
         self.wanted.iter().filter_map(impossible).collect()
     }

@@ -8,6 +8,21 @@ use super::{Nemesis, Plan, PlanError};
 use crate::nemesis::selectable_trials;
 
 impl Plan {
+    /// Whether this is a test of a program whose trials are known before the run.
+    pub(crate) fn has_named_trials(&self) -> bool {
+        self.system.kind.is_program() && self.nemesis.closed_loop().is_some_and(|random| !random.search)
+    }
+
+    /// The names of the trials that were selected. Empty if all run.
+    pub(crate) fn selected_trials(&self) -> &[String] {
+        self.nemesis.closed_loop().map_or(&[], |random| &random.only)
+    }
+
+    /// Whether `--only` can select the trial with this name.
+    pub(crate) fn can_select(&self, name: &str) -> bool {
+        self.clone().select_trials(&[name.to_owned()]).is_ok_and(|plan| plan.selected_trials() == [name])
+    }
+
     /// Keeps the trials that match one of the patterns, or all if there is no pattern.
     ///
     /// Fails if the plan times its own faults, or if a pattern matches no trial. That error lists the trials.

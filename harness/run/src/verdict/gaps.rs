@@ -25,6 +25,10 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
+    // A run that lacks some of its trials cannot give every kind an effect. The verdict lists those kinds.
+    for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
+        fault.idle |= record.ended == Ended::Budget || guarantees.is_selection && fault.injected > 0;
+    }
     let faults = || record.coverage.values();
     let all_idle = !guarantees.may_avoid_faults
         && faults().any(|fault| fault.idle)
@@ -76,7 +80,7 @@ pub(crate) fn untested_data(
     }
     let reason =
         format!("data outside a node's disk is never lost, so it was not tested: {}", signs.join("; "));
-    (!signs.is_empty()).then_some(UntestedFault { kind, possible: true, partial: true, reason })
+    (!signs.is_empty()).then_some(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) })
 }
 
 fn too_little_work(record: &Record) -> Option<String> {

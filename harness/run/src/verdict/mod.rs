@@ -31,7 +31,7 @@ use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
 pub(crate) use gaps::untested_data;
-pub(crate) use known::{Evidence, MAX_MATCHED, Triage};
+pub(crate) use known::{Evidence, MAX_MATCHED, Triage, add_run};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
 
 /// The row for the violations that only the repetition of a run has shown.
@@ -45,6 +45,8 @@ pub(crate) struct Guarantees {
     pub(crate) is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
     pub(crate) may_avoid_faults: bool,
+    /// Whether the run has only some trials of its test, so that a kind of fault may hit only idle services.
+    pub(crate) is_selection: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
     /// How long the system may need to recover from a fault and to settle.
@@ -56,6 +58,7 @@ impl Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
             may_avoid_faults: matches!(plan.system.kind, crate::SystemKind::Maelstrom),
+            is_selection: !plan.selected_trials().is_empty(),
             availability: None,
             recovery_time: plan.system.recovery.timeout + plan.system.settle,
         }

@@ -26,6 +26,7 @@ pub(crate) fn table(
         services: roles.iter().map(|(role, _)| role.name.clone()).collect(),
         faults: plan.kinds().into_iter().filter(|kind| kind.is_outage()).collect(),
         cells: Vec::new(),
+        observed: record.observed.clone(),
         connections: connections.iter().map(connection).collect(),
     };
     let faults: Vec<&InjectedFault> = record.faults.iter().filter(|fault| fault.kind.is_outage()).collect();
@@ -36,7 +37,8 @@ pub(crate) fn table(
         busy_until = busy_until.max(fault.until);
         let own = findings.iter().filter(|finding| finding.fault == Some(fault.id));
         let status = own.map(RunFinding::status).max().unwrap_or_default();
-        if !is_alone && status == Status::Valid {
+        let is_in_first_start = fault.from < record.totals.start;
+        if (!is_alone || is_in_first_start) && status == Status::Valid {
             continue;
         }
         let recovery = Recovery::after(fault.id, &record.recoveries);

@@ -1,12 +1,14 @@
 //! Gives each trial of a closed loop its result.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::Time;
 use rashomon_results::measurement::Recovery;
+use rashomon_results::services::Observed;
 use rashomon_results::trials::{TrialResult, TrialStatus};
-use rashomon_results::{RunFinding, Status};
+use rashomon_results::{Ended, RunFinding, Status};
 
 use super::InjectedFault;
 use super::services::longest_outage;
@@ -34,6 +36,7 @@ impl TrialSpan {
         faults: &[InjectedFault],
         outages: Option<&[Range<Time>]>,
         recoveries: &[Recovery],
+        observed: &BTreeMap<String, Observed>,
     ) -> TrialResult {
         let own: Vec<&InjectedFault> =
             faults.iter().filter(|fault| (self.from..self.until).contains(&fault.from)).collect();
@@ -43,19 +46,28 @@ impl TrialSpan {
         let outage = outages.map(|all| longest_outage(all, start..self.until, recoveries.last().copied()));
         let has_effect = outage > Some(Duration::ZERO)
             || own.iter().any(|fault| fault.took_effect || fault.kind.ends_process());
+        // A partition between two services hits both, and shows as little as the less observed one.
+        let observer_of = |fault: &&InjectedFault| {
+            let services = fault.services.iter().filter_map(|service| observed.get(service));
+            services.min().copied().unwrap_or(Observed::ByOthers)
+        };
+        let observer = own.iter().filter(|fault| fault.kind.is_outage()).map(observer_of).max();
+        let recovery = recoveries.into_iter().filter_map(Recovery::length).max();
         let (status, summary) = if !self.has_passed {
             (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
+        } else if observer == Some(Observed::No) {
+            (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
+        } else if has_effect && observer == Some(Observed::ByOwnHealthCheck) {
+            (TrialStatus::Passed, describe(None, recovery) + ", but only its own health check depends on it")
         } else if has_effect || self.is_quiet {
-            (TrialStatus::Passed, describe(outage, recoveries.into_iter().filter_map(Recovery::length).max()))
+            (TrialStatus::Passed, describe(outage, recovery))
         } else {
             (TrialStatus::Skipped, "no fault took effect".to_owned())
         };
         TrialResult {
-            name: self.name.clone(),
-            status,
-            summary,
             faults: own.iter().map(|fault| fault.id).collect(),
             duration: self.until.since(self.from).into(),
+            ..TrialResult::new(self.name.clone(), status, summary)
         }
     }
 }
@@ -72,7 +84,7 @@ fn describe(outage: Option<Duration>, recovery: Option<Duration>) -> String {
     outage.into_iter().chain(recovery).collect::<Vec<_>>().join(", ")
 }
 
-/// The results of all trials of a run. A finding belongs to the trial of the fault that it names. Without
+/// The results of all planned trials. A finding belongs to the trial of the fault that it names. Without
 /// one, it belongs to the trial that has not passed its check, if there is one.
 ///
 /// The observer gets the results that it has not seen during the run.
@@ -85,11 +97,11 @@ pub(crate) fn conclude(
     let outages = plan.has_clients().then_some(&record.outages[..]);
     let mut results = Vec::new();
     for span in &record.trials {
-        let mut result = span.result(&record.faults, outages, &record.recoveries);
+        let mut result = span.result(&record.faults, outages, &record.recoveries, &record.observed);
         let is_own =
             |finding: &&RunFinding| finding.fault.map_or(!span.has_passed, |id| result.faults.contains(&id));
         if let Some(finding) = findings.iter().rev().filter(is_own).max_by_key(|finding| finding.status()) {
-            result.summary = plan.system.names().apply(&finding.sentence);
+            result.summary = plan.system.names().apply(&finding.effect);
             result.status = match finding.status() {
                 Status::Invalid => TrialStatus::Failed,
                 Status::Known => TrialStatus::Known,
@@ -100,6 +112,20 @@ pub(crate) fn conclude(
             observer.event(&Event::Trial(&result));
         }
         results.push(result);
+    }
+    let advice = match record.ended {
+        Ended::Interrupted | Ended::Failed => record.ended.to_string(),
+        Ended::TimeLimit if findings.is_empty() => "a longer --time-limit runs them".to_owned(),
+        Ended::Budget => "a longer --budget runs them".to_owned(),
+        _ => "--keep-going runs them".to_owned(),
+    };
+    // The later runs of a search have the trials that this one has left.
+    if plan.has_named_trials() {
+        for name in &record.remaining_trials {
+            if results.iter().all(|result| result.name != *name) {
+                results.push(TrialResult::new(name.clone(), TrialStatus::NotRun, advice.clone()));
+            }
+        }
     }
     results
 }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 use rashomon_core::FaultKind;
 
+use crate::html::report::service_table;
+use crate::model::services::ServiceTable;
 use crate::model::untested;
 use crate::text::describe::{clean, counted};
 use crate::{Case, PointCoverage, SearchSpace, Status};
@@ -17,14 +19,13 @@ pub(super) fn section(cases: &[Case], spaces: &[SearchSpace]) -> Markup {
     html! {
         section #tested {
             h2 { "What was tested" }
-            p.soft { "Each cell counts the runs that reached a verdict, and in which the fault took effect." }
             @for (system, cases) in &systems { (table(system, cases, spaces)) }
         }
     }
 }
 
 fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
-    let untested = untested::of_cases(cases);
+    let untested = untested::of_cases(cases, &[]);
     let mut workloads: BTreeSet<&String> = cases.iter().flat_map(|case| &case.info.workload).collect();
     let mut faults: BTreeSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
     faults.extend(cases.iter().flat_map(|case| &case.faults.effective));
@@ -37,7 +38,13 @@ fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
     let row = |fault: &FaultKind| columns.iter().map(|cases| cell(*fault, cases)).collect();
     let rows: Vec<Vec<_>> = faults.iter().map(row).collect();
     let tested = rows.iter().flatten().filter(|cell| cell.is_ok()).count();
+    let services = ServiceTable::merged(cases.iter().map(|case| &case.services));
     html! {
+        @if let Some(headline) = services.headline() {
+            h3 { (clean(system, 60)) ": " (headline) }
+            (service_table(&services))
+            @for (label, text) in services.gaps() { p.soft { b { (label) } (clean(&text, 1000)) } }
+        }
         h3 {
             (clean(system, 60)) ": "
             @if faults.is_empty() { "no faults" }
@@ -58,6 +65,7 @@ fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
                 }
             }
         } }
+        p.soft { "Each cell counts the runs that reached a verdict, and in which the fault took effect." }
         @for (label, text) in untested::listed(&untested) { p.soft { b { (label) } (text) } }
         @let [files, messages] = cases.iter().map(|case| &case.points).collect::<PointCoverage>().split();
         (points(&files, &[FaultKind::Kill, FaultKind::PowerOff]))
@@ -92,6 +100,7 @@ fn cell(fault: FaultKind, cases: &[&Case]) -> Result<u64, &'static str> {
     let untested = cases.iter().flat_map(|case| &case.faults.untested).find(|other| other.kind == fault);
     match (effective().filter(|case| case.status != Status::Unknown).count(), untested) {
         (0, _) if effective().next().is_some() => Err("no verdict"),
+        (0, Some(fault)) if fault.no_time => Err("not tried"),
         (0, Some(fault)) if fault.possible => Err("no effect"),
         (0, Some(_)) => Err("not possible"),
         (0, None) => Err("not tried"),

@@ -38,3 +38,4 @@ pub use bug_report::BugReport;
 pub(crate) use page::{POLICY, STYLE};
 pub use page::{render, render_parts};
 pub use parts::Parts;
+pub(crate) use services::matrix as service_table;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use rashomon_core::{History, Op, Time};
+use rashomon_core::{History, Op, Time, Verdict};
 
 use super::data::{self, Data, Operations};
 use super::parts::Loaded;
@@ -15,9 +15,11 @@ use super::{
 use crate::model::faults;
 use crate::model::measurement::Metric;
 use crate::model::plan::PlanView;
+use crate::model::trials::{self, TrialResult};
+use crate::model::verdict::{checks, is_statistic};
 use crate::store::{RunFolder, StoreError, document};
 use crate::text::describe;
-use crate::{RunInfo, RunVerdict, SeededBug, SeenControl, Status, Totals};
+use crate::{Note, RunInfo, RunVerdict, SeededBug, SeenControl, Status, Totals};
 
 pub(crate) const STYLE: &str = include_str!("page.css");
 const SCRIPTS: [&str; 8] = [
@@ -40,6 +42,8 @@ const LOG_BUDGET: usize = 800_000;
 
 /// Maximum number of problems and notes listed.
 const LINES: usize = 30;
+/// Maximum number of trials listed.
+const MAX_TRIALS: usize = 1000;
 
 /// The page of a run on disk. It lists files that are missing or cannot be read.
 pub fn render(run: &RunFolder) -> Result<String, StoreError> {
@@ -123,7 +127,7 @@ fn page(parts: &Parts<'_>) -> String {
                     (recovery::section(parts, &spans))
                     (calls::section(parts, &spans))
                     (services::section(parts))
-                    (notes(parts))
+                    (details(parts))
                     (crashes::section(parts))
                     (levels::section(parts))
                     (spacetime::section(parts, &spans))
@@ -197,6 +201,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                         Some(verdict) if let Some(finding) = verdict.story() => p.summary { (with_code(&finding.sentence)) },
                         Some(verdict) => p.summary {
                             @if let Some(class) = verdict.class { (class) ": " }
+                            @else if let Some(services) = verdict.services.headline() { (services) ": " }
                             (describe::clean(&verdict.summary, 600))
                         },
                         None => p.summary { "The run has no verdict. The page shows what was recorded." },
@@ -218,11 +223,16 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
             }
             (missing(parts, operations))
             @if let Some(verdict) = parts.verdict {
-                (findings(verdict))
+                (services::matrix(&verdict.services))
+                (trial_list(&verdict.trials))
                 (limits(verdict))
-                (checkers(verdict))
-                (errors(verdict))
-                (statistics(&verdict.totals, Some(&verdict.ended.to_string())))
+                (notes(verdict.notes.iter().filter(|note| note.kind.is_in_summary(verdict.status))))
+                (findings(verdict))
+                // The headline of a program's finding has said what its checker would.
+                @if verdict.story().is_none() { (checkers(verdict, checks(&verdict.checkers))) }
+                @if let Some(command) = verdict.trial_command().or(verdict.info.command.as_deref()) {
+                    div.command { code { (describe::clean(command, 4096)) } button type="button" data-copy { "Copy" } }
+                }
             } @else {
                 (statistics(&Totals::of(parts.history), None))
             }
@@ -273,6 +283,7 @@ fn findings(verdict: &RunVerdict) -> Markup {
         @for finding in &verdict.findings {
             div.note {
                 h3 { (finding.label()) ": " (describe::clean(&finding.signature, 300)) }
+                @if let Some(run) = &finding.run { p { (with_code(&finding.sentence)) " (" (link_to_run(run)) ")" } }
                 @if let Some(entry) = &finding.known { p { (entry.reason_line()) } }
                 @if let Some(entry) = &finding.entry {
                     details { summary { "To accept it, add this to the system file" } pre { (entry) } }
@@ -295,23 +306,55 @@ fn limits(verdict: &RunVerdict) -> Markup {
         @if !measured.is_empty() {
             div.note { p { b { "Measured for reads and writes separately: " } (measured.join(", ")) } }
         }
-        @for (label, text) in crate::model::untested::listed(&verdict.untested_faults) {
+        @for (label, text) in verdict.gaps() {
             div.note { p { b { (label[..1].to_uppercase()) (label[1..]) } (text) } }
         }
     }
 }
 
-fn notes(parts: &Parts<'_>) -> Markup {
+/// The counts of the trials, which open into their list.
+fn trial_list(all: &[TrialResult]) -> Markup {
     html! {
-        @if let Some(verdict) = parts.verdict && !verdict.notes.is_empty() {
+        @if let Some(tally) = trials::tally(all) {
+            details #trials {
+                summary { b { "Trials: " } (describe::clean(&tally, 300)) }
+                div.wide { table { @for trial in all.iter().take(MAX_TRIALS) { tr {
+                    td { b { (trial.status.mark()) } }
+                    td { (describe::clean(&trial.name, 80)) }
+                    td { (with_code(&trial.summary)) }
+                    td { @if let Some(run) = &trial.run { (link_to_run(run)) } }
+                } } } }
+            }
+        }
+    }
+}
+
+/// A link to the report of another cluster of the same test, whose folder is beside this one.
+fn link_to_run(folder: &str) -> Markup {
+    html! { a href={ "../" (folder.rsplit('/').next().unwrap_or_default()) "/report.html" } { "its report" } }
+}
+
+/// The statistics and the routine notes.
+fn details(parts: &Parts<'_>) -> Markup {
+    html! {
+        @if let Some(verdict) = parts.verdict {
             section #notes {
-                h2 { "Notes" }
-                @for note in verdict.notes.iter().take(LINES) {
-                    div.note {
-                        p { (describe::clean(&note.text, 1000)) }
-                        @if !note.excerpt.is_empty() { pre { (describe::lines(&note.excerpt.join("\n"), 4000)) } }
-                    }
-                }
+                h2 { "Statistics and notes" }
+                (checkers(verdict, verdict.checkers.iter().filter(|row| is_statistic(row) || verdict.story().is_some())))
+                (errors(verdict))
+                (statistics(&verdict.totals, Some(&verdict.ended.to_string())))
+                (notes(verdict.notes.iter().filter(|note| !note.kind.is_in_summary(verdict.status))))
+            }
+        }
+    }
+}
+
+fn notes<'a>(notes: impl Iterator<Item = &'a Note>) -> Markup {
+    html! {
+        @for note in notes.take(LINES) {
+            div.note {
+                p { (with_code(&note.text)) }
+                @if !note.excerpt.is_empty() { pre { (describe::lines(&note.excerpt.join("\n"), 4000)) } }
             }
         }
     }
@@ -383,12 +426,12 @@ fn list(lines: &[String]) -> Markup {
     }
 }
 
-fn checkers(verdict: &RunVerdict) -> Markup {
+fn checkers<'a>(verdict: &RunVerdict, rows: impl Iterator<Item = &'a Verdict>) -> Markup {
     html! {
         ul.checkers {
-            @for checker in verdict.checkers.iter().take(LINES) {
+            @for checker in rows.take(LINES) {
                 li {
-                    (mark(verdict.status_of(checker)))
+                    @if is_statistic(checker) { span {} } @else { (mark(verdict.status_of(checker))) }
                     span.name { (describe::clean(&checker.checker, 60)) }
                     span.summary-line {
                         (describe::short_summary(checker, &verdict.noun()))

@@ -22,7 +22,7 @@ const MAX: usize = 40;
 
 pub(super) fn table<'a>(parts: &Parts<'a>) -> Option<&'a ServiceTable> {
     let table = &parts.verdict?.services;
-    (!table.faults.is_empty() || table.services.len() > 1).then_some(table)
+    (table.services.len() > 1).then_some(table)
 }
 
 pub(super) fn section(parts: &Parts<'_>) -> Markup {
@@ -30,13 +30,6 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
     html! {
         section #services {
             h2 { "Services" }
-            @if !table.faults.is_empty() {
-                p.lead { "Each cell has " (LEGEND) ", at their worst." }
-                div.wide { table.matrix {
-                    thead { tr { th { "service" } @for fault in &table.faults { th { (fault) } } } }
-                    tbody { @for service in table.services.iter().take(MAX) { (row(table, service)) } }
-                } }
-            }
             @if table.connections.is_empty() {
                 p.empty { "No TCP connection was observed. That needs the tun fabric." }
             } @else {
@@ -47,13 +40,29 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
     }
 }
 
+/// The table of services against faults.
+pub(crate) fn matrix(table: &ServiceTable) -> Markup {
+    html! {
+        @if !table.faults.is_empty() {
+            div.wide { table.matrix {
+                thead { tr { th { "service" } @for fault in &table.faults { th { (fault) } } } }
+                tbody { @for service in table.row_names().take(MAX) { (row(table, service)) } }
+            } }
+            p.hint { "Each cell has " (LEGEND) ", at their worst." }
+        }
+    }
+}
+
 fn row(table: &ServiceTable, service: &str) -> Markup {
     html! {
         tr {
             th scope="row" { (describe::clean(service, 40)) }
             @for fault in &table.faults {
                 @let cell = table.cell(service, *fault);
-                @let class = cell.map_or("none".to_owned(), |cell| cell.status.to_string());
+                @let class = match cell {
+                    Some(cell) if !table.is_unobserved(service) => cell.status.to_string(),
+                    _ => "none".to_owned(),
+                };
                 td class=(class) title=[cell.map(|cell| describe::counted(cell.tries, "fault", "faults"))] {
                     (table.text(service, *fault))
                 }

@@ -1,6 +1,7 @@
 //! The verdict on a run as a whole.
 
 mod coverage;
+mod notes;
 mod totals;
 
 use std::time::{Duration, SystemTime};
@@ -16,6 +17,7 @@ use crate::model::trials::TrialResult;
 use crate::text::describe;
 use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
+pub use notes::{Note, NoteKind};
 pub use totals::Totals;
 
 /// The verdict on a run: the worst of its checkers' verdicts, and no better than `unknown` if the run itself
@@ -125,69 +127,6 @@ pub struct UsedExcuse {
     pub count: u64,
 }
 
-/// A fact about a run that does not change its verdict.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
-    /// The machine-readable category.
-    pub kind: NoteKind,
-    /// The human-readable text.
-    pub text: String,
-    /// Lines of a log.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub excerpt: Vec<String>,
-}
-
-impl Note {
-    /// A note without an excerpt.
-    pub fn new(kind: NoteKind, text: String) -> Note {
-        Note { kind, text, excerpt: Vec::new() }
-    }
-}
-
-/// The category of a note.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NoteKind {
-    /// The system served clients for only a small part of the run.
-    LittleTested,
-    /// A fault was active while there was nothing to affect.
-    IdleFault,
-    /// Some nodes served no read before the first fault, so they are not required to serve final reads.
-    NodesDoNotServe,
-    /// Some services wrote no file, so a power failure had nothing to lose there.
-    Stateless,
-    /// A caller has not noticed that some of its connections are silent.
-    SilentConnections,
-    /// A node exited in an allowed way and was restarted.
-    Exits,
-    /// An inconclusive run was repeated without the suspected cause of its failure.
-    Experiment,
-    /// A known failure ended an earlier run, which this one continues.
-    Continued,
-    /// The file operations that a power failure before the first anomaly has lost.
-    LostOperations,
-    /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
-    SuspiciousLog,
-    /// The effect of an operational fault on a node, or why it had none.
-    FaultDetail,
-    /// The behaviour that closed-loop faults triggered, and how the leader was found.
-    Reached,
-    /// The behaviour that closed-loop faults failed to trigger.
-    NotReached,
-    /// Assertions of a program should have been true at some time, and were not.
-    NeverHeld,
-    /// Output of an SDK was malformed, or beyond a limit.
-    IgnoredOutput,
-    /// Lines of the script of a shell had errors.
-    SkippedLines,
-    /// Keys of a Compose file, or test templates of an image, had no effect.
-    IgnoredKeys,
-    /// What the workload `recovery` or the commands of `[tests]` have covered.
-    Scope,
-    /// The command `verify` passed only when it was repeated.
-    Repeated,
-}
-
 /// A container image that nodes of a run were started from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsedImage {
@@ -288,6 +227,8 @@ pub enum Ended {
     TimeLimit,
     /// The closed loop was done with its faults before the time limit.
     FaultsDone,
+    /// The budget of the search had no time for another trial.
+    Budget,
     /// A violation was found.
     Violation,
     /// The workload was complete.
@@ -309,6 +250,7 @@ impl std::fmt::Display for Ended {
         f.pad(match self {
             Ended::TimeLimit => "time limit reached",
             Ended::FaultsDone => "ended after its last fault",
+            Ended::Budget => "ended by the budget",
             Ended::Violation => "ended by the first violation",
             Ended::Complete => "workload complete",
             Ended::Shell => "end of the shell's commands",
@@ -408,6 +350,17 @@ impl RunVerdict {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
+    /// The command that runs only the first failed trial, if there is one.
+    pub(crate) fn trial_command(&self) -> Option<&str> {
+        let mut own = self.trials.iter().filter(|trial| trial.run.is_none() || trial.run == self.info.run);
+        own.find_map(|trial| trial.command.as_deref())
+    }
+
+    /// A label and a text for each thing that was not checked.
+    pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
+        [self.services.gaps(), crate::untested::listed(&self.untested_faults)].concat()
+    }
+
     /// The word for a key.
     pub(crate) fn noun(&self) -> String {
         describe::clean(self.noun.as_deref().unwrap_or(describe::KEY), 40)
@@ -427,6 +380,17 @@ impl RunVerdict {
         let is_shown = |problem: &&Problem| self.class.is_none() || problem.cause != Cause::Vacuous;
         self.problems.iter().filter(is_shown).map(|problem| problem.text.clone()).collect()
     }
+}
+
+/// Whether a row only describes the run. The word `valid` would claim a check.
+pub(crate) fn is_statistic(row: &Verdict) -> bool {
+    row.valid == Validity::Valid && ["stats", "availability", "efficiency"].contains(&row.checker.as_str())
+}
+
+/// The rows that check something, or all if there are only statistics.
+pub(crate) fn checks(rows: &[Verdict]) -> impl Iterator<Item = &Verdict> {
+    let has_checks = !rows.iter().all(is_statistic);
+    rows.iter().filter(move |row| !has_checks || !is_statistic(row))
 }
 
 fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, ended: Ended) -> Vec<Problem> {
@@ -460,6 +424,7 @@ fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, en
         }
         Ended::TimeLimit
         | Ended::FaultsDone
+        | Ended::Budget
         | Ended::Violation
         | Ended::Complete
         | Ended::Shell
@@ -478,7 +443,7 @@ fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem], noun: &s
     };
     let parts: Vec<&str> = match valid {
         Validity::Valid => {
-            let names: Vec<&str> = checkers.iter().map(|verdict| verdict.checker.as_str()).collect();
+            let names: Vec<&str> = checks(checkers).map(|verdict| verdict.checker.as_str()).collect();
             return format!("nothing wrong was found by {}", names.join(", "));
         }
         Validity::Invalid => {

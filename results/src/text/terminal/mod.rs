@@ -1,13 +1,18 @@
-//! Text for the terminal: the verdict of a run, and tables.
+//! Text for the terminal: the verdict of a run or of a suite, and tables.
 //!
-//! A verdict starts with `VALID`, `INVALID` or `UNKNOWN` and the subject of the run, or with the story of a
-//! program's finding. Then follow a line for each checker, the few operations of each anomaly with an
-//! explanation, the notes, the effects of the faults, the totals, and the command that repeats the run.
+//! A verdict fits one screen, and says each thing once: what happened, the evidence, what was not checked,
+//! and the next command. A verbose one adds every checker, all evidence and notes, and the statistics.
 
+mod run;
+mod suite;
+mod evidence;
+mod statistics;
+mod page;
 mod paint;
 mod table;
-mod text;
 
+pub(crate) use evidence::anomaly;
+pub use page::Style;
+pub use run::{Shown, render};
+pub use suite::render_suite;
 pub use table::{Align, Table, wrap};
-pub(crate) use text::anomaly;
-pub use text::{Shown, render, services};

@@ -112,17 +112,8 @@ impl<'a> Output<'a> {
         for note in &checked.notes {
             errln!("note: {note}");
         }
-        let shown = Shown {
-            verdict: &checked.verdict,
-            plan: None,
-            history: Some(&checked.history),
-            shrunk: None,
-            run: None,
-            report,
-            colour: terminal::has_colour(),
-            width: terminal::width(),
-        };
-        out!("{}", render(&shown));
+        let shown = Shown { history: Some(&checked.history), report, ..Shown::new(&checked.verdict) };
+        out!("{}", render(&shown, terminal::style()));
         if let Some(exhausted) = checked.exhausted {
             outln!("\n  {}", self.advice(exhausted));
         }

@@ -75,6 +75,7 @@ impl Observer for Messages {
             | Event::Injected(..)
             | Event::Healed(_)
             | Event::Trial(_)
+            | Event::FreshCluster
             | Event::Tick(_) => return,
             Event::Phase(phase) => return errln!("{}", phase.title()),
             Event::Violation(text) => format!("violation: {text}"),

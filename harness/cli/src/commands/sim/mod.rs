@@ -66,12 +66,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         let plan = &schedule.plan;
         let driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
-        let outcome = rashomon_run::scheduled(
-            &schedule,
-            &settings,
-            progress::observer(plan).as_mut(),
-            &driver.interrupted,
-        );
+        let outcome = rashomon_run::scheduled(&schedule, &settings, &mut NoObserver, &driver.interrupted);
         return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
     }
     let request = PlanRequest::read(&arguments.plan, None, Environment::Simulation)?;
@@ -94,7 +89,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
 fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     errln!("seed {}: {}", plan.seed.0, describe(plan));
     let command = plan::command("sim", plan, &arguments.plan);
-    let outcome = driver.run(plan, &command, progress::observer(plan).as_mut());
+    let outcome = driver.run(plan, &command, &mut NoObserver);
     let mut text = String::new();
     let outcome = match outcome {
         Ok(outcome) if outcome.verdict.valid == Validity::Invalid => {
@@ -177,14 +172,20 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
             Err(error) => return fail(Exit::Harness, &error),
         }
     }
-    let exit = conclude_suite(&suite, &arguments.output);
-    for run in kept.iter().filter(|_| !arguments.output.json) {
-        outln!();
-        if let Some(Ok(plan)) = run.outcome.verdict.info.seed.map(|seed| request.drawn(seed)) {
-            outln!("seed {}: {}", plan.seed.0, describe(&plan));
+    let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
+    if arguments.output.prints_each_run() {
+        for run in &kept {
+            outln!();
+            print(&run.outcome);
+            out!("{}", run.text);
         }
-        print(&run.outcome);
-        out!("{}", run.text);
+    } else if !arguments.output.json
+        && let Some((first, others)) = kept.split_first()
+    {
+        out!("{}", first.text);
+        for run in others {
+            outln!("  others  {}", run.outcome.folder.report_file().display());
+        }
     }
     exit
 }

@@ -176,10 +176,9 @@ fn an_error_with_status_200_leaves_the_outcome_unknown() {
     ok(&read(&reply(200, r#"{"value":3,"error":"none"}"#)), &json!({"type": "read_ok", "value": 3}));
 }
 
-#[test]
-fn any_status_accepts_no_error_with_status_200_after_a_success() {
-    let replies = [GRAPHQL_ERROR, "{}", GRAPHQL_ERROR].map(|body| reply(200, body));
-    let (port, _) = listen(vec![(replies.into(), End::Close)]);
+/// The clients of the workload `recovery`, whose server gives these replies on one connection.
+fn page_clients(replies: Vec<String>) -> (TestClients, JoinHandle<Vec<String>>) {
+    let (port, requests) = listen(vec![(replies, End::Close)]);
     let program = parse(&format!(
         r#"
         name = "web"
@@ -189,7 +188,49 @@ fn any_status_accepts_no_error_with_status_200_after_a_success() {
         "#
     ));
     let addresses = BTreeMap::from([(NodeId(1), Ipv4Addr::LOCALHOST)]);
-    let mut clients = TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]);
+    (TestClients::patient(vec![of_program(&program.unwrap(), &addresses).unwrap()]), requests)
+}
+
+fn redirect(location: &str) -> String {
+    format!(
+        "HTTP/1.1 302 Found\r\nLocation: {location}\r\nSet-Cookie: a=b; Path=/\r\nContent-Length: 0\r\n\r\n"
+    )
+}
+
+#[test]
+fn any_status_follows_redirects_within_the_system() {
+    let (port, other) = listen(vec![(vec![reply(200, "<title>\n Set up &amp; go</title>")], End::Close)]);
+    let url = format!("http://n1:{port}/install");
+    let replies =
+        vec![redirect("http://example.com/"), redirect("start"), redirect(&format!("{url}?step=1"))];
+    let (mut clients, requests) = page_clients(replies);
+    let mut get = || clients.request(1, &json!({"type": "home"}));
+    ok(&get(), &json!({"type": "home_ok", "status": 302, "location": "http://example.com/"}));
+    ok(&get(), &json!({"type": "home_ok", "status": 200, "url": url, "title": "Set up & go"}));
+    assert!(requests.join().unwrap()[2].starts_with("GET /start "));
+    let last = &other.join().unwrap()[0];
+    assert!(last.starts_with("GET /install?step=1 ") && last.contains("cookie: a=b\r"), "{last}");
+}
+
+#[test]
+fn any_status_accepts_no_new_redirect_and_no_error_behind_one() {
+    let (mut clients, _) = page_clients(vec![
+        reply(200, ""),
+        redirect("/sorry"),
+        reply(200, ""),
+        redirect("/a"),
+        reply(500, ""),
+    ]);
+    let mut get = || clients.request(1, &json!({"type": "home"}));
+    ok(&get(), &json!({"type": "home_ok", "status": 200}));
+    info(&get(), "/sorry, unlike before");
+    info(&get(), "500");
+}
+
+#[test]
+fn any_status_accepts_no_error_with_status_200_after_a_success() {
+    let (mut clients, _) =
+        page_clients([GRAPHQL_ERROR, "{}", GRAPHQL_ERROR].map(|body| reply(200, body)).into());
     let home = json!({"type": "home"});
     for _ in 0..2 {
         ok(&clients.request(1, &home), &json!({"type": "home_ok", "status": 200}));

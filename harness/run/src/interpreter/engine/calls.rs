@@ -160,6 +160,10 @@ impl Interpreter<'_> {
         self.baseline.writes.observe(completed);
         if self.plan.system.kind.is_program() {
             self.outages.observe(completed);
+            self.observe_absence_in_request(completed);
+        }
+        if answered.is_some() && self.faults.active.is_empty() && open.invoked >= self.faults.changed {
+            self.pacing.observe_answer(completed);
         }
         self.sample_request(completed);
         if self.last_ok.is_none() {

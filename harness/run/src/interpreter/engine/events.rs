@@ -9,6 +9,7 @@ use rashomon_core::{
 use rashomon_results::Ended;
 
 use super::Interpreter;
+use super::absence::Source;
 use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, TICK, Watcher};
 use crate::nemesis::{ClosedLoop, FaultCommand};
@@ -52,6 +53,9 @@ impl Interpreter<'_> {
             let leader = self.observation.observe_traffic(now, &self.faults, self.world);
             self.set_leader(leader);
             self.observe_return(now);
+            if self.has_unnoticed_absence() && self.meter.is_none() {
+                self.world.check_health();
+            }
             if let Some(monitor) = &self.reporter.monitor {
                 monitor.set_nodes(&self.world.process_ids());
             }
@@ -86,6 +90,7 @@ impl Interpreter<'_> {
 
     pub(super) fn carry_out(&mut self, command: FaultCommand) -> Fallible {
         if let FaultCommand::Inject { id, .. } = command {
+            self.observe_absence(id);
             self.observe_injection(id)?;
         }
         let measured = self.meter.is_some().then(|| command.clone());
@@ -157,7 +162,10 @@ impl Interpreter<'_> {
                 self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
             }
             WorldEvent::Retried { process, reason } => self.pool.record_hidden_error(process, reason),
-            WorldEvent::Health { node, started, result } => self.sample_health(node, started, result),
+            WorldEvent::Health { node, started, result } => {
+                self.add_absence_sample(Source::Health(node), started..self.now(), result.is_err());
+                self.sample_health(node, started, result);
+            }
             WorldEvent::NotReady { node, report } => {
                 let (timeout, text) =
                     (self.baseline.recovery_timeout, format!("after a restart, {node} {report}"));

@@ -364,11 +364,6 @@ impl<'a> Interpreter<'a> {
         self.world
     }
 
-    /// How many messages each link has delivered so far.
-    pub(crate) fn delivered(&mut self) -> Vec<(rashomon_core::Link, u64)> {
-        self.world.delivered()
-    }
-
     pub(crate) fn workload(&self) -> &dyn Workload {
         &**self.workload.inner()
     }

@@ -5,8 +5,10 @@ mod phases;
 mod calls;
 mod events;
 mod backoff;
+mod pacing;
 mod recovery;
 mod services;
+mod absence;
 mod suite;
 mod trials;
 
@@ -31,6 +33,7 @@ use super::observation::outages::Outages;
 use super::record::HistoryLog;
 use super::record::reporter::Reporter;
 use super::{Load, Monitor, Sink};
+use crate::TimeBudget;
 use crate::nemesis::{FaultScheduler, Timeouts};
 use crate::plan::Plan;
 use crate::progress::Observer;
@@ -54,6 +57,8 @@ pub struct Interpreter<'a> {
     baseline: Baseline,
     recovery: recovery::RecoveryState,
     outages: Outages,
+    absence: absence::Absence,
+    pacing: pacing::Pacing,
     suite: suite::Suite,
     observation: ExternalView,
     events: SeenEvents,
@@ -114,6 +119,8 @@ impl<'a> Interpreter<'a> {
             invariants: Invariants::new(invariants, plan.system.controls),
             recovery: recovery::RecoveryState::default(),
             outages: Outages::default(),
+            absence: absence::Absence::default(),
+            pacing: pacing::Pacing::default(),
             suite: suite::Suite::default(),
             observation: ExternalView::new(plan),
             events: SeenEvents::default(),
@@ -135,6 +142,13 @@ impl<'a> Interpreter<'a> {
     /// Records the measured delay with each missed deadline. This is for runs in real time.
     pub(crate) fn with_monitor(mut self, monitor: Option<Monitor>) -> Interpreter<'a> {
         self.reporter.monitor = monitor;
+        self
+    }
+
+    /// Begins only the trials that fit into this budget.
+    pub(crate) fn with_budget(mut self, budget: TimeBudget) -> Interpreter<'a> {
+        self.pacing.budget = budget;
+        self.pacing.first_start = self.world.now().since(Time::ZERO);
         self
     }
 

@@ -39,9 +39,10 @@ impl Interpreter<'_> {
     pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
         self.is_by_hand = shell.is_some();
         let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
-        // A failure of the harness may have left it open.
+        // A failure of the harness may have left a trial open.
         self.end_trial(false);
         self.report_repetitions();
+        self.reporter.record.observed = self.observed_services();
         let record = &mut self.reporter.record;
         if let Some(error) = &failure {
             let text = format!("the harness could not go on: {error}");
@@ -49,8 +50,9 @@ impl Interpreter<'_> {
             record.ended = Ended::Failed;
         }
         if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
-            record.ended = Ended::FaultsDone;
+            record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
+        record.remaining_trials = self.faults.scheduler.remaining_trials();
         record.silent = self.world.silent_connections();
         record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
         record.totals.leader_changes = self.faults.leader_changes();
@@ -145,7 +147,8 @@ impl Interpreter<'_> {
         let start = self.plan.system.kind.program().map(|program| program.start_timeout);
         self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
-        while let Some(crash) = starts.next(self.world.now(), &mut self.faults.scheduler) {
+        let at_most = self.pacing.time_for_first_starts();
+        while let Some(crash) = starts.next(self.world.now(), at_most, &mut self.faults.scheduler) {
             self.faults.breakpoints.replace(vec![crash.attempt.breakpoint.clone()], self.world)?;
             let source = self.repeat_first_start()?;
             let disruption = source.and_then(|source| starts.resolve(&crash, source, &self.world.running()));
@@ -203,6 +206,7 @@ impl Interpreter<'_> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
+        self.begin_observing_services();
         self.gather_baseline()?;
         self.world.end_warm_up().map_err(InterpreterError::from)?;
         let usage = self.prepare_measurement()?;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Time};
+use rashomon_results::{Note, NoteKind};
 
 use super::Interpreter;
-use crate::interpreter::Step;
+use crate::interpreter::{Report, Step};
 use crate::nemesis::ClosedLoop;
 
 impl Interpreter<'_> {
@@ -50,12 +51,24 @@ impl Interpreter<'_> {
 
     /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the
     /// final reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
+    ///
+    /// The budget ends this wait, unless work may still be under way that no backlog shows.
     pub(super) fn await_silent_connections(&mut self) -> Step {
+        let may_have_work =
+            !self.plan.system.settle.is_zero() && self.workload.inner_mut().backlog().is_none();
         while !self.reporter.observer.has_violation()
             && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
             && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
             && self.world.now() < silent.since + self.baseline.recovery_timeout
         {
+            if !may_have_work && !self.has_time_to_wait() {
+                let text = format!(
+                    "no time to see whether {} ever notices its silent connection to {}; raise the --budget",
+                    silent.link.from, silent.link.to
+                );
+                self.report(Report::Note(Note::new(NoteKind::SilentConnections, text)));
+                break;
+            }
             self.wait(Duration::from_millis(250))?;
         }
         Ok(())

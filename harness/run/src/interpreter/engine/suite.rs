@@ -53,6 +53,8 @@ pub(super) struct Suite {
     is_failing: bool,
     /// Whether that failure is only that `verify` got no reply.
     pub(super) has_skipped_tests: bool,
+    /// How long `verify` took when it last passed.
+    pub(super) verify_time: Duration,
 }
 
 /// How a command ended, with the failed tests and the last lines of its output.
@@ -105,6 +107,7 @@ impl<'a> Interpreter<'a> {
                 "without `verify`, only crashes, restarts and assertions were checked, and no reply or data",
             );
         }
+        self.measure_idle_traffic()?;
         if self.is_by_hand { Ok(()) } else { self.resume_load() }
     }
 
@@ -278,6 +281,7 @@ impl<'a> Interpreter<'a> {
     fn start_test(&mut self, command: TestCommand) -> Fallible {
         self.suite.running = Some((command, self.pool.new_process()));
         self.suite.started = (self.now(), self.world.replies_to_clients());
+        self.begin_counting_packets();
         self.record_test(Kind::Invoke, None)?;
         Ok(self.world.start_test(command)?)
     }
@@ -316,6 +320,13 @@ impl<'a> Interpreter<'a> {
             self.suite.last_load = self.suite.started.0;
         }
         let is_ok = result.is_ok() || command == Load && has_reply;
+        let time = self.now().since(self.suite.started.0);
+        if is_ok && command == Verify {
+            self.suite.verify_time = time;
+        }
+        if is_ok && (command == Verify || self.faults.changed == Time::ZERO) {
+            self.observe_test_traffic(command, time);
+        }
         let end = result.as_ref().err().map(|failure| failure.ending.as_str());
         self.record_test(if is_ok { Kind::Ok } else { Kind::Info }, end)?;
         self.suite.running = None;

@@ -26,6 +26,7 @@ impl Interpreter<'_> {
     /// Ends the current trial, if any. One that has not passed is reported later, with its finding.
     pub(super) fn end_trial(&mut self, has_passed: bool) {
         let latest = self.current_recovery();
+        let observed = self.observed_services();
         let record = &mut self.reporter.record;
         let Some(span) = record.trials.last_mut().filter(|span| span.until == Time::MAX) else { return };
         span.until = self.world.now();
@@ -34,7 +35,8 @@ impl Interpreter<'_> {
             let earlier = record.recoveries.iter().filter(|recovery| recovery.healed >= span.from);
             let recoveries: Vec<_> = earlier.cloned().chain(latest).collect();
             let outages = self.plan.has_clients().then_some(&self.outages.ended[..]);
-            self.reporter.observer.event(&Event::Trial(&span.result(&record.faults, outages, &recoveries)));
+            let result = span.result(&record.faults, outages, &recoveries, &observed);
+            self.reporter.observer.event(&Event::Trial(&result));
         }
     }
 }

@@ -42,7 +42,13 @@ impl<'a> FirstStarts<'a> {
         FirstStarts { plan, cluster, rng: plan.seed.split("first-start").rng(), planned: 0, end: None }
     }
 
-    pub(crate) fn next(&mut self, now: Time, scheduler: &mut FaultScheduler) -> Option<Crash> {
+    /// The next crash. A search ends `at_most` this long after its first one.
+    pub(crate) fn next(
+        &mut self,
+        now: Time,
+        at_most: Duration,
+        scheduler: &mut FaultScheduler,
+    ) -> Option<Crash> {
         if let Some((id, fault, point)) =
             self.plan.nemesis.first_start_crashes().into_iter().nth(self.planned)
         {
@@ -52,7 +58,7 @@ impl<'a> FirstStarts<'a> {
         }
         let search = scheduler.crash_search()?;
         let time = SEARCH_TIME * if search.is_new_to_first_start() { 2 } else { 1 };
-        if now >= *self.end.get_or_insert(now + time.min(self.plan.time_limit / 4)) {
+        if now >= *self.end.get_or_insert(now + time.min(self.plan.time_limit / 4).min(at_most)) {
             return None;
         }
         let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;

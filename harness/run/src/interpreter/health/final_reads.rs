@@ -15,8 +15,10 @@ use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, se
 const RETRY: Duration = Duration::from_millis(100);
 /// Time limit for successful reads, in recovery timeouts per key. A queue may never become empty.
 const MAX_TIMEOUTS: u32 = 10;
+/// A node gets another client for every so many reads. A few reads keep the order of the workload.
+const READS_PER_CLIENT: usize = 16;
 
-/// The final reads through one node.
+/// The final reads of one client, through one node.
 struct Reader {
     left: VecDeque<Invocation>,
     /// The node that it reads through, and the node to ask first.
@@ -34,8 +36,8 @@ struct Reader {
     behind: Option<Time>,
 }
 
-/// Reads every key through every node that serves it and was not `killed`, with one new process for each
-/// node. Returns how many reads succeeded.
+/// Reads every key through every node that serves it and was not `killed`, with new processes. Returns how
+/// many reads succeeded.
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
     let mut readers = readers(run, killed);
     let (start, timeout) = (run.calm_from(), run.baseline().recovery_timeout);
@@ -96,19 +98,37 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     if missing > 0 { Err(Halt::Reported) } else { Ok(done) }
 }
 
-/// A reader for each node that serves final reads, by its thread.
+/// How many final reads the run would need if it ended now.
+pub(crate) fn count_final_reads(run: &Interpreter<'_>) -> usize {
+    reads_by_node(run).values().map(Vec::len).sum::<usize>() * run.plan().system.recovery.passes
+}
+
+/// The final reads of each node that serves some.
+fn reads_by_node(run: &Interpreter<'_>) -> BTreeMap<NodeId, Vec<Invocation>> {
+    let mut by_node = BTreeMap::<_, Vec<_>>::new();
+    for read in run.workload().final_reads() {
+        for node in serving(run.roles(), &run.workload().request(&read).body).iter().copied() {
+            by_node.entry(node).or_default().push(read.clone());
+        }
+    }
+    by_node
+}
+
+/// The readers, by their threads. A program gets up to as many as it had clients, since it is known to bear
+/// that load.
 fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Reader> {
-    let reads = vec![run.workload().final_reads(); run.plan().system.recovery.passes].concat();
+    let plan = run.plan();
+    let mut by_node = reads_by_node(run);
+    by_node.retain(|node, _| !killed.contains(node));
+    let max_clients = if plan.system.kind.is_program() { plan.concurrency / by_node.len().max(1) } else { 1 };
     let (now, mut readers) = (run.now(), BTreeMap::new());
     let timeout = run.baseline().recovery_timeout;
     // With very many keys, reads go on long after the timeout. A single key may then need a failover.
     let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
-    let nodes: Vec<NodeId> = run.nodes().iter().copied().filter(|node| !killed.contains(node)).collect();
-    for node in nodes {
-        let is_served =
-            |read: &&Invocation| serving(run.roles(), &run.workload().request(read).body).contains(&node);
-        let left: VecDeque<Invocation> = reads.iter().filter(is_served).cloned().collect();
-        if !left.is_empty() {
+    for (node, reads) in by_node {
+        let clients = (reads.len() / READS_PER_CLIENT).min(max_clients).max(1);
+        for share in reads.chunks(reads.len().div_ceil(clients)) {
+            let left = vec![share; plan.system.recovery.passes].concat().into();
             let fallback = run.baseline().fallback(node);
             let mut timeline = Timeline::new(run.calm_from(), limits);
             timeline.require(Signal::FinalReads(node), Tally::default());

@@ -20,7 +20,7 @@ use rashomon_core::{Cause, Fallback, NodeId, Op, Recovery, Time, Value};
 use super::record::failure::node_of;
 use super::{Failure, Halt, Interpreter, Load, Report, Step, TICK, names};
 use crate::plan::Plan;
-pub(super) use final_reads::final_reads;
+pub(super) use final_reads::{count_final_reads, final_reads};
 use selectors::Selectors;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 use writes::Writes;

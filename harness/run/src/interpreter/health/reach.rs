@@ -1,6 +1,6 @@
-//! The warm-up of the workload `recovery`. It finds out how much of a system the requests test.
+//! The warm-up of the workload `recovery`. It shows the user which pages the requests reach.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, TestCommand, Value};
@@ -11,51 +11,19 @@ use super::evidence;
 use super::warm_up::await_open;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
 
-/// How often each request is sent. A service that gets fewer packets meanwhile is not needed for them.
-const ROUNDS: u64 = 12;
-
-/// Waits until every request succeeds, and notes the replies and the services that they do not reach.
+/// Waits until every request succeeds, and notes the replies.
 pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step {
     let (requests, mut described) = (run.workload().final_reads(), Vec::new());
     let thread = run.new_client(run.nodes()[0]);
     for request in &requests {
-        let status = await_reply(run, thread, request)?["status"].as_u64();
+        let reply = await_reply(run, thread, request)?;
         let node = serving(run.roles(), &run.workload().request(request).body)[0];
         let host = run.roles().of(node).map_or("", |role| &role.name);
         let port = used_ports(run, host);
-        let status = status.map(|status| format!(" (status {status})")).unwrap_or_default();
-        described.push(format!("`{}`{status}", program.describe_at(&request.f, host, &port)));
+        let url = program.describe_at(&request.f, host, &port);
+        described.push(format!("`{url}`{}", describe_reply(&reply)));
     }
-    let before: BTreeMap<_, _> = run.delivered().into_iter().collect();
-    for request in (0..ROUNDS).flat_map(|_| &requests) {
-        await_reply(run, thread, request)?;
-    }
-    let (after, opened) = (run.delivered(), run.world().connections());
-    let role = |node: NodeId| run.roles().of(node).map(|role| role.name.as_str());
-    let mut packets = BTreeMap::<_, u64>::new();
-    for (link, count) in after.iter().filter(|(link, _)| opened.iter().any(|(own, _)| own == link)) {
-        *packets.entry((role(link.from), role(link.to))).or_default() +=
-            count - before.get(link).unwrap_or(&0);
-    }
-    packets.retain(|_, count| *count >= ROUNDS);
-    // The clients have no role.
-    let mut reached = BTreeSet::from([None]);
-    while let Some((_, to)) =
-        packets.keys().find(|(from, to)| reached.contains(from) && !reached.contains(to))
-    {
-        reached.insert(*to);
-    }
-    let targets = program.roles.iter().filter(|role| role.faults && !role.clients && !opened.is_empty());
-    let others: Vec<&str> =
-        targets.map(|role| &*role.name).filter(|name| !reached.contains(&Some(name))).collect();
-
     let mut notes = vec![format!("clients sent {}", described.join(" and "))];
-    if !others.is_empty() {
-        notes.push(format!(
-            "these requests never reached {}. They do not show whether the system works again after a fault there",
-            others.join(", ")
-        ));
-    }
     if run.plan().test_command(TestCommand::Verify).is_none() {
         let file = program
             .new_command
@@ -71,6 +39,17 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
         run.report(Report::Note(Note::new(NoteKind::Scope, secrets::redact(&text))));
     }
     Ok(())
+}
+
+/// Where the redirects of a request have led, and the status and the title of that page.
+fn describe_reply(reply: &Value) -> String {
+    let Some(status) = reply["status"].as_u64() else { return String::new() };
+    let mut parts = Vec::new();
+    parts.extend(reply["url"].as_str().map(|url| format!("redirected to {url}")));
+    parts.push(format!("status {status}"));
+    parts.extend(reply["location"].as_str().map(|url| format!("not followed to {url}")));
+    parts.extend(reply["title"].as_str().map(|title| format!("title \"{title}\"")));
+    format!(" ({})", parts.join(", "))
 }
 
 /// The ports of a role to which clients have connected.

@@ -12,6 +12,7 @@ use rashomon_core::{
     Value, Verdict, Violation,
 };
 use rashomon_results::measurement::{Measurement, Recovery};
+use rashomon_results::services::Observed;
 use rashomon_results::{
     Coverage, Ended, ErrorTally, HistoryWriter, JudgedTimeline, Note, NoteKind, PointCoverage,
     RecoveryWriter, ScheduleEntry, ScheduleWriter, SeenControl, StoreError, Totals,
@@ -120,6 +121,7 @@ impl Sink for Files {
 
 /// The facts about a run that are not in its history or schedule.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Record {
     /// The exits of programs and the missed deadlines.
     pub(crate) observations: Vec<Observation>,
@@ -162,6 +164,12 @@ pub struct Record {
     pub(crate) recoveries: Vec<Recovery>,
     /// The trials of a program.
     pub(crate) trials: Vec<TrialSpan>,
+    /// The names of the trials that were still planned at the end.
+    pub(crate) remaining_trials: Vec<String>,
+    /// Whether the budget has ended the trials.
+    pub(crate) is_out_of_time: bool,
+    /// What notices the absence of each service, if a program has several.
+    pub(crate) observed: BTreeMap<String, Observed>,
     /// The names of the operations that were writes.
     pub(crate) write_operations: Vec<String>,
     /// What each requested kind of fault did.
@@ -215,6 +223,9 @@ impl Record {
             measurement: None,
             recoveries: Vec::new(),
             trials: Vec::new(),
+            remaining_trials: Vec::new(),
+            is_out_of_time: false,
+            observed: BTreeMap::new(),
             write_operations: Vec::new(),
             coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
             violations: Vec::new(),

@@ -30,7 +30,6 @@ pub(crate) use extremes::with_extremes;
 pub(crate) use observed::draw_kinds;
 pub(crate) use profile::{Feature, Profile};
 pub use search::Experience;
-pub(crate) use search::SHORTEST_RUN;
 
 /// A seed whose run is not valid, although its faults took effect.
 #[derive(Clone, Debug)]

@@ -157,17 +157,7 @@ mod tests {
             "nemesis": {"kinds": ["kill", "pause"]}}"#;
         let plan = Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap();
         let (out, stop) = (tempfile::tempdir().unwrap(), std::sync::atomic::AtomicBool::new(false));
-        let settings = crate::Settings {
-            out: out.path().to_owned(),
-            executable: "unused".into(),
-            command: String::new(),
-            system_version: String::new(),
-            keep_packets: false,
-            full_length: false,
-            use_known: false,
-            limits: crate::verdict::check::Limits::default(),
-            keep_data: false,
-        };
+        let settings = crate::Settings { out: out.path().to_owned(), ..Default::default() };
         let run =
             crate::execute::simulated(&plan, &settings, &mut crate::progress::NoObserver, &stop).unwrap();
         assert_eq!(run.verdict.valid, Validity::Valid, "{}", run.verdict.summary);

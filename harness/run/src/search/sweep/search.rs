@@ -3,56 +3,69 @@
 use std::time::Duration;
 
 use rashomon_core::Time;
-use rashomon_results::NoteKind;
+use rashomon_results::measurement::Recovery;
+use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
 
 use crate::nemesis::Learned;
-use crate::{FinishedRun, Nemesis, Plan};
-
-/// A shorter run has no time for its faults.
-pub(crate) const SHORTEST_RUN: Duration = Duration::from_secs(15);
-/// The time for a trial of one kind of fault, without the reaction of the system.
-const TRIAL: Duration = Duration::from_secs(3);
-/// The time to start, recover and check may exceed that of earlier runs by this much.
-const MARGIN: Duration = Duration::from_secs(3);
+use crate::{FinishedRun, Nemesis, Plan, TimeBudget};
 
 /// What the finished runs of a search have shown.
 #[derive(Debug, Default)]
 pub struct Experience {
     learned: Learned,
-    /// The longest time that a run has needed to start, to recover at its end, and to be checked.
+    /// The time that the latest run has needed to start, and for its slowest recovery.
     overhead: Duration,
+    /// Why that run has ended long after the deadline, if it has.
+    overrun: Option<Note>,
 }
 
 impl Experience {
-    /// Adds a run that took this long in all.
-    pub fn add(&mut self, run: &FinishedRun, took: Duration) {
+    /// Adds a run that has just ended.
+    pub fn add(&mut self, run: &FinishedRun, budget: TimeBudget) {
+        let verdict = &run.verdict;
         self.learned.add(&run.learned);
-        if run
-            .verdict
-            .notes
-            .iter()
-            .all(|note| !matches!(note.kind, NoteKind::Experiment | NoteKind::Continued))
-        {
-            self.overhead =
-                self.overhead.max(took.saturating_sub(run.verdict.totals.tested.since(Time::ZERO)));
+        let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
+        self.overhead = run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO);
+        self.overrun = budget.excess().map(|excess| {
+            let text =
+                format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict, excess));
+            Note::new(NoteKind::Budget, text)
+        });
+    }
+
+    /// Adds what was learned to a plan. Returns whether the budget has time for its run.
+    pub fn prepare(&self, plan: &mut Plan, budget: TimeBudget) -> bool {
+        match &mut plan.nemesis {
+            Nemesis::Random(random) if random.closed_loop => {
+                random.learned.add(&self.learned);
+                budget.fits_run(self.overhead)
+            }
+            // Timed faults have no trials that could be left out.
+            _ => budget.fits(self.overhead + plan.time_limit),
         }
     }
 
-    /// Adds what was learned to a plan, and shortens the plan to end within `left`.
-    ///
-    /// Returns false if even the shortest useful run takes longer. The plan then has that length.
-    pub fn prepare(&self, plan: &mut Plan, left: Duration) -> bool {
-        // A run that is cut short ends during a fault, so it may need another failover to recover.
-        let reaction = Duration::from_secs(self.learned.reaction_time().unwrap_or_default().as_secs());
-        let left = Duration::from_secs(left.saturating_sub(self.overhead + MARGIN + reaction).as_secs());
-        if let Nemesis::Random(random) = &mut plan.nemesis
-            && random.closed_loop
-        {
-            random.learned.add(&self.learned);
-            let trials = random.kinds.iter().map(|kind| TRIAL + reaction * u32::from(kind.is_outage()));
-            plan.time_limit = plan.time_limit.min(left.max(SHORTEST_RUN).max(trials.sum()));
+    /// Says by how much and why the search has exceeded its budget, if it has.
+    pub fn overrun(&self) -> Option<Note> {
+        self.overrun.clone()
+    }
+}
+
+/// The reason why a run has ended so long after the deadline.
+fn explain(verdict: &RunVerdict, excess: Duration) -> String {
+    let start = verdict.totals.start;
+    match &verdict.recoveries[..] {
+        _ if verdict.ended == Ended::TimeLimit && verdict.trials.is_empty() => {
+            "a plan with timed faults runs to its time limit".to_owned()
         }
-        plan.time_limit <= left
+        [.., last] if last.recovered.is_none() => "a failing recovery check was under way".to_owned(),
+        _ if verdict.trials.len() == 1 || verdict.recoveries.len() <= 1 => {
+            format!("not even one trial fits, with a start and a warm-up of {:.0} s", start.as_secs_f64())
+        }
+        [.., last] if last.until.since(last.healed) > excess / 2 => {
+            "the last recovery check took longer than the earlier ones".to_owned()
+        }
+        _ => "the final checks took longer than expected, and are never cut short".to_owned(),
     }
 }
 
@@ -62,19 +75,17 @@ mod tests {
     use crate::plan::{Faults, parse};
 
     #[test]
-    fn the_last_run_fits_with_its_overhead_and_stores_what_was_learned() {
+    fn a_run_needs_time_for_its_overhead_and_stores_what_was_learned() {
         let assemble = |text: &str| {
             Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
         };
         let learned: Learned = serde_json::from_str(r#"{"reactions": {"kill": {"after": "7s"}}}"#).unwrap();
-        let experience = Experience { learned: learned.clone(), overhead: Duration::from_secs(20) };
-        let prepare = |left| {
-            let mut plan = assemble(r#"{"version": 1, "system": "raft", "black-box": true}"#);
-            experience.prepare(&mut plan, Duration::from_secs(left)).then_some(plan)
-        };
-        assert!(prepare(60).is_none(), "four kinds of fault need 40 s");
-        let stored = assemble(&serde_json::to_string(&prepare(77).unwrap().to_file()).unwrap());
-        assert_eq!(stored.time_limit.as_secs(), 47);
+        let overhead = Duration::from_hours(1);
+        let experience = Experience { learned: learned.clone(), overhead, overrun: None };
+        let mut plan = assemble(r#"{"version": 1, "system": "raft", "black-box": true}"#);
+        assert!(!experience.prepare(&mut plan.clone(), TimeBudget::start(overhead)));
+        assert!(experience.prepare(&mut plan, TimeBudget::start(overhead * 2)));
+        let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
         assert_eq!(stored.nemesis.closed_loop().unwrap().learned, learned);
     }
 }

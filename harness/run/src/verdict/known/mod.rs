@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
-use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status};
+use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
@@ -32,6 +32,8 @@ use signature::Signature;
 pub(crate) const MAX_MATCHED: usize = 10_000;
 /// The name of every failure that an experiment has attributed to one fault.
 const NO_RECOVERY: &str = "no-recovery";
+/// Stands for the checkers of a finding that another cluster of the test has shown.
+const OTHER_RUN: &str = "other-run";
 const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
 
 /// Access to the files and the checkers of a finished run.
@@ -66,8 +68,6 @@ pub(crate) struct Triage<'a> {
     pub(crate) start: Option<Time>,
     /// Whether the final reads succeeded.
     pub(crate) is_complete: bool,
-    /// The runs that this one continues, since known failures ended them.
-    pub(crate) earlier: &'a [RunVerdict],
     pub(crate) evidence: &'a dyn Evidence,
 }
 
@@ -95,22 +95,11 @@ impl Triage<'_> {
             );
         }
         let has_known = verdict.findings.iter().any(|finding| finding.known.is_some());
-        for earlier in self.earlier {
-            verdict.notes.push(continuation_note(earlier));
-            for finding in &earlier.findings {
-                add(
-                    &mut verdict.findings,
-                    RunFinding { checkers: BTreeSet::new(), fault: None, ..finding.clone() },
-                );
-            }
-        }
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
         let used: Vec<_> = verdict.findings.iter().flat_map(|finding| &finding.known).collect();
         verdict.unused_known = self.entries.iter().map(info).filter(|entry| !used.contains(&entry)).collect();
         if has_known && verdict.valid == Validity::Invalid {
             conclude(&mut verdict, self.is_complete);
-        } else if verdict.valid == Validity::Valid && !self.earlier.is_empty() {
-            (verdict.status, verdict.summary) = (Status::Known, signatures(&verdict));
         }
         verdict
     }
@@ -137,8 +126,10 @@ impl Triage<'_> {
 
     fn finding(&self, group: &[(&Occurrence, &Signature)]) -> RunFinding {
         let ((first, signature), all) = (group[0], group.iter().map(|(found, _)| *found).collect::<Vec<_>>());
+        let effect = self.lasting_failure(&all).unwrap_or_else(|| headline(&first.anomaly));
         let finding = RunFinding {
-            sentence: self.sentence(&all) + &self.silence(first).unwrap_or_default(),
+            sentence: self.sentence(first, &effect) + &self.silence(first).unwrap_or_default(),
+            effect,
             fault: if let [only] = first.suspects[..] { Some(self.faults[only].id) } else { None },
             checkers: all.iter().map(|found| found.checker.clone()).collect(),
             events: first.events,
@@ -173,6 +164,13 @@ fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     if let Some(old) = findings.iter_mut().find(|old| old.symptom == new.symptom && old.known == new.known) {
         old.checkers.extend(new.checkers);
         old.events = old.events.min(new.events);
+        // The same symptom after another fault needs an entry of its own.
+        if let (Some(entries), Some(entry)) = (&mut old.entry, &new.entry)
+            && !entries.contains(entry)
+        {
+            entries.push_str(entry);
+            old.signature = new.symptom;
+        }
     } else if new.known.is_some() || has_room(findings) {
         findings.push(new);
     }
@@ -194,9 +192,22 @@ fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
     row.anomalies = kept;
 }
 
-fn continuation_note(earlier: &RunVerdict) -> Note {
-    let folder = earlier.info.run.as_deref().unwrap_or_default();
-    Note::new(NoteKind::Continued, format!("a known failure ended {folder}, so a fresh cluster took over"))
+/// Adds the findings of another run of the same test, whose status is not worse.
+pub(crate) fn add_run(verdict: &mut RunVerdict, other: &RunVerdict) {
+    let folder = other.info.run.as_deref().unwrap_or_default();
+    let text = format!("another cluster of this test is in {folder}");
+    verdict.notes.push(Note::new(NoteKind::Continued, text));
+    for finding in &other.findings {
+        let checkers = [OTHER_RUN.to_owned()].into();
+        let run = other.info.run.clone();
+        add(&mut verdict.findings, RunFinding { checkers, fault: None, run, ..finding.clone() });
+    }
+    verdict.findings.sort_by_key(|finding| finding.known.is_some());
+    verdict.unused_known.retain(|entry| other.unused_known.contains(entry));
+    if verdict.status <= Status::Known && !verdict.findings.is_empty() {
+        verdict.status = Status::Known;
+        verdict.summary = signatures(verdict);
+    }
 }
 
 fn signatures(verdict: &RunVerdict) -> String {

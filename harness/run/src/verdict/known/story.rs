@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rashomon_core::{FaultKind, Kind, NodeId, SilentConnection, Time};
 use rashomon_results::logs::without_colours;
-use rashomon_results::{counted, headline, is_error};
+use rashomon_results::{counted, is_error, quotes};
 use rashomon_system_file::secrets;
 
 use super::Triage;
@@ -18,7 +19,10 @@ const MAX_FAULTS: usize = 3;
 /// Maximum number of silent connections that a finding names.
 const MAX_SILENT: usize = 4;
 /// Maximum number of new lines in all, and of one node.
-const MAX_LINES: (usize, usize) = (4, 2);
+const MAX_LINES: usize = 3;
+const MAX_LINES_OF_NODE: usize = 2;
+/// Any outage causes lines for at least this long after its end.
+const AFTERMATH: Duration = Duration::from_secs(1);
 /// Maximum number of different lines that are counted for each node.
 const MAX_PATTERNS: usize = 20_000;
 
@@ -27,7 +31,23 @@ const MAX_PATTERNS: usize = 20_000;
 struct Tally {
     /// Before any fault, before the suspected faults, and since then.
     counts: [u64; 3],
+    /// Since the suspected faults have ended.
+    after_healing: u64,
+    /// Whether the line still came in the later half of that time.
+    continues: bool,
     text: String,
+}
+
+impl Tally {
+    fn describe(&self) -> String {
+        let times = |count| if count == 1 { "once".to_owned() } else { counted(count, "time", "times") };
+        let counts = match self.counts {
+            _ if self.continues => format!("{} after the fault had ended", times(self.after_healing)),
+            [_, 0, count] => format!("{}, none before the fault", times(count)),
+            [_, earlier, count] => format!("{}, and {} after earlier faults", times(count), times(earlier)),
+        };
+        format!("{:.200} ({counts})", secrets::redact(&self.text))
+    }
 }
 
 impl Triage<'_> {
@@ -80,14 +100,12 @@ impl Triage<'_> {
         common.pop_first().filter(|_| common.is_empty())
     }
 
-    /// One sentence about the first of these occurrences.
-    pub(super) fn sentence(&self, all: &[&Occurrence]) -> String {
-        let (first, suspects) =
-            (all[0], all[0].suspects.iter().map(|at| &self.faults[*at]).collect::<Vec<_>>());
-        let symptom = self.lasting_failure(all, &suspects).unwrap_or_else(|| headline(&first.anomaly));
+    /// One sentence about an occurrence with this symptom, and the faults before it.
+    pub(super) fn sentence(&self, first: &Occurrence, symptom: &str) -> String {
+        let suspects: Vec<&InjectedFault> = first.suspects.iter().map(|at| &self.faults[*at]).collect();
         let advice = "`rashomon shrink` finds the faults that this needs";
         match suspects[..] {
-            [] if self.faults.is_empty() => symptom,
+            [] if self.faults.is_empty() => symptom.to_owned(),
             [] => format!("before any fault had an effect, {symptom}"),
             [fault] if fault.is_at_message() => format!("after {}, {symptom}", fault.text),
             [one, ..] if suspects.iter().all(|fault| fault.kind == one.kind && fault.is_at_message()) => {
@@ -133,8 +151,8 @@ impl Triage<'_> {
     }
 
     /// Names a request that has not succeeded since the last suspect.
-    fn lasting_failure(&self, all: &[&Occurrence], suspects: &[&InjectedFault]) -> Option<String> {
-        let since = suspects.iter().map(|fault| fault.until).max()?;
+    pub(super) fn lasting_failure(&self, all: &[&Occurrence]) -> Option<String> {
+        let since = all[0].suspects.iter().map(|at| self.faults[*at].until).max()?;
         let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
         let (operation, request): (String, String) =
             (detail(anomaly, "operation")?, detail(anomaly, "request")?);
@@ -144,7 +162,7 @@ impl Triage<'_> {
     }
 
     /// The lines that nodes have logged since the suspects of an occurrence began, and never before any
-    /// fault.
+    /// fault. Lines that continue after the healing come first, since any outage causes the others.
     pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
         let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
             return Vec::new();
@@ -160,30 +178,30 @@ impl Triage<'_> {
         let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
         let found_at = if found.at == Time::MAX { end } else { found.at };
         let until = self.faults.get(last + 1).map_or(end, |next| next.from).max(found_at);
-        let rank = |tally: &Tally| Reverse((is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]));
+        let healed = self.faults[*last].ready.unwrap_or(self.faults[*last].until).min(until);
+        let rank = |tally: &Tally| {
+            Reverse((tally.continues, is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]))
+        };
         let mut lines = Vec::new();
         for node in NodeId::first(self.nodes) {
             // A node that restarts has much to say about that.
             let was_hit = found.suspects.iter().any(|at| self.faults[*at].nodes.contains(&node));
-            let mut own = self.tallies(node, [calm, since, until]);
-            own.retain(|tally| (!was_hit || is_error(&tally.text)) && !sentence.contains(&tally.text));
+            let mut own = self.tallies(node, [calm, since, until], healed);
+            own.retain(|tally| (!was_hit || is_error(&tally.text)) && !quotes(sentence, &tally.text));
             own.sort_by_cached_key(rank);
-            lines.extend(own.into_iter().take(MAX_LINES.1).map(|tally| (node, tally)));
+            lines.extend(own.into_iter().take(MAX_LINES_OF_NODE).map(|tally| (node, tally)));
         }
         lines.sort_by_cached_key(|(_, tally)| rank(tally));
-        let describe = |(node, Tally { counts: [_, earlier, count], text }): (NodeId, Tally)| {
-            let times = |count| if count == 1 { "once".to_owned() } else { counted(count, "time", "times") };
-            let before = match earlier {
-                0 => "none before the fault".to_owned(),
-                _ => format!("and {} after earlier faults", times(earlier)),
-            };
-            format!("{}: {:.200} ({}, {before})", self.names.of(node), secrets::redact(&text), times(count))
-        };
-        lines.into_iter().take(MAX_LINES.0).map(describe).collect()
+        if lines.iter().any(|(_, tally)| tally.continues && is_error(&tally.text)) {
+            lines.retain(|(_, tally)| tally.continues);
+        }
+        lines.truncate(MAX_LINES);
+        lines.iter().map(|(node, tally)| format!("{}: {}", self.names.of(*node), tally.describe())).collect()
     }
 
     /// The lines of a node that occur in the last of three periods with these ends, and not in the first.
-    fn tallies(&self, node: NodeId, ends: [Time; 3]) -> Vec<Tally> {
+    fn tallies(&self, node: NodeId, ends: [Time; 3], healed: Time) -> Vec<Tally> {
+        let late = healed + AFTERMATH.max(ends[2].since(healed) / 2);
         let mut all = BTreeMap::<String, Tally>::new();
         self.evidence.for_each_line(node, &mut |time, line| {
             let line = without_colours(line);
@@ -202,6 +220,8 @@ impl Triage<'_> {
             {
                 let tally = all.entry(pattern).or_default();
                 tally.counts[period] += 1;
+                tally.after_healing += u64::from(time >= healed);
+                tally.continues |= time >= late;
                 tally.text = line;
             }
         });

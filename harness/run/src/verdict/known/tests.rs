@@ -104,7 +104,6 @@ fn triage_until(
         nodes: 2,
         start,
         is_complete,
-        earlier: &[],
         evidence: log,
     }
     .apply(verdict, None)
@@ -306,7 +305,7 @@ fn the_story_has_the_fault_the_request_and_the_new_lines() {
         (21, "error 8: old"),
         (21, "error: retrying"),
         (22, "error: lost connection 1"),
-        (23, "error: lost connection 2"),
+        (22, "error: lost connection 2"),
     ]);
     let story = |text| triage(vec![row.clone()], &history(text), &entry("", None, None), &log).findings;
     let [finding] = &story("1 a write 1")[..] else { panic!("one cause has several findings") };
@@ -317,6 +316,10 @@ fn the_story_has_the_fault_the_request_and_the_new_lines() {
     ];
     assert_eq!(finding.new_lines, lines);
     assert!(story("27 a write 1")[0].sentence.ends_with("it failed"));
+
+    let log = Log(&[(21, "error: refused"), (21, "error: refused"), (22, "error: refused"), (24, "error: closed")]);
+    let findings = triage(vec![row], &history("1 a write 1"), &entry("", None, None), &log).findings;
+    assert_eq!(findings[0].new_lines, ["n1: error: closed (once after the fault had ended)"]);
 }
 
 #[test]

@@ -77,7 +77,8 @@ impl Interpreter<'_> {
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
             let is_enough = &mut until(|run| run.recovery.baseline.has_enough_requests());
             self.workload.set_mean(mean_interval(self.plan));
-            self.run_clients(self.plan.time_limit.clamp(MIN_TIME, MAX_TIME), is_enough)?;
+            let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
+            self.run_clients(time.clamp(MIN_TIME, MAX_TIME), is_enough)?;
             self.drain(&mut ())?;
         }
         self.gather_health_checks()

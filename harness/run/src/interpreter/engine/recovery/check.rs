@@ -33,6 +33,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         self.while_checking(|run| {
+            let start = run.now();
             run.check_under_load()?;
             if run.faults.has_none_left() {
                 return Ok(());
@@ -47,6 +48,7 @@ impl Interpreter<'_> {
             }
             if !run.faults.has_none_left() {
                 run.faults.scheduler.pass_checkpoint(run.world.now());
+                run.pace_trials(run.now().since(start));
             }
             Ok(())
         })

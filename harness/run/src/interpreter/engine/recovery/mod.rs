@@ -30,7 +30,7 @@ const POLL: Duration = Duration::from_millis(20);
 /// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by
 /// this.
 const AGE_PER_PAUSE: u32 = 100;
-/// A recovery that is still open after this time lacks more than samples.
+/// A healthy system gives enough samples within this time. A recovery that takes longer may be failing.
 const LONG_RECOVERY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]

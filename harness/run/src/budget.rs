@@ -1,0 +1,53 @@
+//! The time that a command may take.
+//!
+//! A command creates one [`TimeBudget`], and passes it to its runs, their trials and their control runs. Each
+//! of these begins only if it is likely to fit. A check that has begun always gets the time that it needs.
+
+use std::time::{Duration, Instant};
+
+/// The shortest time for the faults of a trial.
+pub(crate) const SHORTEST_TRIAL: Duration = Duration::from_secs(3);
+/// A fresh cluster is worth its start only if it has this much time for trials.
+const SHORTEST_RUN: Duration = Duration::from_secs(10);
+/// A command may take longer than its budget by one part in this many.
+const TOLERANCE: u32 = 10;
+
+/// A deadline in real time. The default has none, and never reads the clock.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TimeBudget {
+    start: Option<Instant>,
+    length: Duration,
+}
+
+impl TimeBudget {
+    /// A budget of this length, which begins now.
+    pub fn start(length: Duration) -> TimeBudget {
+        TimeBudget { start: Some(Instant::now()), length }
+    }
+
+    /// The time until the deadline, or zero after it. `None` without a deadline.
+    pub(crate) fn left(self) -> Option<Duration> {
+        Some(self.length.saturating_sub(self.start?.elapsed()))
+    }
+
+    /// Whether work of this length ends before the deadline.
+    pub(crate) fn fits(self, work: Duration) -> bool {
+        self.left().is_none_or(|left| work < left)
+    }
+
+    /// Whether another run is worth it, if its start and its final checks take `overhead`.
+    pub(crate) fn fits_run(self, overhead: Duration) -> bool {
+        self.fits(overhead + SHORTEST_RUN)
+    }
+
+    /// The same budget, with all the time that a command may take beyond it.
+    pub(crate) fn with_tolerance(self) -> TimeBudget {
+        TimeBudget { length: self.length.saturating_add(self.length / TOLERANCE), ..self }
+    }
+
+    /// The time since the deadline, if it is more than a tenth of the budget.
+    pub(crate) fn excess(self) -> Option<Duration> {
+        let excess = self.start?.elapsed().checked_sub(self.length)?;
+        (excess > self.length / TOLERANCE).then_some(excess)
+    }
+}

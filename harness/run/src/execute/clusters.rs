@@ -1,0 +1,172 @@
+//! The loop over the clusters of one plan.
+//!
+//! A failure may leave a cluster broken, which ends its run. If the failure is known, or with `keep_going`, a
+//! fresh cluster takes over the remaining trials while the budget lasts. The worst run then gets the trials
+//! and the findings of all, so that a test still has one verdict and one report.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use rashomon_core::{Cause, Problem, Seed, Time};
+use rashomon_results::services::ServiceTable;
+use rashomon_results::trials::{TrialResult, TrialStatus};
+use rashomon_results::{RunVerdict, Status};
+
+use super::{FinishedRun, RunError, Settings, write_results};
+use crate::nemesis::Learned;
+use crate::plan::{Nemesis, Plan};
+use crate::progress::{Event, Logged, Observer};
+use crate::search::sweep::is_vacuous;
+use crate::verdict::add_run;
+
+/// A failure may have two suspected causes, and each control run removes one.
+const CONTROL_RUNS: u8 = 2;
+/// Maximum number of fresh clusters for a plan that draws its faults, and so may meet a failure again.
+const MAX_REDRAWS: usize = 5;
+/// The shortest time limit of such a cluster.
+const MIN_TIME_LIMIT: Duration = Duration::from_secs(15);
+
+/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
+/// failure. A run on an exclusive cluster first waits for the end of any other.
+pub fn live(
+    plan: &Plan,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    static CLUSTER: Mutex<()> = Mutex::new(());
+    let _exclusive = plan.is_exclusive().then(|| CLUSTER.lock().unwrap_or_else(PoisonError::into_inner));
+    let observer = &mut Logged(observer, plan.system.names());
+    let mut runs: Vec<FinishedRun> = Vec::new();
+    let mut remainder = Remainder::default();
+    let mut current = plan.clone();
+    loop {
+        match super::live::run(&current, CONTROL_RUNS, None, settings, observer, interrupted) {
+            Ok(run) => runs.push(run),
+            Err(error) => {
+                let Some(failed) = runs.iter_mut().find(|run| run.verdict.status == Status::Invalid) else {
+                    return Err(error);
+                };
+                failed
+                    .verdict
+                    .problems
+                    .push(Problem::new(Cause::Harness, format!("a fresh cluster: {error}")));
+                break;
+            }
+        }
+        let last = runs.last().expect("a run was just added");
+        if interrupted.load(Ordering::Relaxed)
+            || last.failure.is_some()
+            || !settings.budget.fits_run(last.start_time())
+        {
+            break;
+        }
+        let next = if plan.has_named_trials() {
+            remainder.after(plan, &last.verdict, settings.keep_going)
+        } else if runs.len() <= MAX_REDRAWS {
+            avoiding_failure(&current, last)
+        } else {
+            None
+        };
+        let Some(next) = next else { break };
+        observer.event(&Event::FreshCluster);
+        current = next;
+    }
+    combine(runs, settings)
+}
+
+/// The trials that a test must still run.
+#[derive(Debug, Default)]
+struct Remainder {
+    /// The trials that passed in a cluster which a known failure has ended before its final reads. They run
+    /// again at the end, since they may have lost data.
+    unread: BTreeSet<String>,
+    failed: BTreeSet<String>,
+}
+
+impl Remainder {
+    /// The plan of the cluster after the one with this verdict. `None` if the test is over.
+    fn after(&mut self, plan: &Plan, verdict: &RunVerdict, keep_going: bool) -> Option<Plan> {
+        let is_acceptable = verdict.status <= Status::Known || is_vacuous(verdict);
+        let (not_run, run): (Vec<&TrialResult>, Vec<&TrialResult>) =
+            verdict.trials.iter().partition(|trial| trial.status == TrialStatus::NotRun);
+        if !is_acceptable && !keep_going || verdict.is_cut_short && run.is_empty() {
+            return None;
+        }
+        if verdict.is_cut_short {
+            // Each such cluster must rule out a trial, or the test would never end.
+            let culprit = run.iter().rfind(|trial| trial.status == TrialStatus::Known).or(run.last())?;
+            if !self.failed.insert(culprit.name.clone()) {
+                return None;
+            }
+            self.unread.extend(run.iter().map(|trial| trial.name.clone()));
+        }
+        let mut names = BTreeSet::new();
+        if (verdict.is_cut_short || keep_going && verdict.status != Status::Valid) && !run.is_empty() {
+            names.extend(not_run.iter().map(|trial| trial.name.clone()));
+        }
+        if names.is_empty() {
+            names = &std::mem::take(&mut self.unread) - &self.failed;
+        }
+        let names: Vec<String> = names.into_iter().filter(|name| plan.can_select(name)).collect();
+        if names.is_empty() { None } else { plan.clone().select_trials(&names).ok() }
+    }
+}
+
+/// A plan that draws other faults, and avoids the known failure that has ended a run. `None` if no such
+/// failure has ended it, or if it cannot be avoided.
+fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
+    let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
+    random.learned.add(&last.learned);
+    random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
+    let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
+    random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
+    let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
+    (last.verdict.is_cut_short && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
+        nemesis: Nemesis::Random(random),
+        time_limit: plan.time_limit.saturating_sub(tested).max(MIN_TIME_LIMIT).min(plan.time_limit),
+        seed,
+        ..plan.clone()
+    })
+}
+
+/// The first run with a violation, or else the last of the worst runs, with the results of the others.
+fn combine(mut runs: Vec<FinishedRun>, settings: &Settings) -> Result<FinishedRun, RunError> {
+    let mut learned = Learned::default();
+    let mut trials: Vec<TrialResult> = Vec::new();
+    for run in &runs {
+        learned.add(&run.learned);
+        let selected = &run.plan["nemesis"]["only"];
+        let is_taken_over = |name: &String| selected.as_array().into_iter().flatten().any(|own| own == name);
+        trials.retain(|old| old.status != TrialStatus::NotRun || !is_taken_over(&old.name));
+        trials.extend(
+            run.verdict
+                .trials
+                .iter()
+                .map(|trial| TrialResult { run: run.verdict.info.run.clone(), ..trial.clone() }),
+        );
+    }
+    learned.avoided.relax();
+    let services = ServiceTable::merged(runs.iter().map(|run| &run.verdict.services));
+    // A run that proves nothing decides only if no other run proves anything.
+    let worst = (0..runs.len()).max_by_key(|at| (!is_vacuous(&runs[*at].verdict), runs[*at].verdict.status));
+    let first_invalid = runs.iter().position(|run| run.verdict.status == Status::Invalid);
+    let mut main = runs.remove(first_invalid.or(worst).expect("there is a run"));
+    main.learned = learned;
+    if runs.is_empty() {
+        return Ok(main);
+    }
+    main.verdict.trials = trials;
+    main.verdict.services = services;
+    for other in runs {
+        other.folder.mark_continued()?;
+        add_run(&mut main.verdict, &other.verdict);
+        main.failure = main.failure.or(other.failure);
+    }
+    main.folder.make_latest()?;
+    let is_excerpt = (main.history.pairs().count() as u64) < main.verdict.totals.ops;
+    write_results(&main.folder, &main.verdict, is_excerpt.then_some(&main.history), &settings.out)?;
+    Ok(main)
+}

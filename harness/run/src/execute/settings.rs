@@ -1,0 +1,64 @@
+//! What a command passes to its runs, apart from their plans.
+
+use std::path::PathBuf;
+
+use rashomon_system_file::KnownEntry;
+
+use crate::verdict::MAX_MATCHED;
+use crate::verdict::check::Limits;
+use crate::{Plan, TimeBudget};
+
+/// The settings of a run that are not stored in its plan.
+#[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+pub struct Settings {
+    /// The folder in which the run's folder is created.
+    pub out: PathBuf,
+    /// The program that runs a node when called with `node SYSTEM --config FILE`.
+    pub executable: PathBuf,
+    /// The command that repeats the run, shown in the report.
+    pub command: String,
+    /// The version of the system under test, shown in the report.
+    pub system_version: String,
+    /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
+    pub keep_packets: bool,
+    /// Whether a run against real processes goes on after its first violation.
+    pub full_length: bool,
+    /// Whether the `[[known]]` entries of a system file apply.
+    pub use_known: bool,
+    /// Limits on the checkers' time and memory.
+    pub limits: Limits,
+    /// Whether the data of real nodes is kept after a valid run.
+    pub keep_data: bool,
+    /// Whether a fresh cluster runs the remaining trials after a failure.
+    pub keep_going: bool,
+    /// Whether `command` takes `--only`, which is then added to it.
+    pub selects_trials: bool,
+    /// The time that the whole command may take.
+    pub budget: TimeBudget,
+}
+
+impl Settings {
+    /// The command that runs only these trials. `None` if the command cannot select any.
+    pub(super) fn command_for(&self, trials: &[String]) -> Option<String> {
+        let mut words = vec![self.command.clone()];
+        words.extend(
+            trials.iter().map(|name| format!("--only {}", shlex::try_quote(name).unwrap_or_default())),
+        );
+        self.selects_trials.then(|| words.join(" "))
+    }
+
+    /// The `[[known]]` entries that apply to a run.
+    pub(super) fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
+        plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
+    }
+
+    /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
+    pub(super) fn limits(&self, plan: &Plan) -> Limits {
+        if self.known(plan).is_empty() {
+            self.limits
+        } else {
+            Limits { described: MAX_MATCHED, ..self.limits }
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Finds out whether anything notices the absence of each service.
+//!
+//! A recovery check says nothing about a service that none of its signals depends on. Traffic does not show
+//! that either, since services also send heartbeats and metrics. So this module compares each source of
+//! samples while one service is away with the same source before the first fault.
+//!
+//! The commands of `[tests]` are the exception: `verify` never runs during a fault. They observe a service if
+//! each of their runs causes much more traffic there than the idle system has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use rashomon_core::{FaultId, FaultKind, Link, NodeId, ReasonKind, Serves, TestCommand, Time};
+use rashomon_results::services::Observed;
+
+use super::Interpreter;
+use crate::interpreter::{Completed, Step};
+
+/// A sample is blocked if it takes this much longer than the slowest one before the first fault.
+const BLOCKED: Duration = Duration::from_millis(500);
+/// Errors and traffic must exceed this multiple of their usual amount.
+const FACTOR: f64 = 2.0;
+/// A source that fails without a fault also has this many errors by chance.
+const CHANCE_ERRORS: f64 = 4.0;
+/// For how long the traffic of the idle system is measured.
+const IDLE_TIME: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    Requests,
+    /// The time for which an acknowledged write stays invisible.
+    Backlog,
+    Health(NodeId),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Samples {
+    total: u64,
+    errors: u64,
+    slowest: Duration,
+}
+
+impl Samples {
+    fn add(&mut self, length: Duration, is_error: bool) {
+        self.total += 1;
+        self.errors += u64::from(is_error);
+        self.slowest = self.slowest.max(length);
+    }
+
+    fn are_worse_than(self, baseline: Samples) -> bool {
+        let expected = self.total as f64 * baseline.errors as f64 / baseline.total.max(1) as f64;
+        let allowed = if baseline.errors == 0 { 0.0 } else { expected * FACTOR + CHANCE_ERRORS };
+        self.errors as f64 > allowed || self.slowest > baseline.slowest + BLOCKED
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Absence {
+    /// `None` until the warm-up has ended, and if the program has only one service.
+    baseline: Option<BTreeMap<Source, Samples>>,
+    /// The latest fault, if it has hit a healthy system, and the samples while it was active.
+    fault: Option<FaultId>,
+    samples: BTreeMap<Source, Samples>,
+    /// The sources whose latest sample was an error.
+    failing: BTreeSet<Source>,
+    noticed: BTreeSet<String>,
+    /// The packets that each link had delivered when the current measurement began.
+    packets: BTreeMap<Link, u64>,
+    /// Packets per second: of the idle system, and the fewest in any run of `load` and of `verify`.
+    idle: Rates,
+    load: Option<Rates>,
+    verify: Option<Rates>,
+}
+
+type Rates = BTreeMap<Link, f64>;
+
+impl Interpreter<'_> {
+    /// The roles of a program that keep running, if there are several.
+    fn services(&self) -> Vec<&str> {
+        let roles = self.plan.system.kind.program().map_or(&[][..], |program| &program.roles);
+        let lasting =
+            roles.iter().filter(|role| role.launch.process().is_none_or(|process| !process.runs_once));
+        let names: Vec<&str> = lasting.map(|role| role.name.as_str()).collect();
+        if names.len() > 1 { names } else { Vec::new() }
+    }
+
+    pub(super) fn begin_observing_services(&mut self) {
+        if !self.services().is_empty() {
+            self.absence.baseline = Some(BTreeMap::new());
+        }
+    }
+
+    /// Collects the samples of a fault that is about to begin, unless an earlier one still has an effect.
+    pub(super) fn observe_absence(&mut self, id: FaultId) {
+        let is_alone = self.faults.active.values().all(|fault| fault.kind() == FaultKind::SlowDisk);
+        let is_healthy = self.absence.failing.is_empty() || !self.is_recovering(Duration::ZERO);
+        self.absence.fault = (is_alone && is_healthy).then_some(id);
+        self.absence.samples.clear();
+    }
+
+    /// Whether a service is away, and nothing has noticed its absence yet.
+    pub(super) fn has_unnoticed_absence(&self) -> bool {
+        self.absence.baseline.is_some()
+            && self.record().faults.last().is_some_and(|fault| {
+                fault.until == Time::MAX
+                    && fault.services.iter().any(|name| !self.absence.noticed.contains(name))
+            })
+    }
+
+    pub(super) fn observe_absence_in_request(&mut self, completed: &Completed) {
+        let is_error = matches!(completed.failure, Some(ReasonKind::Unavailable | ReasonKind::Aborted));
+        self.add_absence_sample(Source::Requests, completed.open.invoked..completed.op.time, is_error);
+        if let Some(wait) =
+            self.workload.inner_mut().backlog().and_then(rashomon_workloads::Backlog::take_wait)
+        {
+            self.add_absence_sample(Source::Backlog, wait, false);
+        }
+    }
+
+    pub(super) fn add_absence_sample(&mut self, source: Source, span: Range<Time>, is_error: bool) {
+        let Absence { baseline: Some(baseline), fault, samples, failing, noticed, .. } = &mut self.absence
+        else {
+            return;
+        };
+        if is_error {
+            failing.insert(source);
+        } else {
+            failing.remove(&source);
+        }
+        let baseline = baseline.entry(source).or_default();
+        if self.faults.changed == Time::ZERO {
+            baseline.add(span.end.since(span.start), is_error);
+            return;
+        }
+        let Some((last, earlier)) = self.reporter.record.faults.split_last() else { return };
+        let is_own = matches!(source, Source::Health(node) if last.nodes.contains(&node));
+        if Some(last.id) != *fault || !last.kind.is_outage() || span.start >= last.until || is_own {
+            return;
+        }
+        // The slow disks before a power failure delay every service.
+        let has_slow_disks = earlier.last().is_some_and(|other| other.until > last.from);
+        let length = span.end.min(last.until).since(span.start.max(last.from));
+        let own = samples.entry(source).or_default();
+        own.add(if has_slow_disks { Duration::ZERO } else { length }, is_error);
+        if own.are_worse_than(*baseline) {
+            noticed.extend(last.services.iter().cloned());
+        }
+    }
+
+    /// Measures the traffic that the services have by themselves.
+    pub(super) fn measure_idle_traffic(&mut self) -> Step {
+        if !self.services().is_empty() {
+            self.begin_counting_packets();
+            self.wait(IDLE_TIME)?;
+            self.absence.idle = self.packet_rates(IDLE_TIME);
+        }
+        Ok(())
+    }
+
+    pub(super) fn begin_counting_packets(&mut self) {
+        self.absence.packets = self.world.delivered().into_iter().collect();
+    }
+
+    fn packet_rates(&mut self, time: Duration) -> Rates {
+        let mut rates = Rates::new();
+        for (link, packets) in self.world.delivered() {
+            let new = packets.saturating_sub(self.absence.packets.get(&link).copied().unwrap_or(0));
+            // A balancer may send each run of a command to another node of a role.
+            *rates.entry(self.between_roles(link)).or_default() += new as f64 / time.as_secs_f64();
+        }
+        rates
+    }
+
+    /// The link between the first nodes of the same roles.
+    fn between_roles(&self, link: Link) -> Link {
+        let roles = &self.faults.roles;
+        let first = |node| roles.of(node).map_or(node, |role| roles.nodes(&role.name)[0]);
+        Link { from: first(link.from), to: first(link.to) }
+    }
+
+    /// Records the traffic of a command that has run without a fault for this long.
+    pub(super) fn observe_test_traffic(&mut self, command: TestCommand, time: Duration) {
+        let rates = self.packet_rates(time);
+        let fewest = match command {
+            TestCommand::Load => &mut self.absence.load,
+            TestCommand::Verify => &mut self.absence.verify,
+        };
+        for (link, rate) in fewest.get_or_insert_with(|| rates.clone()) {
+            *rate = rate.min(rates.get(link).copied().unwrap_or(0.0));
+        }
+    }
+
+    /// What is known so far about each service.
+    pub(super) fn observed_services(&self) -> BTreeMap<String, Observed> {
+        self.services().into_iter().map(|name| (name.to_owned(), self.observer_of(name))).collect()
+    }
+
+    fn observer_of(&self, service: &str) -> Observed {
+        let Absence { baseline, noticed, idle, load, verify, .. } = &self.absence;
+        let roles = &self.faults.roles;
+        let nodes = roles.nodes(service);
+        let gets_requests = self.plan.has_clients()
+            && roles.iter().any(|(role, _)| role.name == service && role.serves != Serves::Nothing);
+        let is_tested = load.iter().chain(verify).flatten().any(|(link, rate)| {
+            nodes.contains(&link.from) && *rate > idle.get(link).copied().unwrap_or(0.0) * FACTOR
+        });
+        let has_health_check = |node: &NodeId| {
+            let samples = baseline.as_ref().and_then(|all| all.get(&Source::Health(*node)));
+            samples.is_some_and(|samples| samples.errors < samples.total)
+        };
+        if gets_requests || is_tested || noticed.contains(service) {
+            Observed::ByOthers
+        } else if nodes.iter().any(has_health_check) {
+            Observed::ByOwnHealthCheck
+        } else {
+            Observed::No
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usual_errors_and_latencies_notice_nothing() {
+        let samples =
+            |total, errors, millis| Samples { total, errors, slowest: Duration::from_millis(millis) };
+        let (clean, flaky) = (samples(100, 0, 10), samples(100, 5, 900));
+        for worse in [samples(40, 1, 10), samples(40, 6, 10), samples(1, 0, 1000)] {
+            assert!(worse.are_worse_than(clean) && !worse.are_worse_than(flaky), "{worse:?}");
+        }
+        assert!(samples(40, 20, 10).are_worse_than(flaky) && samples(1, 0, 2000).are_worse_than(flaky));
+        assert!(!samples(40, 0, 300).are_worse_than(clean));
+    }
+}

@@ -1,0 +1,140 @@
+//! Ends the trials early enough for the run to keep its budget.
+//!
+//! The checks after the last trial are never cut short. So the run measures how long they will take, and
+//! reserves that time before each trial.
+
+use std::time::Duration;
+
+use rashomon_core::Time;
+use rashomon_results::measurement::Recovery;
+
+use super::Interpreter;
+use crate::budget::{SHORTEST_TRIAL, TimeBudget};
+use crate::interpreter::{Completed, health};
+
+/// The baseline gets at most one part in this many of the budget, and so do the crashes in the first start.
+const PREPARATION: u32 = 6;
+/// The time to stop the nodes.
+const SHUTDOWN: Duration = Duration::from_secs(1);
+/// The time for the checkers and the report, as a share of the run.
+const CHECKING: f64 = 0.03;
+
+#[derive(Debug, Default)]
+pub(super) struct Pacing {
+    pub(super) budget: TimeBudget,
+    /// How long the nodes took to start.
+    pub(super) first_start: Duration,
+    /// How long each recovery check after a trial has taken, in ascending order.
+    checks: Vec<Duration>,
+    /// The time that was reserved after the latest trial.
+    reserved: Duration,
+    /// The answers without a fault, and the time in which at least one of their requests was open.
+    answers: u32,
+    busy: Duration,
+    last_answer: Time,
+}
+
+impl Pacing {
+    /// Counts a request that was answered without a fault.
+    pub(super) fn observe_answer(&mut self, completed: &Completed) {
+        self.answers = self.answers.saturating_add(1);
+        self.busy += completed.op.time.since(completed.open.invoked.max(self.last_answer));
+        self.last_answer = completed.op.time;
+    }
+
+    /// How long each preparation before the first trial may take.
+    pub(super) fn time_to_prepare(&self) -> Duration {
+        self.budget.left().map_or(Duration::MAX, |left| left / PREPARATION)
+    }
+
+    /// How long a search for crash points may go on repeating the first start. Its last crash needs two more
+    /// starts.
+    pub(super) fn time_for_first_starts(&self) -> Duration {
+        self.time_to_prepare().saturating_sub(self.first_start * 2)
+    }
+}
+
+/// The time for the end of a run.
+#[derive(Clone, Copy, Debug)]
+struct Reserve {
+    /// The part that does not depend on the length of the run.
+    fixed: Duration,
+    /// The part that grows with the run, in seconds for each of its seconds.
+    growth: f64,
+}
+
+impl Reserve {
+    fn after(self, elapsed: Duration) -> Duration {
+        self.fixed + elapsed.mul_f64(self.growth)
+    }
+
+    /// How long the trials can go on, after `elapsed` time of requests and with `left` until the deadline.
+    fn time_for_trials(self, elapsed: Duration, left: Duration) -> Duration {
+        // A budget may be too long for the times of a run.
+        let left = left.min(Duration::from_hours(24 * 365));
+        left.saturating_sub(self.after(elapsed)).div_f64(1.0 + self.growth)
+    }
+}
+
+impl Interpreter<'_> {
+    /// Gives the next trial its deadline, or ends the trials if it does not fit. A run always has one trial.
+    /// `check` is the time that the last recovery check has taken.
+    pub(super) fn pace_trials(&mut self, check: Duration) {
+        let Some(left) = self.pacing.budget.left() else { return };
+        let is_first = !self.is_after_first_fault();
+        if !is_first {
+            self.pacing.checks.push(check);
+            self.pacing.checks.sort();
+        }
+        let now = self.now();
+        let elapsed = now.since(self.record().totals.first_ok.unwrap_or_default());
+        let reserve = self.reserve(elapsed);
+        self.pacing.reserved = reserve.after(elapsed);
+        let time = reserve.time_for_trials(elapsed, left);
+        if time < SHORTEST_TRIAL && !is_first {
+            self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials();
+            return;
+        }
+        // Another run would need the end of this one, its own start and its own end.
+        let overhead = self.pacing.reserved * 2 + self.record().totals.start.since(Time::ZERO);
+        let is_last_run = !self.pacing.budget.fits_run(overhead);
+        self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
+    }
+
+    /// Whether the final checks still fit into the budget.
+    pub(super) fn has_time_to_wait(&self) -> bool {
+        self.pacing.budget.fits(self.pacing.reserved)
+    }
+
+    fn reserve(&self, elapsed: Duration) -> Reserve {
+        let Pacing { first_start, checks, answers, busy, .. } = &self.pacing;
+        let latest = self.current_recovery();
+        let recoveries = self.record().recoveries.iter().chain(&latest);
+        let mut recovery = recoveries.filter_map(Recovery::length).max().unwrap_or_default();
+        if self.faults.restarts == 0 {
+            recovery = recovery.max(*first_start);
+        }
+        let check = checks.get(checks.len() / 2).copied().unwrap_or_default();
+        let reads =
+            busy.as_secs_f64() / f64::from(*answers).max(1.0) * health::count_final_reads(self) as f64;
+        Reserve {
+            fixed: recovery + check + self.suite.verify_time + self.plan.system.settle + SHUTDOWN,
+            growth: CHECKING + reads / elapsed.as_secs_f64().max(1.0),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_final_reads_of_the_remaining_trials_are_reserved_too() {
+        let reserve = Reserve { fixed: Duration::from_secs(10), growth: 2.0 };
+        let time = |elapsed, left| {
+            reserve.time_for_trials(Duration::from_secs(elapsed), Duration::from_secs(left)).as_secs()
+        };
+        assert_eq!([time(0, 70), time(15, 55), time(20, 50), time(20, 0)], [20, 5, 0, 0]);
+        assert!(time(0, u64::MAX) > 0);
+    }
+}

@@ -1,0 +1,98 @@
+//! Notes, and which of them belong into a summary.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Status;
+
+/// A fact about a run that does not change its verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// The machine-readable category.
+    pub kind: NoteKind,
+    /// The human-readable text.
+    pub text: String,
+    /// Lines of a log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excerpt: Vec<String>,
+}
+
+impl Note {
+    /// A note without an excerpt.
+    pub fn new(kind: NoteKind, text: String) -> Note {
+        Note { kind, text, excerpt: Vec::new() }
+    }
+}
+
+/// The category of a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NoteKind {
+    /// The system served clients for only a small part of the run.
+    LittleTested,
+    /// A fault was active while there was nothing to affect.
+    IdleFault,
+    /// Some nodes served no read before the first fault, so they are not required to serve final reads.
+    NodesDoNotServe,
+    /// Some services wrote no file, so a power failure had nothing to lose there.
+    Stateless,
+    /// A caller has not noticed that some of its connections are silent.
+    SilentConnections,
+    /// A node exited in an allowed way and was restarted.
+    Exits,
+    /// An inconclusive run was repeated without the suspected cause of its failure.
+    Experiment,
+    /// A failure ended a cluster, so the test had several.
+    Continued,
+    /// The file operations that a power failure before the first anomaly has lost.
+    LostOperations,
+    /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
+    SuspiciousLog,
+    /// The effect of an operational fault on a node, or why it had none.
+    FaultDetail,
+    /// The behaviour that closed-loop faults triggered, and how the leader was found.
+    Reached,
+    /// The behaviour that closed-loop faults failed to trigger.
+    NotReached,
+    /// Assertions of a program should have been true at some time, and were not.
+    NeverHeld,
+    /// Output of an SDK was malformed, or beyond a limit.
+    IgnoredOutput,
+    /// Lines of the script of a shell had errors.
+    SkippedLines,
+    /// Keys of a Compose file, or test templates of an image, had no effect.
+    IgnoredKeys,
+    /// What the workload `recovery` or the commands of `[tests]` have covered.
+    Scope,
+    /// The command `verify` passed only when it was repeated.
+    Repeated,
+    /// A search took longer than its budget.
+    Budget,
+}
+
+impl NoteKind {
+    /// Whether the summary of a verdict with this status needs such notes. The others are routine: only
+    /// `--verbose` and the end of the page have them.
+    pub fn is_in_summary(self, status: Status) -> bool {
+        match self {
+            // Evidence, and surprises.
+            NoteKind::Experiment
+            | NoteKind::LostOperations
+            | NoteKind::SuspiciousLog
+            | NoteKind::SkippedLines
+            | NoteKind::Budget => true,
+            // What a verdict without a violation does not cover.
+            NoteKind::Scope
+            | NoteKind::LittleTested
+            | NoteKind::NotReached
+            | NoteKind::NeverHeld
+            | NoteKind::NodesDoNotServe
+            | NoteKind::SilentConnections
+            | NoteKind::IgnoredOutput
+            | NoteKind::IgnoredKeys
+            | NoteKind::Repeated => status != Status::Invalid,
+            // Why a fault had no effect.
+            NoteKind::FaultDetail | NoteKind::IdleFault => status == Status::Unknown,
+            NoteKind::Stateless | NoteKind::Exits | NoteKind::Continued | NoteKind::Reached => false,
+        }
+    }
+}

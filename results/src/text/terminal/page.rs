@@ -1,0 +1,159 @@
+//! The lines of a text, and the parts that runs and suites share.
+
+use rashomon_core::Validity;
+
+use super::paint::Paint;
+use super::table::{Align, Table, wrap};
+use crate::model::services::{LEGEND, ServiceTable};
+use crate::text::describe;
+use crate::{Note, RunFinding, Status};
+
+/// Maximum width of the text: longer lines are hard to read.
+const WIDEST: usize = 100;
+/// Maximum number of lines in an excerpt: enough for the logs of a node and its client.
+const MAX_EXCERPT: usize = 60;
+/// The limits of a summary: notes, lines in the excerpt of each, and lines of `[[known]]` entries.
+const MAX_NOTES: usize = 5;
+const MAX_NOTE_EXCERPT: usize = 3;
+const MAX_ENTRY: usize = 10;
+
+/// How a verdict is printed.
+#[derive(Clone, Copy, Debug)]
+pub struct Style {
+    /// Whether to use colours.
+    pub colour: bool,
+    /// The width of the terminal in characters.
+    pub width: usize,
+    /// Whether to print all details instead of one screen.
+    pub verbose: bool,
+}
+
+impl Default for Style {
+    fn default() -> Style {
+        Style { colour: false, width: WIDEST, verbose: false }
+    }
+}
+
+pub(super) struct Page {
+    pub(super) lines: Vec<String>,
+    pub(super) paint: Paint,
+    pub(super) width: usize,
+    pub(super) is_verbose: bool,
+}
+
+impl Page {
+    pub(super) fn new(style: Style) -> Page {
+        let width = style.width.min(WIDEST);
+        Page { lines: Vec::new(), paint: Paint { on: style.colour }, width, is_verbose: style.verbose }
+    }
+
+    /// The text, with a final newline.
+    pub(super) fn finish(mut self) -> String {
+        self.blank();
+        self.lines.join("\n")
+    }
+
+    pub(super) fn line(&mut self, line: String) {
+        self.lines.push(line);
+    }
+
+    /// Ends a paragraph, unless it is empty.
+    pub(super) fn blank(&mut self) {
+        if self.lines.last().is_some_and(|line| !line.is_empty()) {
+            self.lines.push(String::new());
+        }
+    }
+
+    /// Wraps text into indented lines.
+    pub(super) fn wrapped(&self, text: &str, indent: usize) -> Vec<String> {
+        let lines = wrap(text, self.width.saturating_sub(indent));
+        lines.into_iter().map(|line| " ".repeat(indent) + &line).collect()
+    }
+
+    /// Adds a list item with a hanging indent.
+    pub(super) fn bullet(&mut self, mark: &str, text: &str) {
+        let mut lines = self.wrapped(text, 2 + mark.len());
+        if let Some(first) = lines.first_mut() {
+            *first = format!("  {mark}{}", first.trim_start());
+        }
+        self.lines.extend(lines);
+    }
+
+    /// The verdict, and the text beside it.
+    pub(super) fn banner(&mut self, status: Status, text: &str) {
+        let word = status.to_string().to_uppercase();
+        let mut lines = self.wrapped(text, word.len() + 2).into_iter();
+        let first = self.paint.bold(lines.next().unwrap_or_default().trim_start());
+        self.line(format!("{}  {first}", self.paint.banner(status, &word)));
+        self.lines.extend(lines.map(|line| self.paint.bold(&line)));
+    }
+
+    /// Adds a path or a command. It is never wrapped, so that it can be copied.
+    pub(super) fn place(&mut self, name: &str, place: Option<impl ToString>) {
+        if let Some(place) = place {
+            let name = self.paint.faint(&format!("{name:<6}"));
+            self.line(format!("  {name}  {}", describe::clean(&place.to_string(), 4096)));
+        }
+    }
+
+    /// Adds lines of evidence, such as those of a log, each with its indentation. A summary has room for
+    /// about `room` lines of the screen.
+    pub(super) fn excerpt(&mut self, lines: &[String], room: usize) {
+        let end = self.lines.len() + room;
+        for (position, line) in lines.iter().enumerate() {
+            let is_full = if self.is_verbose { position == MAX_EXCERPT } else { self.lines.len() >= end };
+            if is_full && position + 1 < lines.len() {
+                self.line(format!("    and {} more lines in the report", lines.len() - position));
+                break;
+            }
+            let indent = (line.len() - line.trim_start().len()).min(12);
+            let text = if self.is_verbose { line.clone() } else { describe::shortened(line, WIDEST * 5 / 3) };
+            self.lines.extend(self.wrapped(&text, 4 + indent));
+        }
+    }
+
+    pub(super) fn notes(&mut self, notes: &[Note], status: Status) {
+        let notes: Vec<&Note> =
+            notes.iter().filter(|note| self.is_verbose || note.kind.is_in_summary(status)).collect();
+        for (position, note) in notes.iter().enumerate() {
+            if !self.is_verbose && position == MAX_NOTES && position + 1 < notes.len() {
+                self.line(format!("  and {} more notes in the report", notes.len() - position));
+                break;
+            }
+            self.bullet("note: ", &note.text);
+            self.excerpt(&note.excerpt, MAX_NOTE_EXCERPT);
+        }
+    }
+
+    /// Adds the entries that would accept these findings. They are not wrapped, so that they can be copied.
+    pub(super) fn entries<'a>(&mut self, findings: impl Iterator<Item = &'a RunFinding>) {
+        let lines: Vec<&str> =
+            findings.flat_map(|finding| &finding.entry).flat_map(|entry| entry.lines()).collect();
+        self.blank();
+        if lines.len() > MAX_ENTRY && !self.is_verbose {
+            self.line("  to accept the findings, copy their [[known]] entries from the report".to_owned());
+        } else if !lines.is_empty() {
+            self.line("  to accept it, add this to the system file:".to_owned());
+            self.lines.extend(lines.iter().map(|line| format!("    {line}")));
+            self.blank();
+        }
+    }
+
+    pub(super) fn services(&mut self, services: &ServiceTable) {
+        let rows = services.rows();
+        let Some((head, rows)) = rows.split_first() else { return };
+        // With one service, the lines of the trials have said the same.
+        if services.observed.is_empty() && !self.is_verbose {
+            return;
+        }
+        let mut table = Table::new(&head.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
+        for row in rows {
+            table.marked_row(row.clone(), row.iter().any(|cell| cell == "FINDING"));
+        }
+        let paint = self.paint;
+        self.blank();
+        // A wrapped cell would look like another row.
+        self.lines.extend(table.lines(2, usize::MAX, paint, |line| paint.validity(Validity::Invalid, line)));
+        self.line(paint.faint(&format!("  ({LEGEND})")));
+    }
+}
