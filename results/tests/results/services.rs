@@ -7,8 +7,8 @@ use rashomon_results::services::{Observed, ServiceCell};
 use rashomon_results::terminal::{Shown, Style, render, render_suite};
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{
-    Case, Coverage, Ended, Note, NoteKind, RunFinding, RunInfo, RunVerdict, SearchSpace, Status, Suite, Totals,
-    markdown,
+    Case, Coverage, Ended, Note, NoteKind, RunFinding, RunInfo, RunVerdict, SearchSpace, Status, Suite,
+    Totals, markdown,
 };
 use serde_json::json;
 
@@ -18,7 +18,8 @@ fn verdict(recovery: Verdict) -> RunVerdict {
     let coverage = vec![Coverage { injected: 4, took_effect: 2, ..Coverage::new(FaultKind::Kill) }];
     let totals = Totals { ops: 400, ok: 380, fail: 20, ..Totals::default() };
     let mut verdict = RunVerdict::new(rows, coverage, Vec::new(), totals, Ended::FaultsDone);
-    verdict.info = RunInfo { system: Some("shop".into()), run: Some("runs/shop".into()), ..RunInfo::default() };
+    verdict.info =
+        RunInfo { system: Some("shop".into()), run: Some("runs/shop".into()), ..RunInfo::default() };
     for (service, observed, status) in [
         ("api", Observed::ByOthers, TrialStatus::Passed),
         ("mail", Observed::No, TrialStatus::Unobserved),
@@ -49,7 +50,8 @@ fn green() -> RunVerdict {
 }
 
 fn red() -> RunVerdict {
-    let mut evidence = vec!["error:   api: GET /: status 500".to_owned(), "the end of the log of api:".to_owned()];
+    let mut evidence =
+        vec!["error:   api: GET /: status 500".to_owned(), "the end of the log of api:".to_owned()];
     evidence.extend((0..40).map(|number| format!("  request {number} failed")));
     let anomaly = Anomaly {
         name: "slow-recovery".into(),
@@ -59,15 +61,22 @@ fn red() -> RunVerdict {
         because: "the system did not recover within 90s (`recovery-timeout`)".into(),
         details: [("seen_at".to_owned(), json!("n1"))].into_iter().collect(),
     };
-    let mut verdict = verdict(Verdict { class: Class::Liveness, ..Verdict::invalid("recovery", "", vec![anomaly]) });
+    let mut verdict =
+        verdict(Verdict { class: Class::Liveness, ..Verdict::invalid("recovery", "", vec![anomaly]) });
     verdict.services.cells[3].status = Status::Invalid;
     verdict.services.faults.insert(FaultKind::Pause);
     verdict.trials[3].status = TrialStatus::Failed;
     verdict.trials[3].command = Some("rashomon test compose.yaml --seed 7 --only 'kill db'".into());
-    verdict.trials.push(TrialResult::new("pause db".into(), TrialStatus::NotRun, "--keep-going runs them".into()));
+    verdict.trials.push(TrialResult::new(
+        "pause db".into(),
+        TrialStatus::NotRun,
+        "--keep-going runs them".into(),
+    ));
     verdict.findings.push(RunFinding {
         sentence: "after `kill db` (back after 2.4 s), `GET /` never succeeded again".into(),
-        new_lines: vec!["api: OperationalError: Lost connection (526 times after the fault had ended)".into()],
+        new_lines: vec![
+            "api: OperationalError: Lost connection (526 times after the fault had ended)".into(),
+        ],
         checkers: ["recovery".to_owned()].into(),
         entry: Some("[[known]]\nanomaly = \"slow-recovery\"\nfault = \"kill\"\nreason = \"TODO\"\n".into()),
         ..RunFinding::default()
@@ -84,7 +93,8 @@ fn test(verdict: &RunVerdict) -> String {
 fn search(verdict: &RunVerdict) -> Suite {
     let faults = [FaultKind::Kill, FaultKind::Clock].into();
     let space = SearchSpace { system: "shop".into(), faults, ..SearchSpace::default() };
-    let suite = Suite::new("explore shop", RunInfo::default(), 1, vec![Case::new("seed 7", verdict)], Vec::new());
+    let suite =
+        Suite::new("explore shop", RunInfo::default(), 1, vec![Case::new("seed 7", verdict)], Vec::new());
     Suite { notes: verdict.notes.clone(), ..suite.with_spaces(vec![space]) }
 }
 

@@ -121,7 +121,13 @@ mod tests {
             intent.disruption = Some(Disruption::Pause { nodes: vec![NodeId(1)] });
             schedule.write(&intent).unwrap();
             schedule.write(&ScheduleEntry::new(from, id, ScheduleEvent::Injected)).unwrap();
-            trials.push(TrialSpan { name: String::new(), is_quiet: false, from, until: Time::MAX, has_passed: true });
+            trials.push(TrialSpan {
+                name: String::new(),
+                is_quiet: false,
+                from,
+                until: Time::MAX,
+                has_passed: true,
+            });
         }
         let totals = Totals { start: at(5), tested: at(35), ..Totals::default() };
         let mut verdict = RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), totals, Ended::FaultsDone);

@@ -17,7 +17,7 @@ use crate::interpreter::Failure;
 const PROGRAM: Guarantees = Guarantees {
     is_black_box: true,
     may_avoid_faults: false,
-is_selection: false,
+    is_selection: false,
     availability: None,
     recovery_time: Duration::from_secs(30),
 };

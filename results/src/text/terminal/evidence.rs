@@ -83,7 +83,8 @@ impl Page {
                 anomaly.evidence =
                     with_short_logs(&anomaly.evidence, if is_explained { 0 } else { MAX_LOG }, said);
             }
-            if !anomaly.evidence.is_empty() || !anomaly.events.is_empty() || !said.contains(&anomaly.because) {
+            if !anomaly.evidence.is_empty() || !anomaly.events.is_empty() || !said.contains(&anomaly.because)
+            {
                 self.blank();
                 self.anomaly(&anomaly, &context);
             }
