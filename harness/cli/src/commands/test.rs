@@ -38,7 +38,7 @@ Examples:
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// Run only the trials that have this name or these words, such as 'kill db' or db.
+    /// Run only the trials with this name or these words, such as 'kill db'.
     ///
     /// May be given more than once. If no trial matches, the error lists them.
     #[arg(long, value_name = "TRIAL", help_heading = "Faults")]

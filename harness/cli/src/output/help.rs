@@ -25,7 +25,7 @@ const HEADINGS: [(&str, &[&str]); 4] = [
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
-const COMMON: [&str; 15] = [
+const COMMON: [&str; 14] = [
     "nodes",
     "bug",
     "set",
@@ -37,7 +37,6 @@ const COMMON: [&str; 15] = [
     "plan",
     "seeds",
     "only",
-    "keep-going",
     "budget",
     "vary",
     "sim",

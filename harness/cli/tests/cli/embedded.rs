@@ -21,7 +21,7 @@ fn test(workload: &str, first: &str) -> Ended {
 #[test]
 fn a_node_serves_on_standard_input_and_a_kill_may_lose_nothing() {
     test("many-registers", "true").exits(0);
-    test("many-registers", "rm -f key-*").exits(1).prints("linearizable-register");
+    test("many-registers", "rm -f key-*").exits(1).prints("<-- impossible");
 }
 
 #[test]

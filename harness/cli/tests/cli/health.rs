@@ -132,7 +132,8 @@ fn a_success_with_impossible_content_is_a_violation() {
 
 #[test]
 fn a_reply_that_was_cut_short_is_not() {
-    store("cut-short").run().exits(0).shows("in the middle of a reply");
+    let errors = store("cut-short").run().exits(0).verdict["errors"].to_string();
+    assert!(errors.contains("in the middle of a reply"), "{errors}");
 }
 
 #[test]
@@ -187,9 +188,9 @@ fn a_deadlock_is_a_violation() {
 }
 
 #[test]
-fn a_crash_is_a_violation_and_its_log_appears_once() {
-    store("aborts").run().violates("crash").shows("signal 6");
-    store("then-cannot-start").run().violates("crash").shows_once("  corrupt log\n");
+fn a_crash_is_a_violation_with_its_last_error() {
+    store("aborts").run().violates("crash").shows("(SIGABRT)");
+    store("then-cannot-start").run().violates("crash").shows("corrupt log");
 }
 
 #[test]

@@ -293,7 +293,8 @@ fn a_kill_after_the_grace_period_is_no_violation() {
         project(&folder, &json!({"app": app}));
         let stop = json!({"at": "500ms", "do": {"fault": "stop"}, "for": "500ms"});
         let Some(outcome) = test(&folder, &[stop]) else { return };
-        outcome.ended.exits(code).prints("did not stop within 200ms");
+        outcome.ended.exits(code);
+        assert!(outcome.verdicts[0].to_string().contains("did not stop within 200ms"));
     }
 }
 
@@ -358,7 +359,8 @@ fn a_compose_file_alone_has_the_test_that_new_writes() {
     wait(with_engine(&folder, "new new.toml").spawn().unwrap()).exits(0);
     for file in ["compose.yaml", "new.toml"] {
         let Some(outcome) = test_file(&folder, file, &[]) else { return };
-        let ended = outcome.ended.exits(0).prints("`GET http://app:8000/`").prints("never reached adminer.");
+        let ended = outcome.ended.exits(0).prints("`GET http://app:8000/`");
+        assert_eq!(outcome.verdicts[0]["services"]["observed"]["app"], "by-others");
         ended.prints("checked recovery, and no data").prints("Antithesis test templates");
     }
 }

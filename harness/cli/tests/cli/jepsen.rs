@@ -139,7 +139,7 @@ fn all_anomalies_are_counted_although_few_are_described() {
         (0..243).map(|value| format!("0 :invoke :add {value}\n0 :ok :add {value}\n")).collect();
     write(&folder, "lost", adds.concat() + "0 :invoke :read nil\n0 :ok :read #{}");
     let text = check(&folder, "lost --report page.html --junit junit.xml", 1, "lost-element and 242 more");
-    assert!(text.contains("and 240 more"), "{text}");
+    assert!(text.contains("in all 243 lost-element"), "{text}");
     check(&folder, "lost --json", 1, r#""lost-element":243"#);
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     assert!(read("junit.xml").contains("242 more"));

@@ -98,7 +98,7 @@ fn heal_ends_the_fault_that_a_killed_test_left_on_a_host() {
 #[test]
 fn a_custom_fault_must_start_and_heal() {
     let plan = plan("2s", &[drain()]);
-    test(folder("", &plan)).exits(0).prints("503: drained");
+    store::run(command(&folder("", &plan), TEST).arg("-v")).ended.exits(0).prints("503: drained");
     for (key, cause) in [("start", "vacuous"), ("heal", "harness")] {
         let file = format!("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '2s'\n{key} = 'false'");
         let folder = folder(&file, &plan);

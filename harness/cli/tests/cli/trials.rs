@@ -55,9 +55,10 @@ fn a_name_that_matches_no_trial_lists_them() {
 
 /// An app that needs its database, and a mail server that nothing needs.
 const SERVICES: &str = r#"
-node = false
-nodes = false
-faults = false
+name = "store"
+workloads = ["read-write"]
+settings.behaviour = "correct"
+client.http = { base = "http://{ip}:8000", read = { get = "/{key}", value = "/value" }, write.put = "/{key}/{value}" }
 recovery-timeout = "3s"
 defaults = { rate = 200, nemesis = "kill,stop", seed = 1, concurrency = 2 }
 roles.db = { clients = false, command = "test-store correct {node} {ip} {dir} {ip}", ready = "tcp://{ip}:8000" }
@@ -68,6 +69,12 @@ ready = "tcp://{ip}:8000"
 after = ["db"]
 "#;
 const NO_RECONNECT: &str = "test store.toml --set behaviour=no-reconnect";
+
+fn services(overrides: &str) -> TempDir {
+    let folder = store::folder(overrides, "");
+    fs::write(folder.path().join("correct.toml"), SERVICES).unwrap();
+    folder
+}
 
 /// The verdict to which the link `latest` leads, and its trials as `NAME: STATUS`, sorted and each once.
 fn latest(folder: &TempDir) -> (Value, Vec<String>) {
@@ -80,7 +87,7 @@ fn latest(folder: &TempDir) -> (Value, Vec<String>) {
 
 #[test]
 fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
-    let folder = store::folder(SERVICES, "");
+    let folder = services("");
     let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db"))).ended;
     let ended = ended.exits(1).prints("1 failed; 1 not run (--keep-going runs them)");
     let ended = ended.prints("--seed 1 --only 'kill db'\n");
@@ -89,7 +96,7 @@ fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
 
 #[test]
 fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
-    let folder = store::folder(SERVICES, "");
+    let folder = services("");
     let test = format!("{NO_RECONNECT} --only db --only stop");
     let outcome = store::run(&mut command(&folder, &format!("{test} --keep-going")));
     outcome.ended.exits(1).prints("2 of 3 services checked").prints("not observed: mail");
@@ -98,7 +105,7 @@ fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
     assert_eq!(verdict["status"], "invalid");
 
     let entries: String = store::list(&verdict["findings"]).filter_map(|one| one["entry"].as_str()).collect();
-    let folder = store::folder(&format!("{SERVICES}{entries}"), "");
+    let folder = services(&entries);
     store::run(&mut command(&folder, &test)).ended.exits(0).prints("KNOWN");
     assert_eq!(
         latest(&folder).1,
@@ -108,7 +115,7 @@ fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
 
 #[test]
 fn a_green_test_counts_only_the_services_that_a_request_needs() {
-    let folder = store::folder(SERVICES, "");
+    let folder = services("");
     let outcome = store::run(&mut command(&folder, "test store.toml --only stop"));
     outcome.ended.exits(0).prints("2 of 3 services checked");
     assert_eq!(latest(&folder).1, ["stop app: passed", "stop db: passed", "stop mail: unobserved"]);

@@ -88,6 +88,11 @@ impl Page {
                 self.blank();
                 self.anomaly(&anomaly, &context);
             }
+            if row.class == Class::Safety
+                && let Some(rest) = crate::model::anomalies::rest(row, 1)
+            {
+                self.bullet("", &rest);
+            }
         }
     }
 

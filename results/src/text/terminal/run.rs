@@ -10,7 +10,7 @@ use crate::model::plan::PlanView;
 use crate::model::trials;
 use crate::model::verdict::{checks, is_statistic};
 use crate::text::describe;
-use crate::{EntryInfo, RunVerdict, SeededBug, Shrunk, Status};
+use crate::{Ended, EntryInfo, RunVerdict, SeededBug, Shrunk, Status};
 
 /// Maximum number of problems or causes shown.
 const LINES: usize = 8;
@@ -172,7 +172,8 @@ impl Page {
             self.blank();
             self.errors(&verdict.errors[..count.min(verdict.errors.len())]);
         }
-        if !self.is_verbose {
+        // The totals of a recorded history show whether its file was read as intended.
+        if !self.is_verbose && verdict.ended != Ended::Recorded {
             return;
         }
         if !verdict.coverage.is_empty() {

@@ -50,6 +50,15 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     page.finish()
 }
 
+/// A case with a finding, and how many have it.
+fn occurrences(case: &Case, group: &FindingGroup<'_>) -> String {
+    if group.cases.len() == 1 {
+        case.name.clone()
+    } else {
+        format!("{}; in {}", case.name, group.frequency())
+    }
+}
+
 impl Page {
     fn failures(&mut self, suite: &Suite, findings: &[FindingGroup<'_>], example: Option<&Shown<'_>>) {
         let limit = if self.is_verbose { MAX_VERBOSE_FAILURES } else { MAX_FAILURES };
@@ -63,7 +72,7 @@ impl Page {
             let group = groups.remove(position);
             let said = shown.verdict.story().map_or(&shown.verdict.summary, |finding| &finding.sentence);
             self.blank();
-            self.bullet("new: ", &format!("{said} ({}; in {})", case.name, group.frequency()));
+            self.bullet("new: ", &format!("{said} ({})", occurrences(case, group)));
             self.evidence(shown, said);
             self.seeded_bugs(shown.verdict);
         }
@@ -72,7 +81,7 @@ impl Page {
             let FindingGroup { finding, title, cases, .. } = group;
             let text = if finding.known.is_some() { title } else { finding.sentence.as_str() };
             let label = format!("{}: ", finding.label());
-            self.bullet(&label, &format!("{text} ({}; in {})", cases[0].name, group.frequency()));
+            self.bullet(&label, &format!("{text} ({})", occurrences(cases[0], group)));
             self.place("reason", finding.known.as_ref().map(EntryInfo::reason_line));
             if finding.known.is_none() && !is_example(cases[0]) {
                 self.place("again", cases[0].info.command.as_ref());

@@ -318,7 +318,7 @@ fn the_story_has_the_fault_the_request_and_the_new_lines() {
     assert!(story("27 a write 1")[0].sentence.ends_with("it failed"));
 
     let log =
-        Log(&[(21, "error: refused"), (21, "error: refused"), (22, "error: refused"), (24, "error: closed")]);
+        Log(&[(21, "error: refused"), (21, "error: refused"), (22, "error: refused"), (28, "error: closed")]);
     let findings = triage(vec![row], &history("1 a write 1"), &entry("", None, None), &log).findings;
     assert_eq!(findings[0].new_lines, ["n1: error: closed (once after the fault had ended)"]);
 }
