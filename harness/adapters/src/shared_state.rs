@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use crate::http::UsualPages;
 
 /// So many rejections in a row, over so long a time, are no passing state of a program that starts.
 const CONSTANT: (u32, Duration) = (5, Duration::from_secs(5));
@@ -17,6 +19,7 @@ pub struct SharedState {
     /// By the type of request.
     requests: Arc<Mutex<BTreeMap<String, Acceptance>>>,
     hosts: Arc<Mutex<Hosts>>,
+    pages: Arc<Mutex<UsualPages>>,
 }
 
 /// Where a redirect can lead within the system.
@@ -33,6 +36,15 @@ enum Acceptance {
 }
 
 impl SharedState {
+    /// Records that faults may begin, so later replies no longer show what is usual.
+    pub fn end_warm_up(&self) {
+        self.pages().is_fixed = true;
+    }
+
+    pub(crate) fn pages(&self) -> MutexGuard<'_, UsualPages> {
+        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Adds the names of a node, and its published ports: each as the port at `localhost`, and its own.
     pub fn add_host(&self, ip: Ipv4Addr, names: impl Iterator<Item = String>, published: &[(u16, u16)]) {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);

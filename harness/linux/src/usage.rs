@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use procfs_core::FromRead;
-use procfs_core::process::{Schedstat, Stat, Status};
+use procfs_core::process::{Io, Schedstat, Stat, Status};
 
 use crate::tree;
 
@@ -31,6 +31,11 @@ pub fn cpu_time(pid: i32) -> Option<u64> {
     let stat = Stat::from_file(format!("/proc/{pid}/stat")).ok()?;
     let ticks = (stat.cutime + stat.cstime) as u64;
     is_read.then(|| own.tv_sec as u64 * 1_000_000_000 + own.tv_nsec as u64 + ticks * TICK)
+}
+
+/// The bytes that a process and its children that have ended have written.
+pub fn written_bytes(pid: i32) -> Option<u64> {
+    Some(Io::from_file(format!("/proc/{pid}/io")).ok()?.wchar)
 }
 
 /// The peak of the resident memory of a process, in bytes.

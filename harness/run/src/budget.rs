@@ -45,6 +45,12 @@ impl TimeBudget {
         TimeBudget { length: self.length.saturating_add(self.length / TOLERANCE), ..self }
     }
 
+    /// The same budget with half of that time. Estimates are cautious, so they aim a little beyond the
+    /// deadline.
+    pub(crate) fn for_estimates(self) -> TimeBudget {
+        TimeBudget { length: self.length.saturating_add(self.length / TOLERANCE / 2), ..self }
+    }
+
     /// The time since the deadline, if it is more than a tenth of the budget.
     pub(crate) fn excess(self) -> Option<Duration> {
         let excess = self.start?.elapsed().checked_sub(self.length)?;

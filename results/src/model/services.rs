@@ -63,6 +63,15 @@ pub struct ServiceCell {
     pub status: Status,
 }
 
+impl ServiceCell {
+    fn has_effect(&self) -> bool {
+        self.took_effect
+            || self.fault.ends_process()
+            || self.outage > Some(Time::ZERO)
+            || self.status != Status::Valid
+    }
+}
+
 /// One service has connected to a port of another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Connection {
@@ -132,7 +141,11 @@ impl ServiceTable {
     /// How many services had a fault that something could notice: `2 of 7 services checked`. `None` if there
     /// is only one service, or no such kind of fault.
     pub(crate) fn headline(&self) -> Option<String> {
-        let checked = self.observed.keys().filter(|name| self.observer(name) > Some(Observed::No)).count();
+        let is_checked = |name: &&String| {
+            self.observer(name) > Some(Observed::No)
+                && self.cells.iter().any(|cell| cell.service == **name && cell.has_effect())
+        };
+        let checked = self.observed.keys().filter(is_checked).count();
         let text = format!("{checked} of {} services checked", self.observed.len());
         (!self.observed.is_empty() && !self.faults.is_empty()).then_some(text)
     }
@@ -178,11 +191,7 @@ impl ServiceTable {
             Status::Invalid | Status::Unknown => "FINDING".to_owned(),
             Status::Known => "known finding".to_owned(),
             Status::Valid if self.is_unobserved(service) => "not observed".to_owned(),
-            Status::Valid
-                if !cell.took_effect && !fault.ends_process() && cell.outage <= Some(Time::ZERO) =>
-            {
-                "no effect".to_owned()
-            }
+            Status::Valid if !cell.has_effect() => "no effect".to_owned(),
             Status::Valid => {
                 let outage = cell.outage.map_or("?".to_owned(), |time| {
                     if time < Time(50_000_000) { "none".to_owned() } else { seconds(time) }

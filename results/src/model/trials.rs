@@ -1,5 +1,6 @@
 //! The results of trials. A trial is one fault or pattern with its recovery check, and reads like a test.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use rashomon_core::{FaultId, Time};
@@ -87,6 +88,11 @@ pub(crate) fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Op
     ] {
         match with(status).count() {
             0 => {}
+            // The headline names only one of them.
+            count @ 2.. if status == TrialStatus::Failed => {
+                let names: BTreeSet<&str> = with(status).map(|trial| trial.name.as_str()).collect();
+                parts.push(format!("{count} {word} ({})", Vec::from_iter(names).join(", ")));
+            }
             count => parts.push(format!("{count} {word}")),
         }
     }

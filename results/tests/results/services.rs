@@ -119,5 +119,7 @@ fn a_green_search() {
 fn a_red_search() {
     let mut verdict = red();
     verdict.trials.pop();
-    insta::assert_snapshot!(render_suite(&search(&verdict), Some(&Shown::new(&verdict)), Style::default()));
+    let plan = json!({});
+    let example = Shown { plan: Some(&plan), ..Shown::new(&verdict) };
+    insta::assert_snapshot!(render_suite(&search(&verdict), Some(&example), Style::default()));
 }

@@ -11,7 +11,7 @@ use rashomon_core::rpc::RequestExample;
 use super::Http;
 use super::error_body::ErrorRules;
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
-use super::pages::{PageEndpoint, UsualReply};
+use super::pages::PageEndpoint;
 use super::selector::Selector;
 use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT, socket_address};
 use crate::client_keys::{HTTP, HTTP_REQUEST};
@@ -326,7 +326,6 @@ impl Adapter for HttpClient {
             client: self,
             session: session.clone(),
             shared: shared.clone(),
-            usual: UsualReply::default(),
         };
         if http.client.any_status && session.is_none() {
             return Ok(Box::new(PageEndpoint::new(http)));

@@ -34,7 +34,8 @@ use crate::{SharedState, Tls};
 pub(crate) use config::HttpClient;
 use config::{HttpBody, HttpRequest};
 use login::{LOGIN, Session, TOKEN};
-use pages::{Redirect, UsualReply};
+use pages::Redirect;
+pub(crate) use pages::UsualPages;
 use reply::HttpReply;
 use stream::Stream;
 
@@ -51,7 +52,6 @@ pub(crate) struct Http {
     /// `None` without a `login`.
     session: Option<Session>,
     shared: SharedState,
-    usual: UsualReply,
 }
 
 type Driver = http1::Connection<Stream, String>;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
 use hyper::header::{COOKIE, HOST, HeaderValue, LOCATION, SET_COOKIE};
 use hyper::{HeaderMap, Request, StatusCode, Uri};
@@ -24,6 +24,8 @@ use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 /// The field in which a reply and the next request pass on a [`Redirect`].
 const REDIRECT: &str = "redirect";
 const MAX_REDIRECTS: u8 = 10;
+/// So many replies in a row show that a page is always at the same path.
+const STABLE_TARGET: u64 = 3;
 /// Maximum number of bytes that are searched for a title.
 const MAX_HEAD: usize = 64 * 1024;
 
@@ -94,23 +96,41 @@ fn without_query(url: &str) -> &str {
     url.split(['?', ';']).next().unwrap_or_default()
 }
 
-/// The best reply to each type of request so far: the first digit of its status, and whether it came after a
-/// redirect.
-#[derive(Clone, Debug, Default)]
-pub(super) struct UsualReply(Arc<Mutex<BTreeMap<String, (u16, bool)>>>);
+/// How each node has answered each type of request before the first fault.
+#[derive(Debug, Default)]
+pub(crate) struct UsualPages {
+    by_request: BTreeMap<(SocketAddrV4, String), UsualPage>,
+    /// Whether the faults have begun. An apology with status 200 must not become the usual page.
+    pub(crate) is_fixed: bool,
+}
 
-impl UsualReply {
+#[derive(Debug)]
+struct UsualPage {
+    /// The first digit of the best status.
+    class: u16,
+    /// Where the latest replies were redirected to, and how many in a row.
+    target: Option<String>,
+    streak: u64,
+}
+
+impl UsualPages {
     /// Whether the server works as before. A proxy may answer 404 when it has lost its backend, and an app
-    /// may redirect to its installer when it has lost its database.
-    fn accepts(&self, kind: &str, status: StatusCode, is_redirected: bool) -> bool {
-        if status == StatusCode::TOO_MANY_REQUESTS {
+    /// may redirect to its installer when it has lost its database. `target` is the path after all redirects.
+    fn accepts(&mut self, request: (SocketAddrV4, String), status: StatusCode, target: Option<&str>) -> bool {
+        let class = status.as_u16() / 100;
+        let usual = self.by_request.entry(request).or_insert(UsualPage { class: 4, target: None, streak: 0 });
+        if status == StatusCode::TOO_MANY_REQUESTS || class > usual.class {
             return false;
         }
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let reply = (status.as_u16() / 100, is_redirected);
-        let best = all.entry(kind.to_owned()).or_insert((4, true));
-        *best = reply.min(*best);
-        reply == *best
+        // An id in a path may change with each start.
+        let target = target
+            .map(|path| path.split_inclusive('/').filter(|part| !part.contains(char::is_numeric)).collect());
+        if self.is_fixed && usual.streak > 0 {
+            return target.is_none() || target == usual.target || usual.streak < STABLE_TARGET;
+        }
+        let streak = if target == usual.target { usual.streak + 1 } else { 1 };
+        *usual = UsualPage { class, target, streak };
+        true
     }
 }
 
@@ -138,7 +158,8 @@ impl Http {
             fields.push(("location", without_query(location).into()));
         }
         let url = format!("{scheme}://{}{}", sent.host, without_query(&sent.path));
-        if !self.usual.accepts(kind, status, sent.count > 0) {
+        let target = (sent.count > 0).then(|| without_query(&sent.path));
+        if !self.shared.pages().accepts((self.address, kind.to_owned()), status, target) {
             return status.is_success().then(|| format!("redirected to {url}, unlike before").into());
         }
         if sent.count > 0 {
@@ -148,10 +169,10 @@ impl Http {
         Some(success(&format!("{kind}_ok"), fields.into_iter().map(|(name, value)| (name.to_owned(), value))))
     }
 
-    /// The request for a `Location`. `None` if it leads out of the project, or in a circle.
+    /// The request for a `Location`. `None` if it leads out of the project.
     fn follow(&self, sent: &Redirect, scheme: &str, location: &str, headers: &HeaderMap) -> Option<Redirect> {
         let url = sent.resolve(scheme, location)?;
-        if url.scheme_str() != Some(scheme) || sent.count == MAX_REDIRECTS {
+        if url.scheme_str() != Some(scheme) {
             return None;
         }
         let host = url.authority()?.to_string();
@@ -209,6 +230,9 @@ impl Endpoint for PageEndpoint {
             while let Attempt::Reply(reply) = &attempt
                 && let Some(next) = Redirect::of(reply)
             {
+                if next.count > MAX_REDIRECTS {
+                    return format!("too many redirects, the last to {}", without_query(&next.path)).into();
+                }
                 let mut request = request.clone();
                 request.insert(REDIRECT.to_owned(), reply[REDIRECT].clone());
                 attempt = if next.address == self.http.address {
@@ -233,13 +257,33 @@ impl Endpoint for PageEndpoint {
 mod tests {
     use super::*;
 
+    fn accepts(usual: &mut UsualPages, kind: &str, status: u16, target: Option<&str>) -> bool {
+        let request = ("127.0.0.1:80".parse().unwrap(), kind.to_owned());
+        usual.accepts(request, StatusCode::from_u16(status).unwrap(), target)
+    }
+
+    #[test]
+    fn a_redirect_must_lead_where_it_did_before_the_first_fault() {
+        let usual = &mut UsualPages::default();
+        for random in ["/a", "/b", "/c"] {
+            for (kind, target) in [("login", Some("/login/7")), ("direct", None), ("random", Some(random))] {
+                assert!(accepts(usual, kind, 200, target));
+            }
+        }
+        usual.is_fixed = true;
+        let targets = [None, Some("/login/8"), Some("/install")];
+        let mut results = |kind| targets.map(|target| accepts(usual, kind, 200, target));
+        assert_eq!(results("login"), [true, true, false]);
+        assert_eq!(results("direct"), [true, false, false]);
+        assert_eq!(results("random"), [true; 3]);
+    }
+
     #[test]
     fn a_client_error_is_accepted_until_the_request_has_been_served() {
-        let usual = UsualReply::default();
+        let mut usual = UsualPages::default();
         let replies =
             [("a", 404), ("a", 502), ("a", 302), ("a", 404), ("a", 429), ("b", 401), ("b", 200), ("b", 302)];
-        let accepted =
-            replies.map(|(kind, status)| usual.accepts(kind, StatusCode::from_u16(status).unwrap(), false));
+        let accepted = replies.map(|(kind, status)| accepts(&mut usual, kind, status, None));
         assert_eq!(accepted, [true, false, true, false, false, true, true, false]);
     }
 

@@ -492,6 +492,7 @@ impl World for LiveWorld {
     }
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        self.client_state.end_warm_up();
         self.sync_first_starts()
     }
 

@@ -1,4 +1,4 @@
-//! Observes whether nodes that are starting make progress: they print new lines, or use the CPU.
+//! Observes whether nodes that are starting make progress: they print new lines, write data, or use the CPU.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rashomon_core::{NodeId, Time};
 use rashomon_linux::tree;
-use rashomon_linux::usage::cpu_time;
+use rashomon_linux::usage::{cpu_time, written_bytes};
 use regex_lite::Regex;
 
 use super::node::{NodeState, ProcessState};
@@ -15,6 +15,8 @@ use crate::supervisor::SUPERVISOR_PREFIX;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// A program that only polls for another one uses less than this share of a CPU.
 const BUSY_SHARE: f64 = 0.1;
+/// It also writes fewer bytes than this between two samples.
+const BUSY_BYTES: u64 = 16 * 1024;
 /// A crash loop is no progress, so a restarted process counts only after this time.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
@@ -33,6 +35,7 @@ struct Activity {
     /// Its lines, without timestamps and addresses.
     lines: BTreeSet<String>,
     cpu: Duration,
+    written: u64,
 }
 
 impl Progress {
@@ -50,8 +53,10 @@ impl Progress {
         for NodeState { node, process, startup, .. } in nodes {
             let ProcessState::Running(process) = process else { continue };
             let pids = tree::descendants(process.pid()).unwrap_or_default();
-            let cpu = Duration::from_nanos(pids.into_iter().filter_map(cpu_time).sum());
-            let is_active = self.nodes.entry(*node).or_default().update(&process.last_lines(), cpu, elapsed);
+            let cpu = Duration::from_nanos(pids.iter().copied().filter_map(cpu_time).sum());
+            let written = pids.into_iter().filter_map(written_bytes).sum();
+            let is_active =
+                self.nodes.entry(*node).or_default().update(&process.last_lines(), cpu, written, elapsed);
             let is_stable = startup.incarnation() == 1 || now.since(startup.started_at()) >= STABLE_AFTER;
             if is_active && is_stable {
                 self.latest = now;
@@ -62,13 +67,15 @@ impl Progress {
 
 impl Activity {
     /// Adds a sample. Returns whether it shows progress in the time since the last one.
-    fn update(&mut self, lines: &[String], cpu: Duration, elapsed: Duration) -> bool {
+    fn update(&mut self, lines: &[String], cpu: Duration, written: u64, elapsed: Duration) -> bool {
         static STAMP: LazyLock<Regex> =
             LazyLock::new(|| Regex::new(r"\d+([:.,]\d+)+").expect("the pattern is valid"));
         let known = self.lines.len();
         let own = lines.iter().filter(|line| !line.starts_with(SUPERVISOR_PREFIX));
         self.lines.extend(own.map(|line| STAMP.replace_all(line, "").into_owned()));
-        let is_busy = cpu.saturating_sub(self.cpu) > elapsed.mul_f64(BUSY_SHARE);
+        let is_busy =
+            cpu.saturating_sub(self.cpu) > elapsed.mul_f64(BUSY_SHARE) || written > self.written + BUSY_BYTES;
+        self.written = written;
         self.cpu = cpu;
         is_busy || self.lines.len() > known
     }
@@ -91,8 +98,9 @@ mod tests {
             ("migration 2", 510, false),
         ] {
             let cpu = Duration::from_millis(milliseconds);
-            let is_active = activity.update(&[line.to_owned()], cpu, Duration::from_secs(1));
+            let is_active = activity.update(&[line.to_owned()], cpu, milliseconds, Duration::from_secs(1));
             assert_eq!(is_active, expected, "{line}, {cpu:?}");
         }
+        assert!(activity.update(&[], Duration::ZERO, 100_000, Duration::from_secs(1)), "it copies files");
     }
 }

@@ -74,7 +74,7 @@ pub fn live(
         observer.event(&Event::FreshCluster);
         current = next;
     }
-    combine(runs, settings)
+    combine(runs, plan, settings)
 }
 
 /// The trials that a test must still run.
@@ -133,7 +133,7 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
 }
 
 /// The first run with a violation, or else the last of the worst runs, with the results of the others.
-fn combine(mut runs: Vec<FinishedRun>, settings: &Settings) -> Result<FinishedRun, RunError> {
+fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Result<FinishedRun, RunError> {
     let mut learned = Learned::default();
     let mut trials: Vec<TrialResult> = Vec::new();
     for run in &runs {
@@ -160,9 +160,13 @@ fn combine(mut runs: Vec<FinishedRun>, settings: &Settings) -> Result<FinishedRu
     }
     main.verdict.trials = trials;
     main.verdict.services = services;
+    if let Some(command) = settings.command_for(plan.selected_trials()) {
+        main.verdict.info.command = Some(command + if settings.keep_going { " --keep-going" } else { "" });
+    }
     for other in runs {
         other.folder.mark_continued()?;
         add_run(&mut main.verdict, &other.verdict);
+        main.verdict.info.seconds += other.verdict.info.seconds;
         main.failure = main.failure.or(other.failure);
     }
     main.folder.make_latest()?;

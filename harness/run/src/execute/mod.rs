@@ -460,10 +460,8 @@ fn execute(
     if plan.system.kind.is_program() {
         verdict.services = services::table(&record, &plan, &roles, &connections, &verdict.findings);
         verdict.trials = trials::conclude(&record, &plan, &verdict.findings, observer);
-        for trial in &mut verdict.trials {
-            if trial.status == TrialStatus::Failed && plan.can_select(&trial.name) {
-                trial.command = settings.command_for(std::slice::from_ref(&trial.name));
-            }
+        for trial in verdict.trials.iter_mut().filter(|trial| trial.status == TrialStatus::Failed) {
+            trial.command = settings.trial_command(&plan, &folder, &trial.name);
         }
     }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);

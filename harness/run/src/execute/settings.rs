@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use rashomon_results::RunFolder;
 use rashomon_system_file::KnownEntry;
 
 use crate::verdict::MAX_MATCHED;
@@ -46,6 +47,19 @@ impl Settings {
             trials.iter().map(|name| format!("--only {}", shlex::try_quote(name).unwrap_or_default())),
         );
         self.selects_trials.then(|| words.join(" "))
+    }
+
+    /// The command that runs only this trial of the run in `folder`, if there is one. The seed of a search is
+    /// not enough for that, since its earlier runs decide which trials a run has.
+    pub(super) fn trial_command(&self, plan: &Plan, folder: &RunFolder, trial: &str) -> Option<String> {
+        if !plan.can_select(trial) {
+            return None;
+        }
+        self.command_for(&[trial.to_owned()]).or_else(|| {
+            let program = self.command.split(' ').next()?;
+            let file = folder.plan_file();
+            shlex::try_join([program, "test", "--plan", file.to_str()?, "--only", trial]).ok()
+        })
     }
 
     /// The `[[known]]` entries that apply to a run.

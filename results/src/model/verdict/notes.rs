@@ -91,8 +91,12 @@ impl NoteKind {
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
             // Why a fault had no effect.
-            NoteKind::FaultDetail | NoteKind::IdleFault => status == Status::Unknown,
-            NoteKind::Stateless | NoteKind::Exits | NoteKind::Continued | NoteKind::Reached => false,
+            NoteKind::FaultDetail => status == Status::Unknown,
+            NoteKind::IdleFault
+            | NoteKind::Stateless
+            | NoteKind::Exits
+            | NoteKind::Continued
+            | NoteKind::Reached => false,
         }
     }
 }

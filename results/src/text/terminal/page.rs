@@ -12,10 +12,9 @@ use crate::{Note, RunFinding, Status};
 const WIDEST: usize = 100;
 /// Maximum number of lines in an excerpt: enough for the logs of a node and its client.
 const MAX_EXCERPT: usize = 60;
-/// The limits of a summary: notes, lines in the excerpt of each, and lines of `[[known]]` entries.
+/// The limits of a summary: notes, and lines in the excerpt of each.
 const MAX_NOTES: usize = 5;
 const MAX_NOTE_EXCERPT: usize = 3;
-const MAX_ENTRY: usize = 10;
 
 /// How a verdict is printed.
 #[derive(Clone, Copy, Debug)]
@@ -127,16 +126,26 @@ impl Page {
 
     /// Adds the entries that would accept these findings. They are not wrapped, so that they can be copied.
     pub(super) fn entries<'a>(&mut self, findings: impl Iterator<Item = &'a RunFinding>) {
-        let lines: Vec<&str> =
-            findings.flat_map(|finding| &finding.entry).flat_map(|entry| entry.lines()).collect();
-        self.blank();
-        if lines.len() > MAX_ENTRY && !self.is_verbose {
-            self.line("  to accept the findings, copy their [[known]] entries from the report".to_owned());
-        } else if !lines.is_empty() {
-            self.line("  to accept it, add this to the system file:".to_owned());
-            self.lines.extend(lines.iter().map(|line| format!("    {line}")));
-            self.blank();
+        const HEAD: &str = "[[known]]\n";
+        let mut entries = Vec::new();
+        for entry in findings.flat_map(|finding| &finding.entry).flat_map(|all| all.split(HEAD).skip(1)) {
+            if !entries.contains(&entry) {
+                entries.push(entry);
+            }
         }
+        self.blank();
+        let count = if self.is_verbose { entries.len() } else { 1 };
+        match entries.len().saturating_sub(count) {
+            _ if entries.is_empty() => return,
+            0 => self.line("  to accept it, add this to the system file:".to_owned()),
+            more => self.line(format!(
+                "  to accept it, add this to the system file, with {more} more from the report:"
+            )),
+        }
+        for entry in &entries[..count] {
+            self.lines.extend(HEAD.lines().chain(entry.lines()).map(|line| format!("    {line}")));
+        }
+        self.blank();
     }
 
     pub(super) fn services(&mut self, services: &ServiceTable) {

@@ -40,7 +40,10 @@ impl<'a> Shown<'a> {
 
     /// The command that repeats the failed trial, or else the whole run.
     pub(super) fn command(&self) -> Option<String> {
-        self.verdict.trial_command().map(str::to_owned).or_else(|| PlanView::new(self.plan?).command())
+        let command = self.verdict.trial_command().or(self.verdict.info.command.as_deref());
+        // A recorded history has no run to repeat.
+        let plan = PlanView::new(self.plan?);
+        command.map(str::to_owned).or_else(|| plan.command())
     }
 }
 

@@ -42,7 +42,8 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
         page.line("  assertions that held in no run:".to_owned());
         assertions::listed(&suite.never_held).iter().for_each(|line| page.bullet("- ", line));
     }
-    page.entries(findings.iter().map(|group| group.finding));
+    let of_example = example.into_iter().flat_map(|shown| &shown.verdict.findings);
+    page.entries(of_example.chain(findings.iter().map(|group| group.finding)));
     if let Some(example) = example {
         page.place("again", example.command());
         page.place("report", example.report.map(Path::display));

@@ -213,17 +213,10 @@ fn any_status_follows_redirects_within_the_system() {
 }
 
 #[test]
-fn any_status_accepts_no_new_redirect_and_no_error_behind_one() {
-    let (mut clients, _) = page_clients(vec![
-        reply(200, ""),
-        redirect("/sorry"),
-        reply(200, ""),
-        redirect("/a"),
-        reply(500, ""),
-    ]);
+fn any_status_accepts_no_endless_redirect_and_no_error_behind_one() {
+    let (mut clients, _) = page_clients([vec![redirect("/a"); 12], vec![reply(500, "")]].concat());
     let mut get = || clients.request(1, &json!({"type": "home"}));
-    ok(&get(), &json!({"type": "home_ok", "status": 200}));
-    info(&get(), "/sorry, unlike before");
+    info(&get(), "too many redirects");
     info(&get(), "500");
 }
 

@@ -21,10 +21,15 @@ use crate::interpreter::{Completed, Step};
 const BLOCKED: Duration = Duration::from_millis(500);
 /// Errors and traffic must exceed this multiple of their usual amount.
 const FACTOR: f64 = 2.0;
-/// A source that fails without a fault also has this many errors by chance.
+/// A source that fails without a fault also has this many errors by chance, and any other has one.
 const CHANCE_ERRORS: f64 = 4.0;
-/// For how long the traffic of the idle system is measured.
-const IDLE_TIME: Duration = Duration::from_secs(2);
+/// Errors in a row count if their probability without a fault is below this.
+const CHANCE: f64 = 0.001;
+/// The traffic of the idle system is measured for as long as `verify` takes, within these bounds.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(2);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
+/// A command that runs for longer may meet a heartbeat of so many packets, which that measurement has missed.
+const HEARTBEAT: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
@@ -38,6 +43,8 @@ pub(super) enum Source {
 struct Samples {
     total: u64,
     errors: u64,
+    /// The number of errors since the last success.
+    streak: i32,
     slowest: Duration,
 }
 
@@ -45,13 +52,17 @@ impl Samples {
     fn add(&mut self, length: Duration, is_error: bool) {
         self.total += 1;
         self.errors += u64::from(is_error);
+        self.streak = if is_error { self.streak.saturating_add(1) } else { 0 };
         self.slowest = self.slowest.max(length);
     }
 
     fn are_worse_than(self, baseline: Samples) -> bool {
-        let expected = self.total as f64 * baseline.errors as f64 / baseline.total.max(1) as f64;
-        let allowed = if baseline.errors == 0 { 0.0 } else { expected * FACTOR + CHANCE_ERRORS };
-        self.errors as f64 > allowed || self.slowest > baseline.slowest + BLOCKED
+        let share = baseline.errors as f64 / baseline.total.max(1) as f64;
+        let allowed =
+            if baseline.errors == 0 { 1.0 } else { self.total as f64 * share * FACTOR + CHANCE_ERRORS };
+        self.errors as f64 > allowed
+            || self.streak > 1 && share.powi(self.streak) < CHANCE
+            || self.slowest > baseline.slowest + BLOCKED
     }
 }
 
@@ -67,13 +78,33 @@ pub(super) struct Absence {
     noticed: BTreeSet<String>,
     /// The packets that each link had delivered when the current measurement began.
     packets: BTreeMap<Link, u64>,
-    /// Packets per second: of the idle system, and the fewest in any run of `load` and of `verify`.
-    idle: Rates,
-    load: Option<Rates>,
-    verify: Option<Rates>,
+    /// The traffic of the idle system, and the least in any run of `load` and of `verify`.
+    idle: Traffic,
+    load: Option<Traffic>,
+    verify: Option<Traffic>,
 }
 
-type Rates = BTreeMap<Link, f64>;
+#[derive(Clone, Debug, Default)]
+struct Traffic {
+    /// Packets per second.
+    rates: BTreeMap<Link, f64>,
+    /// For how long they were counted.
+    time: Duration,
+}
+
+impl Traffic {
+    fn rate(&self, link: Link) -> f64 {
+        self.rates.get(&link).copied().unwrap_or(0.0)
+    }
+
+    /// Whether these nodes have sent much more than in the `idle` system.
+    fn reaches(&self, nodes: &[NodeId], idle: &Traffic) -> bool {
+        let unseen = if self.time > idle.time { HEARTBEAT / idle.time.as_secs_f64() } else { 0.0 };
+        self.rates
+            .iter()
+            .any(|(link, rate)| nodes.contains(&link.from) && *rate > idle.rate(*link) * FACTOR + unseen)
+    }
+}
 
 impl Interpreter<'_> {
     /// The roles of a program that keep running, if there are several.
@@ -130,7 +161,8 @@ impl Interpreter<'_> {
         }
         let baseline = baseline.entry(source).or_default();
         if self.faults.changed == Time::ZERO {
-            baseline.add(span.end.since(span.start), is_error);
+            // No request can be blocked for longer than one that has timed out.
+            baseline.add(if is_error { Duration::ZERO } else { span.end.since(span.start) }, is_error);
             return;
         }
         let Some((last, earlier)) = self.reporter.record.faults.split_last() else { return };
@@ -152,8 +184,10 @@ impl Interpreter<'_> {
     pub(super) fn measure_idle_traffic(&mut self) -> Step {
         if !self.services().is_empty() {
             self.begin_counting_packets();
-            self.wait(IDLE_TIME)?;
-            self.absence.idle = self.packet_rates(IDLE_TIME);
+            let time =
+                self.suite.verify_time.min(self.pacing.time_to_prepare()).clamp(MIN_IDLE_TIME, MAX_IDLE_TIME);
+            self.wait(time)?;
+            self.absence.idle = self.traffic(time);
         }
         Ok(())
     }
@@ -162,14 +196,14 @@ impl Interpreter<'_> {
         self.absence.packets = self.world.delivered().into_iter().collect();
     }
 
-    fn packet_rates(&mut self, time: Duration) -> Rates {
-        let mut rates = Rates::new();
+    fn traffic(&mut self, time: Duration) -> Traffic {
+        let mut rates = BTreeMap::new();
         for (link, packets) in self.world.delivered() {
             let new = packets.saturating_sub(self.absence.packets.get(&link).copied().unwrap_or(0));
             // A balancer may send each run of a command to another node of a role.
             *rates.entry(self.between_roles(link)).or_default() += new as f64 / time.as_secs_f64();
         }
-        rates
+        Traffic { rates, time }
     }
 
     /// The link between the first nodes of the same roles.
@@ -181,13 +215,15 @@ impl Interpreter<'_> {
 
     /// Records the traffic of a command that has run without a fault for this long.
     pub(super) fn observe_test_traffic(&mut self, command: TestCommand, time: Duration) {
-        let rates = self.packet_rates(time);
-        let fewest = match command {
+        let traffic = self.traffic(time);
+        let least = match command {
             TestCommand::Load => &mut self.absence.load,
             TestCommand::Verify => &mut self.absence.verify,
         };
-        for (link, rate) in fewest.get_or_insert_with(|| rates.clone()) {
-            *rate = rate.min(rates.get(link).copied().unwrap_or(0.0));
+        let least = least.get_or_insert_with(|| traffic.clone());
+        least.time = least.time.min(time);
+        for (link, rate) in &mut least.rates {
+            *rate = rate.min(traffic.rate(*link));
         }
     }
 
@@ -202,9 +238,7 @@ impl Interpreter<'_> {
         let nodes = roles.nodes(service);
         let gets_requests = self.plan.has_clients()
             && roles.iter().any(|(role, _)| role.name == service && role.serves != Serves::Nothing);
-        let is_tested = load.iter().chain(verify).flatten().any(|(link, rate)| {
-            nodes.contains(&link.from) && *rate > idle.get(link).copied().unwrap_or(0.0) * FACTOR
-        });
+        let is_tested = load.iter().chain(verify).any(|traffic| traffic.reaches(nodes, idle));
         let has_health_check = |node: &NodeId| {
             let samples = baseline.as_ref().and_then(|all| all.get(&Source::Health(*node)));
             samples.is_some_and(|samples| samples.errors < samples.total)
@@ -225,13 +259,28 @@ mod tests {
 
     #[test]
     fn the_usual_errors_and_latencies_notice_nothing() {
-        let samples =
-            |total, errors, millis| Samples { total, errors, slowest: Duration::from_millis(millis) };
+        let samples = |total, errors, millis| Samples {
+            total,
+            errors,
+            streak: 0,
+            slowest: Duration::from_millis(millis),
+        };
         let (clean, flaky) = (samples(100, 0, 10), samples(100, 5, 900));
-        for worse in [samples(40, 1, 10), samples(40, 6, 10), samples(1, 0, 1000)] {
+        for worse in [samples(40, 2, 10), samples(40, 6, 10), samples(1, 0, 1000)] {
             assert!(worse.are_worse_than(clean) && !worse.are_worse_than(flaky), "{worse:?}");
         }
         assert!(samples(40, 20, 10).are_worse_than(flaky) && samples(1, 0, 2000).are_worse_than(flaky));
-        assert!(!samples(40, 0, 300).are_worse_than(clean));
+        assert!(!samples(40, 1, 300).are_worse_than(clean));
+        assert!(Samples { streak: 9, ..samples(9, 9, 10) }.are_worse_than(samples(9, 3, 10)));
+    }
+
+    #[test]
+    fn a_heartbeat_is_no_traffic_of_a_test() {
+        let link = Link { from: NodeId(1), to: NodeId(2) };
+        let traffic =
+            |rate, seconds| Traffic { rates: [(link, rate)].into(), time: Duration::from_secs(seconds) };
+        let reaches = |test: Traffic, idle| test.reaches(&[NodeId(1)], &idle);
+        assert!(reaches(traffic(0.5, 20), traffic(0.0, 20)) && reaches(traffic(50.0, 20), traffic(5.0, 2)));
+        assert!(!reaches(traffic(0.7, 20), traffic(0.5, 20)) && !reaches(traffic(0.5, 20), traffic(0.0, 2)));
     }
 }

@@ -28,18 +28,38 @@ pub(super) struct Pacing {
     checks: Vec<Duration>,
     /// The time that was reserved after the latest trial.
     reserved: Duration,
-    /// The answers without a fault, and the time in which at least one of their requests was open.
-    answers: u32,
-    busy: Duration,
+    /// The requests that were answered without a fault, and the reads among them.
+    requests: BusyTime,
+    reads: BusyTime,
+}
+
+/// The time in which at least one request was open. A server needs at most that long for these requests.
+#[derive(Debug, Default)]
+struct BusyTime {
+    total: Duration,
+    count: u64,
     last_answer: Time,
+}
+
+impl BusyTime {
+    fn add(&mut self, completed: &Completed) {
+        self.count += 1;
+        self.total += completed.op.time.since(completed.open.invoked.max(self.last_answer));
+        self.last_answer = completed.op.time;
+    }
+
+    fn seconds_per_request(&self) -> f64 {
+        self.total.as_secs_f64() / self.count.max(1) as f64
+    }
 }
 
 impl Pacing {
     /// Counts a request that was answered without a fault.
     pub(super) fn observe_answer(&mut self, completed: &Completed) {
-        self.answers = self.answers.saturating_add(1);
-        self.busy += completed.op.time.since(completed.open.invoked.max(self.last_answer));
-        self.last_answer = completed.op.time;
+        self.requests.add(completed);
+        if completed.open.is_read {
+            self.reads.add(completed);
+        }
     }
 
     /// How long each preparation before the first trial may take.
@@ -77,12 +97,12 @@ impl Reserve {
 }
 
 impl Interpreter<'_> {
-    /// Gives the next trial its deadline, or ends the trials if it does not fit. A run always has one trial.
-    /// `check` is the time that the last recovery check has taken.
+    /// Gives the next trial its deadline, or ends the trials if it does not fit. A run always has one trial
+    /// with an effect, since it proves nothing otherwise. `check` is the time that the last recovery check
+    /// has taken.
     pub(super) fn pace_trials(&mut self, check: Duration) {
-        let Some(left) = self.pacing.budget.left() else { return };
-        let is_first = !self.is_after_first_fault();
-        if !is_first {
+        let Some(left) = self.pacing.budget.for_estimates().left() else { return };
+        if self.is_after_first_fault() {
             self.pacing.checks.push(check);
             self.pacing.checks.sort();
         }
@@ -91,12 +111,14 @@ impl Interpreter<'_> {
         let reserve = self.reserve(elapsed);
         self.pacing.reserved = reserve.after(elapsed);
         let time = reserve.time_for_trials(elapsed, left);
-        if time < SHORTEST_TRIAL && !is_first {
+        let start = self.record().totals.start;
+        let has_effect = self.record().faults.iter().any(|fault| fault.took_effect && fault.from >= start);
+        if time < SHORTEST_TRIAL && (has_effect || self.pacing.checks.len() >= self.nodes.len()) {
             self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials();
             return;
         }
         // Another run would need the end of this one, its own start and its own end.
-        let overhead = self.pacing.reserved * 2 + self.record().totals.start.since(Time::ZERO);
+        let overhead = self.pacing.reserved * 2 + start.since(Time::ZERO);
         let is_last_run = !self.pacing.budget.fits_run(overhead);
         self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
     }
@@ -107,7 +129,7 @@ impl Interpreter<'_> {
     }
 
     fn reserve(&self, elapsed: Duration) -> Reserve {
-        let Pacing { first_start, checks, answers, busy, .. } = &self.pacing;
+        let Pacing { first_start, checks, requests, reads, .. } = &self.pacing;
         let latest = self.current_recovery();
         let recoveries = self.record().recoveries.iter().chain(&latest);
         let mut recovery = recoveries.filter_map(Recovery::length).max().unwrap_or_default();
@@ -115,8 +137,8 @@ impl Interpreter<'_> {
             recovery = recovery.max(*first_start);
         }
         let check = checks.get(checks.len() / 2).copied().unwrap_or_default();
-        let reads =
-            busy.as_secs_f64() / f64::from(*answers).max(1.0) * health::count_final_reads(self) as f64;
+        let per_read = if reads.count > 0 { reads } else { requests }.seconds_per_request();
+        let reads = per_read * health::count_final_reads(self) as f64;
         Reserve {
             fixed: recovery + check + self.suite.verify_time + self.plan.system.settle + SHUTDOWN,
             growth: CHECKING + reads / elapsed.as_secs_f64().max(1.0),

@@ -88,7 +88,7 @@ fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -
             run.report(Report::Warning(format!(
                 "`{}` does not succeed yet: {}",
                 op.f,
-                op.error.unwrap_or_default()
+                op.error.unwrap_or_default().lines().next().unwrap_or_default()
             )));
         }
         run.wait(TICK * 5)?;

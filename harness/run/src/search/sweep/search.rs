@@ -53,19 +53,22 @@ impl Experience {
 
 /// The reason why a run has ended so long after the deadline.
 fn explain(verdict: &RunVerdict, excess: Duration) -> String {
-    let start = verdict.totals.start;
+    let start = verdict.totals.start.as_secs_f64();
+    let end = verdict.info.seconds - start - verdict.totals.tested.as_secs_f64();
     match &verdict.recoveries[..] {
         _ if verdict.ended == Ended::TimeLimit && verdict.trials.is_empty() => {
             "a plan with timed faults runs to its time limit".to_owned()
         }
         [.., last] if last.recovered.is_none() => "a failing recovery check was under way".to_owned(),
         _ if verdict.trials.len() == 1 || verdict.recoveries.len() <= 1 => {
-            format!("not even one trial fits, with a start and a warm-up of {:.0} s", start.as_secs_f64())
+            format!(
+                "not even one trial fits between the start ({start:.0} s) and the final checks ({end:.0} s)"
+            )
         }
         [.., last] if last.until.since(last.healed) > excess / 2 => {
             "the last recovery check took longer than the earlier ones".to_owned()
         }
-        _ => "the final checks took longer than expected, and are never cut short".to_owned(),
+        _ => format!("the final checks took {end:.0} s, and are never cut short"),
     }
 }
 
