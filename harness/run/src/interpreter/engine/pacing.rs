@@ -123,6 +123,10 @@ impl Interpreter<'_> {
         self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
     }
 
+    pub(crate) fn is_over_budget(&self) -> bool {
+        !self.pacing.budget.for_estimates().fits(Duration::ZERO)
+    }
+
     /// Whether the final checks still fit into the budget.
     pub(super) fn has_time_to_wait(&self) -> bool {
         self.pacing.budget.fits(self.pacing.reserved)
@@ -139,10 +143,10 @@ impl Interpreter<'_> {
         let check = checks.get(checks.len() / 2).copied().unwrap_or_default();
         let per_read = if reads.count > 0 { reads } else { requests }.seconds_per_request();
         let reads = per_read * health::count_final_reads(self) as f64;
-        Reserve {
-            fixed: recovery + check + self.suite.verify_time + self.plan.system.settle + SHUTDOWN,
-            growth: CHECKING + reads / elapsed.as_secs_f64().max(1.0),
-        }
+        let growth = CHECKING + reads / elapsed.as_secs_f64().max(1.0);
+        // Clients go on during the check, and what they write must be read too.
+        let last_trial = recovery + check.mul_f64(1.0 + growth);
+        Reserve { fixed: last_trial + self.suite.verify_time + self.plan.system.settle + SHUTDOWN, growth }
     }
 }
 

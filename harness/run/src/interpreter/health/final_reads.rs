@@ -21,6 +21,8 @@ const READS_PER_CLIENT: usize = 16;
 /// The final reads of one client, through one node.
 struct Reader {
     left: VecDeque<Invocation>,
+    /// How many of the last reads the budget may drop. Repeated reads are needed to compare several nodes.
+    optional: usize,
     /// The node that it reads through, and the node to ask first.
     home: NodeId,
     node: NodeId,
@@ -62,6 +64,10 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         if advance(run, reader, completed) {
             done += 1;
             last_done = last_done.max(run.now());
+            if reader.left.len() <= reader.optional && run.is_over_budget() {
+                reader.left.clear();
+                reader.due = None;
+            }
         }
         let result = if reader.failed.is_some() { error } else { SampleResult::Ok };
         reader.timeline.add(&Signal::FinalReads(reader.home), span, result);
@@ -125,6 +131,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
     let timeout = run.baseline().recovery_timeout;
     // With very many keys, reads go on long after the timeout. A single key may then need a failover.
     let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
+    let optional_passes = if by_node.len() == 1 { plan.system.recovery.passes - 1 } else { 0 };
     for (node, reads) in by_node {
         let clients = (reads.len() / READS_PER_CLIENT).min(max_clients).max(1);
         for share in reads.chunks(reads.len().div_ceil(clients)) {
@@ -136,6 +143,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
                 run.new_client(node),
                 Reader {
                     left,
+                    optional: share.len() * optional_passes,
                     home: node,
                     node,
                     fallback,

@@ -27,8 +27,7 @@ impl Experience {
         let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
         self.overhead = run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO);
         self.overrun = budget.excess().map(|excess| {
-            let text =
-                format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict, excess));
+            let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
             Note::new(NoteKind::Budget, text)
         });
     }
@@ -51,8 +50,8 @@ impl Experience {
     }
 }
 
-/// The reason why a run has ended so long after the deadline.
-fn explain(verdict: &RunVerdict, excess: Duration) -> String {
+/// The reason why a run has ended long after the deadline.
+fn explain(verdict: &RunVerdict) -> String {
     let start = verdict.totals.start.as_secs_f64();
     let end = verdict.info.seconds - start - verdict.totals.tested.as_secs_f64();
     match &verdict.recoveries[..] {
@@ -65,7 +64,7 @@ fn explain(verdict: &RunVerdict, excess: Duration) -> String {
                 "not even one trial fits between the start ({start:.0} s) and the final checks ({end:.0} s)"
             )
         }
-        [.., last] if last.until.since(last.healed) > excess / 2 => {
+        [.., last] if last.until.since(last.healed).as_secs_f64() > end => {
             "the last recovery check took longer than the earlier ones".to_owned()
         }
         _ => format!("the final checks took {end:.0} s, and are never cut short"),
