@@ -107,7 +107,9 @@ impl Remainder {
         if (verdict.is_cut_short || keep_going && verdict.status != Status::Valid) && !run.is_empty() {
             names.extend(not_run.iter().map(|trial| trial.name.clone()));
         }
-        if names.is_empty() {
+        // A workload that checks no data needs only one cluster that reaches its end.
+        let is_settled = crate::custom::is_unchecked(plan) && verdict.status <= Status::Known;
+        if names.is_empty() && !is_settled {
             names = &std::mem::take(&mut self.unread) - &self.failed;
         }
         let names: Vec<String> = names.into_iter().filter(|name| plan.can_select(name)).collect();

@@ -45,7 +45,7 @@ pub(crate) fn matrix(table: &ServiceTable) -> Markup {
     html! {
         @if !table.faults.is_empty() {
             div.wide { table.matrix {
-                thead { tr { th { "service" } @for fault in &table.faults { th { (fault) } } } }
+                thead { tr { th { "service" } @for fault in &table.faults { th scope="col" { (fault) } } } }
                 tbody { @for service in table.row_names().take(MAX) { (row(table, service)) } }
             } }
             p.hint { "Each cell has " (LEGEND) ", at their worst." }
