@@ -27,6 +27,12 @@ pub trait FaultActions: World {
     /// Removes a rule and returns how many messages it changed.
     fn remove_rule(&mut self, id: FaultId) -> u64;
 
+    /// Stops the processes of nodes that are killed next, so that none can react to the end of another. A world
+    /// needs this if its nodes can observe each other while it injects a fault.
+    fn freeze_processes(&mut self, _nodes: &[NodeId]) -> Result<(), WorldError> {
+        Ok(())
+    }
+
     /// Kills a node's process. If the power fails, the node also loses data that it has not synced.
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError>;
 
@@ -145,6 +151,13 @@ impl FaultRecord {
         }
         // The fault is recorded before anything is done, so that it can be healed after a failure half-way.
         world.faults().add(id, disruption)?;
+        if matches!(
+            disruption.kind(),
+            FaultKind::Kill | FaultKind::PowerOff | FaultKind::Restart | FaultKind::Wipe
+        ) && disruption.nodes().len() > 1
+        {
+            world.freeze_processes(disruption.nodes())?;
+        }
         match disruption {
             Disruption::Links { links, rule, .. } => world.install_rule(id, links, *rule),
             Disruption::Kill { nodes } => {
@@ -158,10 +171,14 @@ impl FaultRecord {
                 }
             }
             Disruption::Restart { nodes } => {
+                let mut killed = Vec::new();
                 for node in nodes {
                     if FaultRecord::kill(world, id, *node, false)? {
-                        world.start_process(*node)?;
+                        killed.push(*node);
                     }
+                }
+                for node in killed {
+                    world.start_process(node)?;
                 }
             }
             Disruption::Pause { nodes } => {

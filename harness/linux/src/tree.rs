@@ -200,6 +200,46 @@ pub fn stop(root: i32) -> io::Result<()> {
     until_all(root, Signal::STOP, Entry::is_stopped)
 }
 
+/// Stops these processes and their descendants before a kill. Afterwards none runs another instruction.
+///
+/// Unlike [`stop`], this does not wait for a thread that is blocked in the kernel, as on a disk. Such a
+/// thread would not pass a stop on to its process, so each thread gets a signal of its own.
+pub fn freeze(roots: &[i32]) -> io::Result<()> {
+    let start = Instant::now();
+    let mut signalled = BTreeSet::new();
+    loop {
+        let mut is_frozen = true;
+        let descendants = below(roots)?.into_iter().map(|(pid, _)| pid);
+        for pid in roots.iter().copied().chain(descendants) {
+            for (folder, thread) in Entry::threads(pid) {
+                let Some(id) = folder.file_name().and_then(|name| name.to_str()?.parse().ok()) else {
+                    continue;
+                };
+                stop_thread(pid, id)?;
+                let is_new = signalled.insert(id);
+                is_frozen &= !is_new && !matches!(thread.state, 'R' | 'S');
+            }
+        }
+        if is_frozen {
+            return Ok(());
+        }
+        if start.elapsed() > TIMEOUT {
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "some threads do not stop"));
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+#[expect(unsafe_code, reason = "no safe wrapper of `tgkill` exists among the dependencies")]
+fn stop_thread(pid: i32, thread: i32) -> io::Result<()> {
+    // SAFETY: all arguments of this system call are numbers.
+    if unsafe { libc::syscall(libc::SYS_tgkill, pid, thread, libc::SIGSTOP) } == 0 {
+        return Ok(());
+    }
+    let error = io::Error::last_os_error();
+    if error.raw_os_error() == Some(libc::ESRCH) { Ok(()) } else { Err(error) }
+}
+
 /// Continues everything below `root` after a stop.
 pub fn resume(root: i32) -> io::Result<()> {
     until_all(root, Signal::CONT, |entry| !matches!(entry.state, 'T'))

@@ -210,6 +210,17 @@ impl NodeProcess {
         Ok((status.signal() != Some(Signal::KILL.as_raw())).then_some(status))
     }
 
+    /// Fails the requests that the disk holds or delays for a [frozen](tree::freeze) process, which never
+    /// sees the error.
+    pub(crate) fn stop_disk(&mut self) -> io::Result<()> {
+        if let Some(disk) = self.disk.take()
+            && disk.mark_down()?
+        {
+            disk.interrupt()?;
+        }
+        Ok(())
+    }
+
     /// Fails the requests that the disk holds or delays, since their processes could not end otherwise.
     fn interrupt_held_request(&self) -> io::Result<()> {
         let Some(disk) = &self.disk else { return Ok(()) };

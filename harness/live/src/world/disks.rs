@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rashomon_core::{NodeId, Seed, WorldError};
 use rashomon_disk::Crash;
 use rashomon_linux::namespace::own_mounts;
+use rashomon_linux::tree;
 use rashomon_system_file::secrets;
 use tokio::sync::mpsc::error::TrySendError;
 
@@ -69,7 +70,8 @@ impl LiveWorld {
             return Ok(());
         }
         let Some(process) = state.process() else { return Ok(()) };
-        let result = process.stop().and_then(|()| state.with_disk(move |disk| disk.shut_down(seed)));
+        let result =
+            tree::freeze(&[process.pid()]).and_then(|()| state.with_disk(move |disk| disk.shut_down(seed)));
         result.map_err(doing(format!("shutting down the disk of {node}")))
     }
 

@@ -7,9 +7,11 @@ use rashomon_core::{
     DurationRange, Event, FaultActions, FaultId, FaultKind, FaultRecord, Impact, Killed, Link, NodeId, Skew,
     WorldError,
 };
+use rashomon_linux::tree;
 
 use super::node::ProcessState;
 use super::{LiveWorld, doing};
+use crate::logging::OrLog;
 use crate::process::control::Order;
 use crate::reference_node::wal;
 
@@ -27,6 +29,19 @@ impl FaultActions for LiveWorld {
 
     fn remove_rule(&mut self, id: FaultId) -> u64 {
         self.fabric.remove(id)
+    }
+
+    fn freeze_processes(&mut self, nodes: &[NodeId]) -> Result<(), WorldError> {
+        let pids = self.pids();
+        let roots: Vec<i32> = nodes.iter().filter_map(|node| pids.get(node).copied()).collect();
+        tree::freeze(&roots).map_err(doing("stopping the nodes that crash"))?;
+        for node in nodes {
+            if let Some(process) = self.state_mut(*node).process() {
+                // A failed disk is reported at the end of the run.
+                process.stop_disk().or_log("interrupting a request to a disk");
+            }
+        }
+        Ok(())
     }
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {

@@ -18,6 +18,7 @@ mod test_system;
 mod client_programs;
 mod clients;
 mod clocks;
+mod crashes;
 mod disk;
 mod network;
 mod processes;
@@ -99,6 +100,7 @@ fn run_tests() -> ExitCode {
         disk::TESTS,
         clocks::TESTS,
         programs::TESTS,
+        crashes::TESTS,
         client_programs::TESTS,
     ];
     let mut arguments = Arguments::from_args();

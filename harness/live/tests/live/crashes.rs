@@ -1,0 +1,39 @@
+//! Crashes of programs: what other nodes, clients and commands see of them.
+
+use rashomon_core::{Disruption, World};
+use rashomon_live::Config;
+
+use crate::support::{self, TestCluster, nodes};
+
+tests![no_target_of_a_crash_sees_another_die,];
+
+const CLIENT: &str = "[client.http]\nbase = 'http://{ip}:8000'\nread.get = '/'";
+
+/// One node that runs this shell script, with its data folder and its name as arguments.
+fn program(script: &str, tables: &str, config: &Config) -> Config {
+    support::program("sh script.sh {dir} {node}", tables, script, &config.dir)
+}
+
+fn no_target_of_a_crash_sees_another_die() {
+    // The pipe ends when n1 dies. Later incarnations do nothing.
+    let script = r#"mkfifo pipe
+        if ! mkdir "$2"; then echo serving
+        elif [ "$2" = n1 ]; then exec 3> pipe; echo serving
+        else exec 3< pipe; echo serving; read line <&3; : > seen
+        fi
+        exec sleep 1000"#;
+    let both = || nodes(&[1, 2]);
+    for fault in [
+        Disruption::Kill { nodes: both() },
+        Disruption::Restart { nodes: both() },
+        Disruption::Wipe { nodes: both() },
+    ] {
+        let mut cluster =
+            TestCluster::with(2, |own| *own = Config { nodes: 2, ..program(script, CLIENT, own) });
+        let id = cluster.inject(&fault);
+        cluster.heal(id);
+        cluster.world.verify_healed().unwrap();
+        assert!(cluster.dir.path().join("n2").exists());
+        assert!(!cluster.dir.path().join("seen").exists(), "{fault}");
+    }
+}
