@@ -15,8 +15,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::{Message, Reply, Request, send, send_device};
-use crate::{Class, Crash, Pattern, Phase, Rules};
+use crate::protocol::{Message, Reply, Request, send, send_descriptor};
+use crate::{Class, Crash, Pattern, Phase, Rules, Snapshot};
 
 /// Something that a disk reports about its program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl Server {
         rules: Rules,
         on_event: impl Fn(Event) + Send + 'static,
     ) -> io::Result<Server> {
-        let ((socket, stdin), (devices, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
+        let ((socket, stdin), (descriptors, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
         // Ctrl-C at the terminal must reach only the harness.
         command.process_group(0).stdin(OwnedFd::from(stdin)).stdout(OwnedFd::from(stdout));
         send(&socket, &rules)?;
@@ -58,7 +58,7 @@ impl Server {
                 let _ = sender.send(Err(error.to_string()));
             }
         })?;
-        let control = Control(Arc::new(Connection { socket, devices, replies: Mutex::new(replies) }));
+        let control = Control(Arc::new(Connection { socket, descriptors, replies: Mutex::new(replies) }));
         let server = Server { control, parent: Some(parent) };
         server.control.check().map(|()| server)
     }
@@ -103,14 +103,14 @@ pub struct Control(Arc<Connection>);
 #[derive(Debug)]
 struct Connection {
     socket: UnixStream,
-    devices: UnixStream,
+    descriptors: UnixStream,
     replies: Mutex<Receiver<Reply>>,
 }
 
 impl Control {
     /// Mounts the disk in the namespace of the calling thread.
     pub fn mount(&self, folder: &Path) -> io::Result<()> {
-        send_device(&self.0.devices, crate::mount(folder)?)?;
+        send_descriptor(&self.0.descriptors, crate::mount(folder)?)?;
         self.ask(&Request::Mount)
     }
 
@@ -178,6 +178,13 @@ impl Control {
     /// contents.
     pub fn power_off(&self, seed: u64) -> io::Result<Crash> {
         self.ask(&Request::Crash(Some(seed)))
+    }
+
+    /// The files as they are now. An error if their sizes add up to more than `max_bytes`.
+    pub fn snapshot(&self, max_bytes: u64) -> io::Result<Snapshot> {
+        let (reader, writer) = UnixStream::pair()?;
+        send_descriptor(&self.0.descriptors, writer)?;
+        self.ask(&Request::Snapshot(max_bytes)).map(|()| Snapshot(reader))
     }
 
     /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.

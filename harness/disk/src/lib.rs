@@ -17,6 +17,7 @@ mod model;
 
 mod evidence;
 mod points;
+mod snapshot;
 
 mod protocol;
 mod server;
@@ -30,3 +31,4 @@ pub use model::{LAYERS, Rules};
 pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate, sync};
 pub use points::{Class, Pattern, Phase};
 pub use server::serve;
+pub use snapshot::{Entry, Snapshot};

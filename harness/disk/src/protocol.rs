@@ -1,7 +1,8 @@
 //! The messages between the harness and the server.
 //!
 //! The server's standard input is a socket with lines of JSON in both directions. The first line has the
-//! rules. Its standard output is a socket on which it receives the FUSE device of each mount.
+//! rules. Its standard output is a socket on which it receives the FUSE device of each mount, and the
+//! stream of each snapshot.
 
 use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::mem::MaybeUninit;
@@ -37,6 +38,7 @@ pub(crate) enum Request {
     Disarm,
     Interrupt,
     Crash(Option<u64>),
+    Snapshot(u64),
     SetFull(bool),
     Check,
     ProcessId,
@@ -54,21 +56,22 @@ pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Res
     socket.write_all((serde_json::to_string(message)? + "\n").as_bytes())
 }
 
-pub(crate) fn send_device(socket: impl AsFd, device: impl AsFd) -> io::Result<()> {
-    let (mut space, devices) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [device.as_fd()]);
+pub(crate) fn send_descriptor(socket: impl AsFd, descriptor: impl AsFd) -> io::Result<()> {
+    let (mut space, descriptors) =
+        ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [descriptor.as_fd()]);
     let mut buffer = SendAncillaryBuffer::new(&mut space);
-    buffer.push(SendAncillaryMessage::ScmRights(&devices));
+    buffer.push(SendAncillaryMessage::ScmRights(&descriptors));
     sendmsg(socket, &[IoSlice::new(&[0])], &mut buffer, SendFlags::NOSIGNAL)?;
     Ok(())
 }
 
-pub(crate) fn receive_device(socket: impl AsFd) -> io::Result<OwnedFd> {
+pub(crate) fn receive_descriptor(socket: impl AsFd) -> io::Result<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut buffer = RecvAncillaryBuffer::new(&mut space);
     recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut buffer, RecvFlags::CMSG_CLOEXEC)?;
-    let device = match buffer.drain().next() {
-        Some(RecvAncillaryMessage::ScmRights(mut devices)) => devices.next(),
+    let descriptor = match buffer.drain().next() {
+        Some(RecvAncillaryMessage::ScmRights(mut descriptors)) => descriptors.next(),
         _ => None,
     };
-    device.ok_or_else(|| io::Error::other("the FUSE device did not arrive"))
+    descriptor.ok_or_else(|| io::Error::other("the descriptor did not arrive"))
 }

@@ -109,6 +109,11 @@ impl Contents {
         self.current.size
     }
 
+    /// The pages that have data, by their index.
+    pub(super) fn pages(&self) -> impl Iterator<Item = (&u64, &Page)> {
+        self.current.pages.range(..self.size().div_ceil(PAGE))
+    }
+
     /// The approximate number of pages that the file occupies.
     pub(crate) fn allocated(&self) -> u64 {
         let reserved = self.reserved.iter().map(|range| range.end - range.start).sum();

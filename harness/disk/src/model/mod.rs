@@ -14,6 +14,7 @@ mod tree;
 
 mod journal;
 mod loss;
+mod snapshot;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

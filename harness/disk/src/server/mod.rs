@@ -9,7 +9,7 @@ mod calls;
 mod fuse;
 
 use std::fs::{self, File};
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, BufWriter, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
@@ -24,7 +24,8 @@ use crate::Phase;
 use crate::evidence::Trace;
 use crate::model::{Attributes, Model};
 use crate::points::Points;
-use crate::protocol::{Message, Request, receive_device, send};
+use crate::protocol::{Message, Request, receive_descriptor, send};
+use crate::snapshot::BUFFER;
 use session::Session;
 use syncs::SyncFaults;
 
@@ -130,6 +131,7 @@ impl Shared {
                 };
                 return Ok(json!(state.trace.crash(&outcome, state.model.window().start, seed.is_some())));
             }
+            Request::Snapshot(max_bytes) => self.send_snapshot(&state.model, max_bytes)?,
             Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
             Request::ProcessId => return Ok(json!(std::process::id())),
             Request::Check => {
@@ -139,9 +141,28 @@ impl Shared {
         Ok(Value::Null)
     }
 
+    /// Takes a snapshot now, and sends it in the background.
+    fn send_snapshot(self: &Arc<Self>, model: &Model, max_bytes: u64) -> io::Result<()> {
+        let stream = UnixStream::from(receive_descriptor(io::stdout())?);
+        let (entries, blocks) = model.snapshot(max_bytes)?;
+        let shared = Arc::clone(self);
+        // After an error, the harness sees a stream that ends too early.
+        let run = move || {
+            send(&stream, &entries)?;
+            let mut stream = BufWriter::with_capacity(BUFFER, stream);
+            for block in blocks {
+                let bytes = shared.lock().model.read_block(&block)?;
+                stream.write_all(&bytes)?;
+            }
+            stream.flush()
+        };
+        std::thread::Builder::new().spawn(run).map(drop)
+    }
+
     /// Serves a new mount until it is unmounted.
     fn start_session(self: &Arc<Self>, power_failures: u64) -> io::Result<()> {
-        let (files, device) = (Session::new(Arc::clone(self), power_failures), receive_device(io::stdout())?);
+        let (files, device) =
+            (Session::new(Arc::clone(self), power_failures), receive_descriptor(io::stdout())?);
         let (acl, config) = (fuser::SessionACL::All, fuser::Config::default());
         let session = fuser::Session::from_fd(files.clone(), device, acl, config)?;
         files.notifier.get_or_init(|| session.notifier());

@@ -63,6 +63,22 @@ pub(crate) fn each_way_to_sync_keeps_data_and_nothing_else_does() {
     assert!(mapped(&|_| rashomon_disk::sync(&disk.root).unwrap()));
 }
 
+pub(crate) fn a_snapshot_has_no_holes_and_no_later_changes() {
+    let disk = Disk::new();
+    let file = disk.open("file");
+    // The stream cannot buffer so much, so the disk must go on serving while it sends.
+    let old = vec![1; (1 << 20) + 5];
+    file.write_all_at(&old, 1 << 30).unwrap();
+    assert!(disk.control.snapshot(1 << 30).is_err());
+    let snapshot = disk.control.snapshot(2 << 30).unwrap();
+    file.set_len(0).and_then(|()| file.sync_all()).unwrap();
+    file.write_all_at(&vec![2; old.len()], 1 << 30).unwrap();
+    let (entries, data) = snapshot.open().unwrap();
+    assert_eq!(entries[1].path, "file");
+    assert_eq!(entries[1].extents.first(), Some(&(1 << 30..entries[1].size)));
+    assert!(io::read_to_string(data).unwrap().as_bytes() == old);
+}
+
 pub(crate) fn a_full_disk_refuses_only_new_blocks() {
     let disk = Disk::new();
     let file = disk.open("file");

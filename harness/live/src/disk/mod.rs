@@ -7,7 +7,7 @@
 pub(crate) mod damage;
 mod ext4;
 mod kind;
-mod snapshot;
+pub(crate) mod snapshot;
 mod survey;
 
 use std::fs::File;
@@ -173,11 +173,6 @@ impl Disk {
 
     pub(crate) fn survey(&self) -> io::Result<survey::Survey> {
         survey::of(&self.folder)
-    }
-
-    /// Copies the files to a new folder. Returns false, and copies nothing, if they are too large.
-    pub(crate) fn snapshot(&self, to: &Path, max_bytes: u64) -> io::Result<bool> {
-        snapshot::copy(&self.folder, to, max_bytes)
     }
 }
 

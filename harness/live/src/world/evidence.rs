@@ -1,12 +1,14 @@
 //! Records what each crash did to a node's disk, in `nodes/<id>/crashes/<number>`.
 //!
-//! The files are copied before the program starts again, since its recovery changes them.
+//! A copy shows the files before the program starts again, since its recovery changes them. It is written in
+//! the background, from a snapshot. Only ext4 has no snapshots, so there the restart waits for the copy.
 
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::thread::{Builder, JoinHandle};
 
 use rashomon_core::NodeId;
 use rashomon_disk::Crash;
@@ -15,6 +17,7 @@ use serde_json::json;
 
 use super::LiveWorld;
 use super::redactor::UNMASKED_COPY;
+use crate::disk::snapshot;
 use crate::logging::OrLog;
 
 /// Maximum size of all copies of a node's files, in bytes.
@@ -30,11 +33,20 @@ pub(super) struct Evidence {
     crashes: u64,
     /// The folder of the last crash, until the node starts again.
     pending: Option<PathBuf>,
+    /// Writes the latest copy, and returns its folder and size.
+    writer: Option<JoinHandle<io::Result<(PathBuf, u64)>>>,
     /// The folder and size of each copy, oldest first.
     copies: VecDeque<(PathBuf, u64)>,
 }
 
 impl Evidence {
+    /// Waits until the latest copy is written.
+    pub(super) fn await_copy(&mut self) {
+        let Some(writer) = self.writer.take() else { return };
+        let written = writer.join().unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")));
+        written.map(|(folder, bytes)| self.add_copy(folder, bytes)).or_log("copying the files of a node");
+    }
+
     /// Adds a copy, and deletes the oldest copies beyond the limits.
     fn add_copy(&mut self, folder: PathBuf, bytes: u64) {
         self.copies.push_back((folder, bytes));
@@ -79,22 +91,41 @@ impl LiveWorld {
         }
     }
 
-    /// Copies the files of a node that is about to start after a crash. A copy at the crash itself would
-    /// delay the crashes of other nodes.
+    /// Begins to copy the files of a node that is about to start after a crash.
     pub(super) fn copy_after_crash(&mut self, node: NodeId) -> io::Result<()> {
-        let is_wanted = self.config.copies_crashes;
+        let Some(folder) = self.state_mut(node).evidence.pending.take() else { return Ok(()) };
+        if !self.config.copies_crashes {
+            return Ok(());
+        }
         let state = self.state_mut(node);
-        let Some(folder) = state.evidence.pending.take().filter(|_| is_wanted) else { return Ok(()) };
-        let (unmasked, data) = (state.dir.join(UNMASKED_COPY), folder.join("data"));
+        // One copy at a time bounds the space that snapshots keep.
+        state.evidence.await_copy();
+        let unmasked = state.dir.join(UNMASKED_COPY);
         let to = unmasked.clone();
-        let copied = state.with_disk(move |disk| disk.snapshot(&to, MAX_BYTES)).and_then(|fits| {
-            let bytes = if fits { mask(&unmasked) } else { Err(io::ErrorKind::FileTooLarge.into()) }?;
-            fs::rename(&unmasked, &data).map(|()| bytes)
-        });
-        // A failed copy may not have created its folder.
-        state.evidence.add_copy(data, copied.inspect_err(|_| drop(fs::remove_dir_all(&unmasked)))?);
+        let write: Box<dyn FnOnce() -> io::Result<()> + Send> = if let Some(control) = state.storage.control()
+        {
+            let files = control.snapshot(MAX_BYTES)?;
+            Box::new(move || snapshot::save(files, &to))
+        } else {
+            let from = state.dir.join("data");
+            let copied = state.machine.run(move || snapshot::copy(&from, &to, MAX_BYTES));
+            Box::new(move || copied)
+        };
+        let finish = move || {
+            let published = write().and_then(|()| publish(&unmasked, folder.join("data")));
+            // A failed copy may not have created its folder.
+            published.inspect_err(|_| drop(fs::remove_dir_all(&unmasked)))
+        };
+        state.evidence.writer = Some(Builder::new().name("copy".to_owned()).spawn(finish)?);
         Ok(())
     }
+}
+
+/// Masks a copy and moves it to its place. Returns that place and the space that the copy uses.
+fn publish(unmasked: &Path, place: PathBuf) -> io::Result<(PathBuf, u64)> {
+    let bytes = mask(unmasked)?;
+    fs::rename(unmasked, &place)?;
+    Ok((place, bytes))
 }
 
 /// Overwrites the secrets in all files below a folder, and returns the space that the files use.
@@ -108,9 +139,13 @@ fn mask(folder: &Path) -> io::Result<u64> {
                 paths.push(entry?.path());
             }
         } else if metadata.is_file() && secrets::exist() {
-            let mut bytes = fs::read(&path)?;
-            if secrets::mask(&mut bytes) {
-                fs::write(&path, bytes)?;
+            let file = fs::File::options().read(true).write(true).open(&path)?;
+            for extent in snapshot::extents(&file)? {
+                let mut bytes = vec![0; (extent.end - extent.start) as usize];
+                file.read_exact_at(&mut bytes, extent.start)?;
+                if secrets::mask(&mut bytes) {
+                    file.write_all_at(&bytes, extent.start)?;
+                }
             }
         }
     }

@@ -434,6 +434,7 @@ impl LiveWorld {
             }
             state.machine.stop();
         }
+        self.states.values_mut().for_each(|state| state.evidence.await_copy());
         // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left
         // running.
         let until = self.clock.now() + self.config.ready_timeout;

@@ -1,11 +1,12 @@
 //! Crashes of programs: what other nodes, clients and commands see of them.
 
 use rashomon_core::{Disruption, World};
-use rashomon_live::Config;
+use rashomon_live::{Config, DiskKind};
 
 use crate::support::{self, TestCluster, nodes};
 
-tests![no_target_of_a_crash_sees_another_die,];
+tests![no_target_of_a_crash_sees_another_die,    a_copy_shows_the_files_before_the_restart: check_own_disks,
+];
 
 const CLIENT: &str = "[client.http]\nbase = 'http://{ip}:8000'\nread.get = '/'";
 
@@ -35,5 +36,25 @@ fn no_target_of_a_crash_sees_another_die() {
         cluster.world.verify_healed().unwrap();
         assert!(cluster.dir.path().join("n2").exists());
         assert!(!cluster.dir.path().join("seen").exists(), "{fault}");
+    }
+}
+
+fn a_copy_shows_the_files_before_the_restart() {
+    let script = r#"cd "$1"; mkdir -p sub; ln -sf sub/log link
+        echo start >> sub/log; truncate -s +1M sub/log; echo end >> sub/log
+        echo serving; exec sleep 1000"#;
+    let mut cluster = TestCluster::with(1, |own| {
+        *own = Config { disk: Some(DiskKind::best()), copies_crashes: true, ..program(script, CLIENT, own) };
+    });
+    for _ in 0..2 {
+        let id = cluster.inject(&Disruption::Restart { nodes: nodes(&[1]) });
+        cluster.heal(id);
+        cluster.world.verify_healed().unwrap();
+    }
+    cluster.world.shutdown().unwrap();
+    let written = format!("start\n{}end\n", "\0".repeat(1 << 20));
+    for crash in 1..=2 {
+        let link = cluster.dir.path().join(format!("nodes/n1/crashes/{crash}/data/link"));
+        assert!(link.is_symlink() && std::fs::read_to_string(link).unwrap() == written.repeat(crash));
     }
 }
