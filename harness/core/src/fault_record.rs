@@ -325,9 +325,15 @@ impl FaultRecord {
             record.node_returned(node, before);
             record.affects(id, node, before);
         }
-        let fault = record.active.get_mut(&id).expect("a fault is active while it is injected");
-        fault.lost_bytes += killed.lost_bytes;
+        record.add_lost_bytes(id, killed.lost_bytes);
         Ok(killed.process)
+    }
+
+    /// Counts data that an active fault has destroyed. A world may learn the amount after the injection.
+    pub fn add_lost_bytes(&mut self, id: FaultId, bytes: u64) {
+        if let Some(fault) = self.active.get_mut(&id) {
+            fault.lost_bytes += bytes;
+        }
     }
 
     /// The kind of an active fault.

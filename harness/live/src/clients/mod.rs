@@ -1,7 +1,8 @@
 //! The clients of the system under test.
 //!
-//! Each open call is a task that runs on the world's thread while the world waits for events. The task
-//! reports the result of each attempt to the core's [`Attempts`], which decides the outcome.
+//! Each open call is a task that runs on the world's thread while the world waits for events, and on another
+//! thread while it injects or heals a fault. The task reports the result of each attempt to the core's
+//! [`Attempts`], which decides the outcome.
 //!
 //! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need
 //! processes.

@@ -63,6 +63,7 @@ impl LiveWorld {
 
     /// Starts a node. The node reports readiness later.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
+        self.await_power_failures()?;
         let incarnation = self.states[&node].startup.incarnation() + 1;
         tracing::info!("{node} starts, incarnation {incarnation}");
         self.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use rashomon_core::{NodeId, Seed, WorldError};
+use rashomon_adapters::ClientProtocol;
+use rashomon_core::{NodeId, Seed, Time, WorldError};
 use rashomon_disk::Crash;
 use rashomon_linux::namespace::own_mounts;
 use rashomon_linux::tree;
@@ -12,6 +13,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::{LiveWorld, doing};
 use crate::disk::{Disk, DiskKind, FileSystem};
 use crate::logging::OrLog;
+use crate::process::machine::Pending;
 use crate::process::notice::Notice;
 
 /// A sign that a node keeps data where no power failure can lose it.
@@ -21,6 +23,14 @@ pub enum DataOutside {
     NoFiles,
     /// The node uses another place, which the text describes.
     Elsewhere(String),
+}
+
+/// A disk that is losing its unsynced data, and is then mounted again.
+#[derive(Debug)]
+pub(super) struct PendingLoss {
+    node: NodeId,
+    at: Time,
+    crash: Pending<Crash>,
 }
 
 impl LiveWorld {
@@ -75,25 +85,61 @@ impl LiveWorld {
         result.map_err(doing(format!("shutting down the disk of {node}")))
     }
 
-    /// Applies a kill or a power failure to the disk of a node whose processes have ended.
-    pub(super) fn crash_disk(
-        &mut self,
-        node: NodeId,
-        power_fails: bool,
-    ) -> Result<Option<Crash>, WorldError> {
+    /// Records what the disk of a killed node has kept.
+    pub(super) fn record_kill(&mut self, node: NodeId) -> Result<(), WorldError> {
+        let storage = &self.states[&node].storage;
+        let crash = match storage.control() {
+            Some(control) => control.killed().map_err(doing(format!("crashing the disk of {node}")))?,
+            None if storage.has_disk() => Crash::default(),
+            None => return Ok(()),
+        };
+        self.record_crash(node, self.clock.now(), false, &crash).or_log("recording a crash");
+        Ok(())
+    }
+
+    /// Begins the power failure of a disk whose node has ended. Mounting is slow, so the run goes on until
+    /// the next start of a node or change of a fault, which [waits](Self::await_power_failures) for the disk.
+    pub(super) fn power_off_disk(&mut self, node: NodeId) -> Result<(), WorldError> {
         let seed = self.loss_seed(node);
         let state = self.state_mut(node);
-        let crash = match state.storage.control() {
+        let container = state.storage.stage.take();
+        let crash = state.submit_to_disk(move |disk| {
             // Unmounting a container would sync a disk that still works.
-            _ if power_fails => state
-                .with_disk(move |disk| disk.shut_down(seed))
-                .and_then(|()| state.unmount_container())
-                .and_then(|()| state.with_disk(move |disk| disk.power_off(seed)).map(Some)),
-            Some(control) => control.killed().map(Some),
-            None => Ok(state.storage.has_disk().then(Crash::default)),
-        };
+            disk.shut_down(seed)?;
+            if let Some(container) = container {
+                container.unmount()?;
+            }
+            disk.power_off(seed)
+        });
         let crash = crash.map_err(doing(format!("crashing the disk of {node}")))?;
-        Ok(crash.inspect(|crash| self.record_crash(node, power_fails, crash).or_log("recording a crash")))
+        self.losses.push(PendingLoss { node, at: self.clock.now(), crash });
+        Ok(())
+    }
+
+    /// Waits until all disks are mounted again, and returns how many bytes they have lost.
+    pub(super) fn await_disks(&mut self) -> Result<u64, WorldError> {
+        let mut lost_bytes = 0;
+        while let Some(PendingLoss { node, at, crash }) = self.losses.pop() {
+            let crash = crash.wait().map_err(doing(format!("crashing the disk of {node}")))?;
+            self.record_crash(node, at, true, &crash).or_log("recording a crash");
+            lost_bytes += crash.lost_bytes;
+        }
+        Ok(lost_bytes)
+    }
+
+    /// Completes the power failures of the latest fault.
+    pub(super) fn await_power_failures(&mut self) -> Result<(), WorldError> {
+        let lost_bytes = self.await_disks()?;
+        self.faults.add_lost_bytes(self.latest_fault, lost_bytes);
+        Ok(())
+    }
+
+    /// Whether clients may read `{dir}`. They would take an unmounted disk for an empty one.
+    pub(super) fn clients_see_disks(&self) -> bool {
+        self.config
+            .program
+            .as_ref()
+            .is_some_and(|program| matches!(program.client, ClientProtocol::Command(_)))
     }
 
     /// A sign that this node keeps data where no power failure can lose it. Removes its crash points.

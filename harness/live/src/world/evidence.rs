@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::thread::{Builder, JoinHandle};
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, Time};
 use rashomon_disk::Crash;
 use rashomon_system_file::secrets;
 use serde_json::json;
@@ -61,9 +61,15 @@ impl Evidence {
 
 impl LiveWorld {
     /// Records a crash of a node that is still down.
-    pub(super) fn record_crash(&mut self, node: NodeId, power_failed: bool, crash: &Crash) -> io::Result<()> {
+    pub(super) fn record_crash(
+        &mut self,
+        node: NodeId,
+        at: Time,
+        power_failed: bool,
+        crash: &Crash,
+    ) -> io::Result<()> {
         let mut record = json!({
-            "version": 1, "node": node, "time": self.clock.now(), "power_failed": power_failed,
+            "version": 1, "node": node, "time": at, "power_failed": power_failed,
             "operations": crash.operations, "omitted": crash.omitted, "lost_bytes": crash.lost_bytes,
         });
         for operation in record["operations"].as_array_mut().into_iter().flatten() {

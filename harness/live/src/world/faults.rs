@@ -73,10 +73,11 @@ impl FaultActions for LiveWorld {
             self.presence[&node].set_absent(true);
             killed.process = true;
         }
-        if self.config.program.is_some() {
-            let crash = self.crash_disk(node, power_fails)?;
-            killed.lost_bytes = crash.map_or(0, |crash| crash.lost_bytes);
-        } else if power_fails {
+        if !power_fails {
+            self.record_kill(node)?;
+        } else if self.config.program.is_some() {
+            self.power_off_disk(node)?;
+        } else {
             killed.lost_bytes = wal::lose_unsynced(&log, &mut self.power_failures)
                 .map_err(doing(format!("making the power of {node} fail")))?;
             // A process that was paused may not have known that its disk is slow.

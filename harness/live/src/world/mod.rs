@@ -39,6 +39,7 @@ use rashomon_core::{
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
+use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
@@ -81,6 +82,7 @@ pub struct LiveWorld {
     clock: Clock,
     /// Chooses the data that power failures destroy.
     power_failures: Rng,
+    losses: Vec<disks::PendingLoss>,
     events: VecDeque<Event>,
     notices: Receiver<Notice>,
     /// For the threads that are started later.
@@ -95,7 +97,7 @@ pub struct LiveWorld {
     /// The nodes that a healed fault has released, and that wait for the roles in their `after`.
     returning: Vec<NodeId>,
     /// Runs the clients.
-    runtime: Runtime,
+    runtime: Arc<Runtime>,
     clients: ClientPool,
     client_state: SharedState,
     presence: Arc<BTreeMap<NodeId, Presence>>,
@@ -250,6 +252,7 @@ impl LiveWorld {
         );
         Ok(LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
+            losses: Vec::new(),
             events: VecDeque::new(),
             exited: Vec::new(),
             has_started: false,
@@ -280,7 +283,7 @@ impl LiveWorld {
             clock,
             notices,
             notices_sender,
-            runtime,
+            runtime: Arc::new(runtime),
             clients,
             presence,
             fabric,
@@ -340,6 +343,30 @@ impl LiveWorld {
     pub fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         let tests = (self.suite.starts > 0).then(|| (NodeId::CLIENTS, self.suite.watch.findings()));
         self.states.values().map(|state| (state.node, state.watch.findings())).chain(tests).collect()
+    }
+
+    /// Injects or heals a fault. That blocks this thread, so another one runs the open calls in the meantime.
+    ///
+    /// Their completions wait in the channel, in order, and get their times when the interpreter takes them.
+    /// So the recorded interval of an operation always contains the real one.
+    fn change_faults<T>(
+        &mut self,
+        change: impl FnOnce(&mut LiveWorld) -> Result<T, WorldError>,
+    ) -> Result<T, WorldError> {
+        let runtime = Arc::clone(&self.runtime);
+        std::thread::scope(|scope| {
+            // The thread ends when the sender is dropped.
+            let (_sender, ended) = oneshot::channel::<()>();
+            let run = crate::logging::inherit(move || drop(runtime.block_on(ended)));
+            let thread = std::thread::Builder::new().name("clients".to_owned());
+            thread.spawn_scoped(scope, run).map_err(doing("starting the thread of the clients"))?;
+            self.await_power_failures()?;
+            let result = change(self)?;
+            if self.clients_see_disks() {
+                self.await_power_failures()?;
+            }
+            Ok(result)
+        })
     }
 
     /// Waits for reports at most until `until`, and handles all pending reports.
@@ -427,8 +454,10 @@ impl World for LiveWorld {
         }
         // A check that hangs during the fault would delay the first one after it.
         self.states.values_mut().for_each(|state| state.health_check = None);
-        self.latest_fault = id;
-        FaultRecord::inject(self, id, disruption)?;
+        self.change_faults(|world| {
+            world.latest_fault = id;
+            FaultRecord::inject(world, id, disruption)
+        })?;
         self.fabric
             .track(|tracker| tracker.inject(self.clock.now(), id, disruption.kind(), disruption.nodes()));
         Ok(())
@@ -441,7 +470,7 @@ impl World for LiveWorld {
     }
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
-        let impact = FaultRecord::heal(self, id);
+        let impact = self.change_faults(|world| FaultRecord::heal(world, id));
         let ready_by = self.clock.now() + self.restart_timeout;
         self.states.values_mut().for_each(|state| state.startup.set_deadline(ready_by));
         impact

@@ -302,7 +302,8 @@ impl LiveWorld {
         }
         state.storage.notify(rashomon_disk::Control::mark_failed_sync);
         impact.counts.add(Counter::FailedSyncs, failed);
-        impact.counts.add(Counter::LostBytes, self.kill_process(node, has_disk)?.lost_bytes);
+        self.kill_process(node, has_disk)?;
+        impact.counts.add(Counter::LostBytes, self.await_disks()?);
         if !has_disk {
             impact.details.push(format!(
                 "{node} kept what it had not synced, since it cannot have a disk of its own here"

@@ -434,6 +434,7 @@ impl LiveWorld {
             }
             state.machine.stop();
         }
+        self.await_power_failures().or_log("completing a power failure");
         self.states.values_mut().for_each(|state| state.evidence.await_copy());
         // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left
         // running.

@@ -1,11 +1,16 @@
 //! Crashes of programs: what other nodes, clients and commands see of them.
 
-use rashomon_core::{Disruption, World};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use rashomon_core::{Disruption, NodeId, World};
 use rashomon_live::{Config, DiskKind};
+use serde_json::json;
 
 use crate::support::{self, TestCluster, nodes};
 
 tests![no_target_of_a_crash_sees_another_die,    a_copy_shows_the_files_before_the_restart: check_own_disks,
+    clients_go_on_while_a_fault_waits_for_a_disk: check_loopback check_own_disks,
 ];
 
 const CLIENT: &str = "[client.http]\nbase = 'http://{ip}:8000'\nread.get = '/'";
@@ -57,4 +62,30 @@ fn a_copy_shows_the_files_before_the_restart() {
         let link = cluster.dir.path().join(format!("nodes/n1/crashes/{crash}/data/link"));
         assert!(link.is_symlink() && std::fs::read_to_string(link).unwrap() == written.repeat(crash));
     }
+}
+
+fn clients_go_on_while_a_fault_waits_for_a_disk() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = CLIENT.replace("{ip}:8000", &server.local_addr().unwrap().to_string());
+    let mut cluster = TestCluster::with(1, |own| {
+        *own =
+            Config { disk: Some(DiskKind::best()), ..program("echo serving; exec sleep 1000", &client, own) };
+    });
+    let pid = cluster.world.pids()[&NodeId(1)];
+    let data = format!("/proc/{pid}/root{}/nodes/n1/data", cluster.dir.path().display());
+    // The disk cannot be unmounted until a request has arrived.
+    let open_folder = std::fs::File::open(data).unwrap();
+    std::thread::spawn(move || {
+        let (mut stream, _) = server.accept().unwrap();
+        BufReader::new(&stream).read_line(&mut String::new()).unwrap();
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").unwrap();
+        drop(open_folder);
+    });
+    let id = cluster.inject(&Disruption::PowerOff { nodes: nodes(&[1]) });
+    let record = cluster.dir.path().join("nodes/n1/crashes/1/crash.json");
+    assert!(!record.exists());
+    cluster.begin(1, &json!({"type": "read"}));
+    cluster.heal(id);
+    assert!(record.exists());
+    cluster.world.verify_healed().unwrap();
 }

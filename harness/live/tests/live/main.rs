@@ -3,11 +3,11 @@
 //! A node is this program again, run as `PROGRAM node SYSTEM --config FILE`. The standard test harness does
 //! not accept such arguments, so this file has its own `main`.
 
-/// Defines `TESTS`, the tests of a module with their names. In `NAME: CHECK`, the function `CHECK` of this
-/// file says whether the test can run here.
+/// Defines `TESTS`, the tests of a module with their names. In `NAME: CHECK...`, each function `CHECK` of
+/// this file says whether the test can run here.
 macro_rules! tests {
-    ($($name:ident $(: $check:ident)?),* $(,)?) => {
-        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name, &[$(crate::$check)?])),*];
+    ($($name:ident $(: $($check:ident)+)?),* $(,)?) => {
+        pub(crate) const TESTS: &[crate::Test] = &[$((stringify!($name), $name, &[$($(crate::$check),+)?])),*];
     };
 }
 

@@ -1,6 +1,7 @@
 //! The data folder of a program: its disk, and the damage that faults have done.
 
 use std::io;
+use std::sync::{Arc, Mutex};
 
 use rashomon_disk::Control;
 
@@ -9,10 +10,13 @@ use crate::container::root::Place;
 use crate::disk::Disk;
 use crate::disk::damage::Damage;
 use crate::logging::OrLog;
+use crate::process::machine::Pending;
 
 #[derive(Debug, Default)]
 pub(crate) struct Storage {
-    disk: Option<Disk>,
+    /// Only the thread of the node's machine locks it.
+    disk: Option<Arc<Mutex<Disk>>>,
+    control: Option<Control>,
     is_prepared: bool,
     damage: Vec<Damage>,
     is_beyond_repair: bool,
@@ -24,12 +28,13 @@ pub(crate) struct Storage {
 
 impl Storage {
     pub(crate) fn attach(&mut self, disk: Disk) {
-        self.disk = Some(disk);
+        self.control = disk.control().cloned();
+        self.disk = Some(Arc::new(Mutex::new(disk)));
     }
 
     /// The control of a FUSE disk.
     pub(crate) fn control(&self) -> Option<&Control> {
-        self.disk.as_ref()?.control()
+        self.control.as_ref()
     }
 
     /// Reports the progress of the program to a FUSE disk. A failed disk is reported at the end of the run.
@@ -76,17 +81,19 @@ impl Storage {
 impl NodeState {
     /// Runs an action on the node's disk, in the thread of the node's machine.
     pub(crate) fn with_disk<T: Send + 'static>(
-        &mut self,
+        &self,
         act: impl FnOnce(&mut Disk) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let mut disk =
-            self.storage.disk.take().ok_or_else(|| io::Error::other("it has no disk of its own"))?;
-        let (disk, result) = self.machine.run(move || {
-            let result = act(&mut disk);
-            Ok((disk, result))
-        })?;
-        self.storage.disk = Some(disk);
-        result
+        self.submit_to_disk(act)?.wait()
+    }
+
+    /// Like [`NodeState::with_disk`], but does not wait for the action.
+    pub(crate) fn submit_to_disk<T: Send + 'static>(
+        &self,
+        act: impl FnOnce(&mut Disk) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<Pending<T>> {
+        let disk = self.storage.disk.clone().ok_or_else(|| io::Error::other("it has no disk of its own"))?;
+        self.machine.submit(move || act(&mut disk.lock().expect("a panic ends the machine's thread")))
     }
 
     /// Unmounts the container of a node that is down, if there is one.
