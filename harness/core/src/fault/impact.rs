@@ -36,7 +36,7 @@ pub enum Counter {
     DamagedFiles,
     /// Fsyncs that failed.
     FailedSyncs,
-    /// Commands of a custom fault that succeeded.
+    /// Commands of a custom fault that succeeded, or that another fault interrupted.
     Commands,
     /// Membership changes that the system acknowledged.
     Changes,
@@ -61,7 +61,7 @@ impl Counter {
             Counter::Stops => ("stop signal sent", "stop signals sent"),
             Counter::DamagedFiles => ("file damaged", "files damaged"),
             Counter::FailedSyncs => ("fsync failed", "fsyncs failed"),
-            Counter::Commands => ("command succeeded", "commands succeeded"),
+            Counter::Commands => ("command ran", "commands ran"),
             Counter::Changes => ("change of membership", "changes of membership"),
         }
     }

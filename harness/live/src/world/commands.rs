@@ -34,6 +34,8 @@ struct ActiveCommand {
     fault: Arc<CustomFault>,
     stage: Stage,
     has_started: bool,
+    /// Whether another fault began while `start` ran. That explains a failure of `start`.
+    is_interrupted: bool,
     is_ending: bool,
     /// Its file in the [`ledger`].
     entry: Option<PathBuf>,
@@ -104,10 +106,21 @@ impl LiveWorld {
             fault: Arc::clone(fault),
             stage,
             has_started: false,
+            is_interrupted: false,
             is_ending: false,
             entry,
         });
         Ok(())
+    }
+
+    /// Marks the `start` commands that still run, before a fault that may break them. A command at one node
+    /// may depend on any other.
+    pub(super) fn interrupt_commands(&mut self, by: FaultKind) {
+        if by.is_outage() || by.ends_process() || by.is_connection() {
+            for command in &mut self.commands.faults {
+                command.is_interrupted |= matches!(&command.stage, Stage::Starting(job) if job.is_running());
+            }
+        }
     }
 
     /// Ends a fault, and waits for its `start`. Its `heal` runs in the background, since it may not succeed
@@ -144,7 +157,7 @@ impl LiveWorld {
 
     /// Returns false when the fault is over.
     fn advance_fault(&mut self, command: &mut ActiveCommand) -> bool {
-        let ActiveCommand { id, node, has_started, .. } = *command;
+        let ActiveCommand { id, node, has_started, is_interrupted, .. } = *command;
         let fault = Arc::clone(&command.fault);
         match &mut command.stage {
             Stage::Starting(job) => {
@@ -153,6 +166,10 @@ impl LiveWorld {
                 (command.stage, command.has_started) = (Stage::Active, result.is_ok());
                 self.count(id, |impact| match result {
                     Ok(_) => impact.counts.add(Counter::Commands, 1),
+                    Err(reason) if is_interrupted => {
+                        impact.counts.add(Counter::Commands, 1);
+                        impact.details.push(format!("{node}, interrupted by another fault: {reason}"));
+                    }
                     Err(reason) => impact.details.push(format!("{node}: {reason}")),
                 });
             }
@@ -160,7 +177,7 @@ impl LiveWorld {
                 let Some(heal) = &fault.heal else { return false };
                 let task = self.fault_task(&fault, heal, node);
                 // A `start` that has failed may have done a part of its work, or have left nothing to undo.
-                let run = if has_started { Task::repeat } else { Task::run };
+                let run = if has_started || is_interrupted { Task::repeat } else { Task::run };
                 command.stage = Stage::Healing(Job::start(&self.states[&node].machine, move |cancelled| {
                     run(&task, fault.timeout, cancelled).map_err(|error| error.to_string())
                 }));

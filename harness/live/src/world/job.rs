@@ -39,6 +39,10 @@ impl<T> Job<T> {
         }
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        matches!(&self.thread, Some(Ok(thread)) if !thread.is_finished())
+    }
+
     /// Takes the result if the job has finished. Returns the result only once.
     pub(super) fn result(&mut self) -> Option<JobResult<T>> {
         self.thread.as_ref()?.as_ref().map_or(true, JoinHandle::is_finished).then(|| self.finish())

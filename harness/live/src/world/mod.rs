@@ -456,6 +456,7 @@ impl World for LiveWorld {
         self.states.values_mut().for_each(|state| state.health_check = None);
         self.change_faults(|world| {
             world.latest_fault = id;
+            world.interrupt_commands(disruption.kind());
             FaultRecord::inject(world, id, disruption)
         })?;
         self.fabric

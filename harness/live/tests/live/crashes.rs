@@ -11,6 +11,7 @@ use crate::support::{self, TestCluster, nodes};
 
 tests![no_target_of_a_crash_sees_another_die,    a_copy_shows_the_files_before_the_restart: check_own_disks,
     clients_go_on_while_a_fault_waits_for_a_disk: check_loopback check_own_disks,
+    a_failed_action_has_taken_effect_only_if_a_fault_interrupted_it,
 ];
 
 const CLIENT: &str = "[client.http]\nbase = 'http://{ip}:8000'\nread.get = '/'";
@@ -88,4 +89,20 @@ fn clients_go_on_while_a_fault_waits_for_a_disk() {
     cluster.heal(id);
     assert!(record.exists());
     cluster.world.verify_healed().unwrap();
+}
+
+fn a_failed_action_has_taken_effect_only_if_a_fault_interrupted_it() {
+    let action = "[faults.compact]\nstart = 'sh -c \"until test -e fail; do sleep 0.01; done; exit 1\"'";
+    let mut kind = None;
+    let mut cluster = TestCluster::with(1, |own| {
+        *own = program("echo serving; exec sleep 1000", &format!("{action}\n{CLIENT}"), own);
+        kind = own.program.as_ref().map(|program| program.faults[0].kind);
+    });
+    let action = Disruption::Operational { kind: kind.unwrap(), nodes: nodes(&[1]) };
+    let interrupted = cluster.inject(&action);
+    cluster.inject(&Disruption::Kill { nodes: nodes(&[1]) });
+    std::fs::write(cluster.dir.path().join("fail"), "").unwrap();
+    assert!(cluster.heal(interrupted).took_effect);
+    let failed = cluster.inject(&action);
+    assert!(!cluster.heal(failed).took_effect);
 }
