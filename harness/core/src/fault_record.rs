@@ -27,8 +27,8 @@ pub trait FaultActions: World {
     /// Removes a rule and returns how many messages it changed.
     fn remove_rule(&mut self, id: FaultId) -> u64;
 
-    /// Stops the processes of nodes that are killed next, so that none can react to the end of another. A world
-    /// needs this if its nodes can observe each other while it injects a fault.
+    /// Stops the processes of nodes that are killed next, so that none can react to the end of another. A
+    /// world needs this if its nodes can observe each other while it injects a fault.
     fn freeze_processes(&mut self, _nodes: &[NodeId]) -> Result<(), WorldError> {
         Ok(())
     }
@@ -48,8 +48,8 @@ pub trait FaultActions: World {
     /// Sets the added delay of each sync of a node; `None` removes the delay.
     fn set_disk(&mut self, node: NodeId, delay: Option<DurationRange>);
 
-    /// Leaves no space on a node's disk but the last block, or frees it again. Returns whether the node has
-    /// used up that block in the meantime.
+    /// Leaves little or no space on a node's disk, or frees it again. Returns whether the node has run out of
+    /// space in the meantime.
     fn fill_disk(&mut self, node: NodeId, _full: bool) -> Result<bool, WorldError> {
         Err(WorldError::Node { node, reason: "it has no disk that can be full".to_owned() })
     }

@@ -187,9 +187,10 @@ impl Control {
         self.ask(&Request::Snapshot(max_bytes)).map(|()| Snapshot(reader))
     }
 
-    /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.
-    pub fn set_full(&self, is_full: bool) -> io::Result<bool> {
-        self.ask(&Request::SetFull(is_full))
+    /// Leaves so many blocks of 4 KiB free; `None` ends the limit. Returns whether an operation has lacked
+    /// space since the last call.
+    pub fn limit_space(&self, blocks: Option<u64>) -> io::Result<bool> {
+        self.ask(&Request::LimitSpace(blocks))
     }
 
     /// Returns an error if the disk has ever failed a request that a real disk would have served.

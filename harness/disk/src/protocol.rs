@@ -39,7 +39,7 @@ pub(crate) enum Request {
     Interrupt,
     Crash(Option<u64>),
     Snapshot(u64),
-    SetFull(bool),
+    LimitSpace(Option<u64>),
     Check,
     ProcessId,
 }

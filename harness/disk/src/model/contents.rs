@@ -120,14 +120,13 @@ impl Contents {
         (self.current.pages.len() as u64).max(reserved)
     }
 
-    /// The number of bytes at the start of a range that need no new space.
-    pub(super) fn allocated_prefix(&self, range: Range<u64>) -> u64 {
-        let has_space = |part: &Range<u64>| {
+    /// The parts of a range that each need a new page.
+    pub(super) fn unallocated(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+        split(range, PAGE).filter(|part| {
             let index = part.start / PAGE;
-            self.current.pages.contains_key(&index)
-                || self.reserved.iter().any(|range| range.contains(&index))
-        };
-        split(range, PAGE).take_while(has_space).map(|part| part.end - part.start).sum()
+            !self.current.pages.contains_key(&index)
+                && !self.reserved.iter().any(|range| range.contains(&index))
+        })
     }
 
     /// Whether any page of a range has data.

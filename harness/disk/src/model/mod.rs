@@ -140,7 +140,8 @@ pub(crate) struct Model {
     pages: Pages,
     clock: Clock,
     journal: Journal,
-    is_full: bool,
+    /// The number of pages that are left, while a fault limits the space.
+    space: Option<u64>,
     has_refused: bool,
 }
 
@@ -162,7 +163,7 @@ impl Model {
             pages: Pages::new(store),
             clock: Clock(0),
             journal: Journal::default(),
-            is_full: false,
+            space: None,
             has_refused: false,
         }
     }
@@ -193,6 +194,7 @@ impl Model {
 
     /// Writes even if the disk is full; see [`Model::room`].
     pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.use_space(id, offset..offset + bytes.len() as u64)?;
         let block = self.rules.block();
         self.change(id, |contents, pages, clock| contents.write(offset, bytes, block, pages, clock))
     }
@@ -217,25 +219,32 @@ impl Model {
         change(&mut inode.contents, &mut self.pages, &mut self.clock)
     }
 
-    /// Sets whether the disk is full. Returns whether an operation has lacked space since the last call.
-    pub(crate) fn set_full(&mut self, is_full: bool) -> bool {
-        self.is_full = is_full;
+    /// Leaves so many pages free, or all. Returns whether an operation has lacked space since the last call.
+    pub(crate) fn limit_space(&mut self, pages: Option<u64>) -> bool {
+        self.space = pages;
         std::mem::take(&mut self.has_refused)
     }
 
     /// The number of free pages and of free inodes.
     pub(crate) fn free(&self) -> (u64, u64) {
-        let pages = if self.is_full { 0 } else { CAPACITY - self.pages.used() };
+        let pages = self.space.unwrap_or(CAPACITY - self.pages.used());
         (pages, (MAX_INODES - self.inodes.len()) as u64)
     }
 
     /// The number of bytes at the start of a range for which there is space.
     pub(crate) fn room(&self, id: InodeId, range: Range<u64>) -> io::Result<u64> {
-        Ok(if self.is_full {
-            self.inode(id)?.contents.allocated_prefix(range)
-        } else {
-            range.end - range.start
-        })
+        let contents = &self.inode(id)?.contents;
+        let refused = self.space.and_then(|pages| contents.unallocated(range.clone()).nth(pages as usize));
+        Ok(refused.map_or(range.end, |part| part.start) - range.start)
+    }
+
+    /// Subtracts the new pages of a range from the space that a fault has left.
+    fn use_space(&mut self, id: InodeId, range: Range<u64>) -> io::Result<()> {
+        if let Some(pages) = self.space {
+            let used = self.inode(id)?.contents.unallocated(range).count();
+            self.space = Some(pages.saturating_sub(used as u64));
+        }
+        Ok(())
     }
 
     /// Makes sure that writes to this range succeed on a full disk.
@@ -243,6 +252,7 @@ impl Model {
         if self.room(id, range.clone())? < range.end - range.start {
             return Err(self.no_space());
         }
+        self.use_space(id, range.clone())?;
         self.inode_mut(id)?.contents.reserve(range);
         Ok(())
     }

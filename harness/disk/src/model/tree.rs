@@ -53,8 +53,10 @@ impl Model {
             return Err(unsupported(&format!("more than {MAX_INODES} files")));
         }
         let inode = Inode::new(attributes, self.now, self.journal.transaction);
-        if inode.is_folder() && self.is_full {
-            return Err(self.no_space());
+        if inode.is_folder()
+            && let Some(pages) = self.space
+        {
+            self.space = Some(pages.checked_sub(1).ok_or_else(|| self.no_space())?);
         }
         self.last_inode += 1;
         self.inodes.insert(self.last_inode, inode);

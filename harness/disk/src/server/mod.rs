@@ -132,7 +132,7 @@ impl Shared {
                 return Ok(json!(state.trace.crash(&outcome, state.model.window().start, seed.is_some())));
             }
             Request::Snapshot(max_bytes) => self.send_snapshot(&state.model, max_bytes)?,
-            Request::SetFull(is_full) => return Ok(json!(state.model.set_full(is_full))),
+            Request::LimitSpace(pages) => return Ok(json!(state.model.limit_space(pages))),
             Request::ProcessId => return Ok(json!(std::process::id())),
             Request::Check => {
                 state.failure.clone().map_or(Ok(()), |failure| Err(io::Error::other(failure)))?;

@@ -76,10 +76,10 @@ pub(crate) fn what_a_process_has_read_and_synced_survives() {
                 0 | 1 => write()?,
                 2 | 3 => interrupt_write(&disk, offset, length),
                 4 | 5 => {
-                    disk.control.set_full(true)?;
+                    disk.control.limit_space(Some(0))?;
                     // A part of it may fit.
                     let _ = write();
-                    disk.control.set_full(false)?;
+                    disk.control.limit_space(None)?;
                 }
                 6 => disk.open("file").set_len(offset)?,
                 7 => drop(read()),

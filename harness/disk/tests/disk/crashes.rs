@@ -84,15 +84,27 @@ pub(crate) fn a_full_disk_refuses_only_new_blocks() {
     let file = disk.open("file");
     file.write_all_at(b"first", 0).unwrap();
     fallocate(&file, FallocateFlags::empty(), 4096, 4096).unwrap();
-    disk.control.set_full(true).unwrap();
+    disk.control.limit_space(Some(0)).unwrap();
     file.write_all_at(&[1; 8192], 0).and_then(|()| file.sync_all()).unwrap();
-    assert!(!disk.control.set_full(true).unwrap());
+    assert!(!disk.control.limit_space(Some(0)).unwrap());
     assert_eq!(file.write_at(&[2; 200], 8000).unwrap(), 192);
     disk.power_off(0);
     assert_eq!(rustix::fs::statvfs(&disk.root).unwrap().f_bavail, 0);
     assert_eq!(disk.open("file").write_at(&[2], 8192).unwrap_err().kind(), io::ErrorKind::StorageFull);
-    assert!(disk.control.set_full(false).unwrap());
+    assert!(disk.control.limit_space(None).unwrap());
     disk.open("file").write_all_at(&[2], 8192).unwrap();
+}
+
+pub(crate) fn the_last_blocks_of_a_disk_are_used_up() {
+    let disk = Disk::new();
+    disk.control.limit_space(Some(4)).unwrap();
+    std::fs::create_dir(disk.root.join("folder")).unwrap();
+    let file = disk.open("file");
+    fallocate(&file, FallocateFlags::empty(), 0, 4096).unwrap();
+    assert_eq!(rustix::fs::statvfs(&disk.root).unwrap().f_bavail, 2);
+    assert_eq!(file.write_at(&[1; 4 * 4096], 0).unwrap(), 3 * 4096);
+    assert_eq!(file.write_at(&[1], 3 * 4096).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    assert!(disk.control.limit_space(None).unwrap());
 }
 
 pub(crate) fn a_held_operation_continues_or_never_takes_effect() {

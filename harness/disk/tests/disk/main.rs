@@ -40,6 +40,7 @@ fn run_tests() -> ExitCode {
         differential::an_unsupported_operation_is_named,
         crashes::each_way_to_sync_keeps_data_and_nothing_else_does,
         crashes::a_full_disk_refuses_only_new_blocks,
+        crashes::the_last_blocks_of_a_disk_are_used_up,
         crashes::a_snapshot_has_no_holes_and_no_later_changes,
         crashes::a_held_operation_continues_or_never_takes_effect,
         crashes::a_harness_that_is_killed_during_a_held_request_leaves_nothing,

@@ -40,6 +40,8 @@ pub(crate) struct Ext4 {
     path: PathBuf,
     /// The file that fills the disk while it is full.
     filler: Option<File>,
+    /// The bytes that the filler leaves free, besides the last block.
+    spare: u64,
     /// The value of [`Ext4::refusals`] when the disk was filled.
     earlier_refusals: u64,
     /// Whether the program ran out of space before the last power failure.
@@ -90,6 +92,7 @@ impl Ext4 {
             _device: device,
             path,
             filler: None,
+            spare: 0,
             earlier_refusals: 0,
             lacked_space: false,
             before: None,
@@ -133,10 +136,11 @@ impl Ext4 {
     }
 
     /// Returns whether the program has run out of space since the last call.
-    pub(super) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
+    pub(super) fn limit_space(&mut self, blocks: Option<u64>) -> io::Result<bool> {
         let has_lacked_space = self.has_lacked_space()?;
         self.lacked_space = false;
-        if is_full {
+        if let Some(blocks) = blocks {
+            self.spare = blocks * BLOCK;
             self.fill()?;
         } else {
             self.empty();
@@ -162,14 +166,14 @@ impl Ext4 {
         Path::new("/sys/fs/ext4").join(self.path.file_name().expect("the path of a device has a name"))
     }
 
-    /// Fills the disk up to the last block.
+    /// Fills the disk up to the spare blocks and the last one.
     fn fill(&mut self) -> io::Result<()> {
         let filler = self.filler.take().map_or_else(|| unnamed_file(&self.folder), Ok)?;
         let mut length = filler.metadata()?.len();
         // The file system needs some of the space to describe the file. A request for too much would take
         // seconds to fail.
         for left in [64 * BLOCK, 8 * BLOCK, BLOCK] {
-            let step = self.free()?.saturating_sub(left);
+            let step = self.free()?.saturating_sub(self.spare + left);
             if step > 0 {
                 match fallocate(&filler, FallocateFlags::empty(), length, step) {
                     Ok(()) => length += step,
@@ -305,8 +309,8 @@ mod tests {
             // A full disk may have no room for the name of a new file.
             File::create(folder.join("log")).unwrap().sync_all().unwrap();
             File::open(folder).unwrap().sync_all().unwrap();
-            disk.set_full(true).unwrap();
-            assert!(!disk.set_full(true).unwrap());
+            disk.limit_space(Some(0)).unwrap();
+            assert!(!disk.limit_space(Some(0)).unwrap());
             let append = || {
                 let mut file = File::options().append(true).open(folder.join("log")).unwrap();
                 file.write_all(&[1; BLOCK as usize])
@@ -316,7 +320,7 @@ mod tests {
             disk.power_off(Seed(0)).unwrap();
             assert!((0..3).any(|_| append().is_err()), "it is still full after a power failure");
             disk.power_off(Seed(0)).unwrap();
-            assert!(disk.set_full(false).unwrap(), "a power failure does not undo the effect");
+            assert!(disk.limit_space(None).unwrap(), "a power failure does not undo the effect");
             append().unwrap();
         });
     }
@@ -325,12 +329,12 @@ mod tests {
     fn a_refused_write_of_several_blocks_is_an_effect() {
         with_disk(|mut disk, folder| {
             let mut file = File::create(folder.join("table")).unwrap();
-            disk.set_full(true).unwrap();
+            disk.limit_space(Some(0)).unwrap();
             let error = file.write_all(&[1; 2 * BLOCK as usize]).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-            assert!(disk.set_full(false).unwrap());
-            disk.set_full(true).unwrap();
-            assert!(!disk.set_full(false).unwrap(), "it counts only once");
+            assert!(disk.limit_space(None).unwrap());
+            disk.limit_space(Some(0)).unwrap();
+            assert!(!disk.limit_space(None).unwrap(), "it counts only once");
         });
     }
 }

@@ -55,7 +55,8 @@ pub(crate) struct Disk {
     file_system: FileSystem,
     /// The disk is also mounted here, since `setup` and client programs may use `{dir}`.
     clients: Arc<Machine>,
-    is_full: bool,
+    /// The blocks that a fault has left free.
+    space: Option<u64>,
     /// Whether the program ran out of space before the harness last needed some.
     has_lacked_space: bool,
 }
@@ -91,7 +92,7 @@ impl Disk {
     ) -> io::Result<Disk> {
         own_mounts()?;
         let disk =
-            Disk { folder: folder.clone(), file_system, clients, is_full: false, has_lacked_space: false };
+            Disk { folder: folder.clone(), file_system, clients, space: None, has_lacked_space: false };
         disk.clients.run(move || {
             // A client program may have a copy of the namespace. A shared mount propagates changes to it.
             mount_bind(&folder, &folder)?;
@@ -146,23 +147,23 @@ impl Disk {
         Ok(crash)
     }
 
-    /// Sets whether the disk is full. Returns whether the program has run out of space since it was filled.
-    pub(crate) fn set_full(&mut self, is_full: bool) -> io::Result<bool> {
+    /// Fills the disk except for so many blocks; `None` frees it. Returns whether the program has run out of
+    /// space since it was filled.
+    pub(crate) fn limit_space(&mut self, blocks: Option<u64>) -> io::Result<bool> {
         let has_lacked_space = match &mut self.file_system {
-            FileSystem::Fuse(server) => server.control().set_full(is_full),
-            FileSystem::Ext4(ext4) => ext4.set_full(is_full),
+            FileSystem::Fuse(server) => server.control().limit_space(blocks),
+            FileSystem::Ext4(ext4) => ext4.limit_space(blocks),
         }?;
-        self.is_full = is_full;
+        self.space = blocks;
         Ok(std::mem::take(&mut self.has_lacked_space) || has_lacked_space)
     }
 
     /// Runs an action of the harness that needs space, even while the disk is full.
     pub(crate) fn with_space<T>(&mut self, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-        if !self.is_full {
-            return act();
-        }
-        let (has_lacked_space, result) = (self.set_full(false)?, act());
-        self.has_lacked_space = self.set_full(true)? || has_lacked_space;
+        let Some(blocks) = self.space else { return act() };
+        let has_lacked_space = self.limit_space(None)?;
+        let result = act();
+        self.has_lacked_space = self.limit_space(Some(blocks))? || has_lacked_space;
         result
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rand::RngExt;
 use rashomon_adapters::ClientProtocol;
 use rashomon_core::{NodeId, Seed, Time, WorldError};
 use rashomon_disk::Crash;
@@ -68,6 +69,14 @@ impl LiveWorld {
             .split("power-off")
             .split_number(node.0.into())
             .split_number(self.latest_fault.0.into())
+    }
+
+    /// How many blocks a full disk leaves free. With a few, a program fails in the middle of a larger change.
+    ///
+    /// It may never use them up. So none is left until a full disk has taken effect, which the verdict needs.
+    pub(super) fn spare_blocks(&self) -> u64 {
+        let mut rng = self.config.seed.split("full-disk").split_number(self.latest_fault.0.into()).rng();
+        if self.has_lacked_space && rng.random() { 1 << rng.random_range(0..=6) } else { 0 }
     }
 
     /// Begins a power failure on ext4, before the node is killed. The program is stopped first, so that it

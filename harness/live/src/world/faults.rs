@@ -139,8 +139,11 @@ impl FaultActions for LiveWorld {
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
-        let used_up = self.state_mut(node).with_disk(move |disk| disk.set_full(full));
-        used_up.map_err(doing(format!("filling the disk of {node}")))
+        let blocks = full.then(|| self.spare_blocks());
+        let used_up = self.states[&node].with_disk(move |disk| disk.limit_space(blocks));
+        let used_up = used_up.map_err(doing(format!("filling the disk of {node}")))?;
+        self.has_lacked_space |= used_up;
+        Ok(used_up)
     }
 
     fn wipe_disk(&mut self, node: NodeId) -> Result<(), WorldError> {

@@ -83,6 +83,8 @@ pub struct LiveWorld {
     /// Chooses the data that power failures destroy.
     power_failures: Rng,
     losses: Vec<disks::PendingLoss>,
+    /// Whether a full disk has taken effect in this run.
+    has_lacked_space: bool,
     events: VecDeque<Event>,
     notices: Receiver<Notice>,
     /// For the threads that are started later.
@@ -253,6 +255,7 @@ impl LiveWorld {
         Ok(LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             losses: Vec::new(),
+            has_lacked_space: false,
             events: VecDeque::new(),
             exited: Vec::new(),
             has_started: false,

@@ -23,6 +23,7 @@ tests![
     a_program_uses_the_wrong_clock_of_its_machine: check_clocks,
     a_clock_changes_below_a_parent_that_sends_signals: check_clocks,
     the_setup_sees_the_disk_of_a_node: check_own_disks,
+    later_full_disks_sometimes_leave_a_little_space: check_own_disks,
 ];
 
 /// A program with a child, and with a daemon that has left its parent and its process group. None reacts to
@@ -207,4 +208,23 @@ fn the_setup_sees_the_disk_of_a_node() {
     let dir = tempfile::tempdir().unwrap();
     let config = support::program("sh script.sh {dir}", tables, script, dir.path());
     LiveWorld::start(Config { disk: Some(rashomon_live::DiskKind::best()), ..config }).unwrap();
+}
+
+fn later_full_disks_sometimes_leave_a_little_space() {
+    let mut cluster = TestCluster::with(1, |own| {
+        let disk = Some(rashomon_live::DiskKind::best());
+        *own = Config { disk, ..config("echo serving; sleep 1000", &own.dir) };
+    });
+    let pid = cluster.world.pids()[&NodeId(1)];
+    let data = format!("/proc/{pid}/root{}/nodes/n1/data", cluster.dir.path().display());
+    let mut blocks = Vec::new();
+    for number in 0..12 {
+        let mut file = std::fs::File::create(format!("{data}/{number}")).unwrap();
+        let fault = cluster.inject(&Disruption::FullDisk { nodes: nodes(&[1]) });
+        blocks.push((0..100).take_while(|_| file.write_all(&[1; 4096]).is_ok()).count());
+        assert!(cluster.heal(fault).took_effect);
+    }
+    // A full ext4 disk always has one block.
+    assert!(blocks[0] <= 1 && blocks[1..].contains(&blocks[0]), "{blocks:?}");
+    assert!(blocks.iter().any(|count| *count > 1), "{blocks:?}");
 }
