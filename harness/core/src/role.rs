@@ -71,7 +71,7 @@ impl From<RoleInfo> for Role {
 pub enum Wipes {
     /// Less than half of the nodes, or one of two.
     Minority,
-    /// `Of(2, 5)` is two of five or more nodes, and at most the same share of fewer nodes.
+    /// `Of(2, 5)` is any two of five or more nodes, and at most the same share of fewer nodes.
     Of(u16, u16),
     /// A fixed number, independent of the size of the role.
     #[serde(untagged)]
@@ -131,7 +131,11 @@ impl RoleInfo {
 
 /// The roles of a cluster, with the nodes that play them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Roles(Arc<[(Role, Vec<NodeId>)]>);
+pub struct Roles {
+    assigned: Arc<[(Role, Vec<NodeId>)]>,
+    /// The nodes that count towards [`Role::survives_wipes`], because they have lost data in this run.
+    lost: Vec<NodeId>,
+}
 
 impl Roles {
     /// Assigns every node a role. An error says how many nodes are needed.
@@ -158,28 +162,32 @@ impl Roles {
             left = rest;
             (role, mine.to_vec())
         });
-        Ok(Roles(assigned.collect()))
+        Ok(Roles { assigned: assigned.collect(), lost: Vec::new() })
     }
 
     /// The nodes that play a role, in order; none if there is no such role.
     pub fn nodes(&self, role: &str) -> &[NodeId] {
-        self.0.iter().find(|(info, _)| info.name == role).map_or(&[], |(_, nodes)| nodes)
+        self.assigned.iter().find(|(info, _)| info.name == role).map_or(&[], |(_, nodes)| nodes)
     }
 
     /// The role of a node; `None` for a node outside the cluster.
     pub fn of(&self, node: NodeId) -> Option<&Role> {
-        self.0.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(info, _)| info)
+        self.assigned.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(info, _)| info)
     }
 
     /// The nodes that serve requests of this type, in order.
     pub fn serving(&self, request: &str) -> Vec<NodeId> {
-        let serving = self.0.iter().filter(|(info, _)| info.serves.includes(request));
+        let serving = self.assigned.iter().filter(|(info, _)| info.serves.includes(request));
         serving.flat_map(|(_, nodes)| nodes.iter().copied()).collect()
     }
 
     /// The nodes that faults target when a plan names no target.
     pub fn fault_targets(&self) -> Vec<NodeId> {
-        self.0.iter().filter(|(info, _)| info.faults).flat_map(|(_, nodes)| nodes.iter().copied()).collect()
+        self.assigned
+            .iter()
+            .filter(|(info, _)| info.faults)
+            .flat_map(|(_, nodes)| nodes.iter().copied())
+            .collect()
     }
 
     /// The nodes that have this kind among their [operational faults](Role::operational_faults).
@@ -191,17 +199,46 @@ impl Roles {
             .collect()
     }
 
-    /// The nodes that may lose their disks: the last ones of each role, as many as it promises to survive.
+    /// How many more nodes of a role may lose their data.
+    fn losses_left(&self, role: &Role) -> usize {
+        let nodes = self.nodes(&role.name);
+        role.survives_wipes.among(nodes.len()) - nodes.iter().filter(|node| self.lost.contains(node)).count()
+    }
+
+    /// Whether the system promises to survive if this node loses its data next.
+    pub fn survives_loss(&self, node: NodeId) -> bool {
+        self.lost.contains(&node) || self.of(node).is_some_and(|role| self.losses_left(role) > 0)
+    }
+
+    /// Records that a node loses data. Returns false, and records nothing, if the system need not survive it.
+    pub fn record_loss(&mut self, node: NodeId) -> bool {
+        let survives = self.survives_loss(node);
+        if survives && !self.lost.contains(&node) {
+            self.lost.push(node);
+        }
+        survives
+    }
+
+    /// The nodes among which a random fault chooses the next one to lose data.
+    ///
+    /// The first node may be a fixed primary. So these are the last nodes of a role, unless it promises to
+    /// survive the loss of [any](Wipes::Of).
     pub fn wipeable(&self) -> Vec<NodeId> {
-        let last = self.iter().map(|(role, nodes)| {
-            &nodes[nodes.len().saturating_sub(role.survives_wipes.among(nodes.len()))..]
-        });
-        last.flatten().copied().collect()
+        let mut wipeable = self.lost.clone();
+        for (role, nodes) in self.iter() {
+            let intact = nodes.iter().rev().filter(|node| !self.lost.contains(node));
+            match (role.survives_wipes, self.losses_left(role)) {
+                (Wipes::Of(..), 1..) => wipeable.extend(intact),
+                (_, left) => wipeable.extend(intact.take(left)),
+            }
+        }
+        wipeable.sort_unstable();
+        wipeable
     }
 
     /// Every role with its nodes.
     pub fn iter(&self) -> impl Iterator<Item = (&Role, &[NodeId])> {
-        self.0.iter().map(|(info, nodes)| (info, nodes.as_slice()))
+        self.assigned.iter().map(|(info, nodes)| (info, nodes.as_slice()))
     }
 }
 
@@ -229,6 +266,19 @@ mod tests {
         assert_eq!(error, "2 nodes; the system needs at least 3 (1 server, 1 store, 1 holder)");
         let error = Roles::assign(&ROLES[..2], &NodeId::first(7)).unwrap_err().to_string();
         assert!(error.contains("at most 6"), "{error}");
+    }
+
+    #[test]
+    fn any_nodes_may_lose_their_data_but_only_as_many_as_promised() {
+        for (survives_wipes, random) in [(Wipes::Minority, &[1, 5][..]), (Wipes::Of(2, 5), &[1, 2, 3, 4, 5])]
+        {
+            let role = RoleInfo { survives_wipes, ..RoleInfo::PEER };
+            let mut roles = Roles::assign(&[role], &NodeId::first(5)).unwrap();
+            assert!(roles.record_loss(NodeId(1)));
+            assert_eq!(roles.wipeable().iter().map(|node| node.0).collect::<Vec<_>>(), random);
+            assert_eq!([3, 5, 1].map(|node| roles.record_loss(NodeId(node))), [true, false, true]);
+            assert_eq!(roles.wipeable(), [NodeId(1), NodeId(3)]);
+        }
     }
 
     #[test]

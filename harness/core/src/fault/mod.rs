@@ -280,7 +280,8 @@ pub enum Fault {
     },
     /// See [`FaultKind::Wipe`].
     Wipe {
-        /// The nodes that lose their disks, limited to nodes that [may be wiped](crate::Roles::wipeable).
+        /// The nodes that lose their disks, as far as the system [survives
+        /// that](crate::Roles::survives_loss).
         #[serde(default)]
         target: Target,
     },

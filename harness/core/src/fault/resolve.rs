@@ -141,8 +141,11 @@ impl Fault {
                 running(target, rng).map(|nodes| Disruption::SlowNode { nodes, factor: *factor })
             }
             Fault::Wipe { target } => {
-                let mut wipeable = cluster.roles.wipeable();
-                wipeable.retain(|node| cluster.running.contains(node));
+                let mut wipeable = match target {
+                    Target::Leader | Target::Nodes(_) => cluster.nodes.to_vec(),
+                    _ => cluster.roles.wipeable(),
+                };
+                wipeable.retain(|node| cluster.running.contains(node) && cluster.roles.survives_loss(*node));
                 let nodes = target.pick(cluster, &wipeable, rng);
                 (!nodes.is_empty()).then_some(Disruption::Wipe { nodes })
             }

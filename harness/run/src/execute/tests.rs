@@ -52,6 +52,21 @@ fn the_correct_system_is_valid_under_faults() {
 }
 
 #[test]
+fn a_wipe_hits_the_first_node_of_a_role_but_no_more_nodes_than_it_survives() {
+    // These are the first two OSDs, and Ceph survives the loss of one.
+    let wipe =
+        |node| json!({"at": "1s", "do": {"fault": "wipe", "target": {"nodes": [node]}}, "for": "100ms"});
+    let file = json!({
+        "version": 1, "system": "ceph", "time-limit": "2s", "rate": 50, "seed": 1,
+        "nemesis": {"script": [wipe("n6"), wipe("n7")]},
+    });
+    let file = plan::parse("test", &file.to_string()).unwrap();
+    let history = run(&Plan::assemble(file, None, None, Faults::default(), 0).unwrap(), None).history;
+    let wipes = history.ops().iter().filter(|op| op.f == "start-wipe");
+    assert_eq!(wipes.filter_map(|op| op.value.as_str()).collect::<BTreeSet<_>>(), ["n6"].into());
+}
+
+#[test]
 fn a_seed_gives_the_same_run_every_time() {
     // Raft does not survive the loss of a disk.
     let plans: Vec<Plan> = (0..=cases(1).into())

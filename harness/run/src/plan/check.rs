@@ -321,10 +321,12 @@ fn slowdown(factor: u8) -> Result<(), String> {
 
 /// Checks that the system promises to survive a wipe of these nodes.
 fn wipeable(wiped: &[NodeId], system: &System, nodes: u16) -> Result<(), String> {
-    let wipeable = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?.wipeable();
-    let Some(node) = wiped.iter().find(|node| !wipeable.contains(node)) else { return Ok(()) };
-    let names: Vec<String> = wipeable.iter().map(NodeId::to_string).collect();
-    Err(format!("{} promises to survive a wipe of {}, but not of {node}", system.name, names.join(" ")))
+    let mut roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    if wiped.iter().all(|node| roles.record_loss(*node)) {
+        return Ok(());
+    }
+    let names: Vec<String> = wiped.iter().map(NodeId::to_string).collect();
+    Err(format!("{} does not promise to survive a wipe of {}", system.name, names.join(" ")))
 }
 
 /// Checks that every membership has a node.

@@ -119,7 +119,7 @@ keys! {
         "first-start-faults": Flag, "whether faults can damage what the [first \
             start](../guide/faults.md#the-first-start) writes. If not, that start has no crash points, and the \
             disk is synced after the warm-up [false with an image, otherwise true]";
-        "survives-wipes": Number, "how many of the role's nodes, the last ones, may lose their data. It \
+        "survives-wipes": Number, "how many of the role's nodes may lose their data in one run. It \
             shrinks in proportion with `--nodes` [a minority; 1 of 2]";
         "data-files": Text, "a regular expression for the paths in `{dir}` that faults may damage [all but \
             `files`]";

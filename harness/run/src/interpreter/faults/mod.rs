@@ -161,9 +161,9 @@ impl Faults {
         self.disturbed = self.disturbed.max(Some(until));
     }
 
-    /// Keeps a fault for the verdict.
+    /// Keeps a fault for the verdict, and counts the nodes whose data it destroys.
     fn record_injection(
-        &self,
+        &mut self,
         entry: &ScheduleEntry,
         disruption: &Disruption,
         description: &str,
@@ -171,6 +171,11 @@ impl Faults {
         record: &mut Record,
     ) {
         let kind = disruption.kind();
+        if kind == FaultKind::Wipe || kind.damages_files() {
+            for node in disruption.nodes() {
+                self.roles.record_loss(*node);
+            }
+        }
         let mut fault = InjectedFault {
             id: entry.id,
             point: entry.point.clone(),
@@ -298,8 +303,14 @@ impl Faults {
         }
     }
 
-    /// Leaves out the nodes that already have this operational fault. `None` if no node is left.
+    /// Leaves out the nodes that already have this operational fault, or whose wipe the system need not
+    /// survive. `None` if no node is left.
     pub(super) fn narrow(&self, disruption: Disruption) -> Option<Disruption> {
+        if let Disruption::Wipe { mut nodes } = disruption {
+            let mut roles = self.roles.clone();
+            nodes.retain(|node| roles.record_loss(*node));
+            return (!nodes.is_empty()).then_some(Disruption::Wipe { nodes });
+        }
         let Disruption::Operational { kind, mut nodes } = disruption else { return Some(disruption) };
         for active in self.active.values().filter(|active| {
             active.kind() == kind
