@@ -9,8 +9,8 @@ use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
 
 use crate::{
     AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
-    EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records, Register,
-    RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
+    Election, EventualCounter, EventualSet, Field, Files, Kafka, Lock, Lookup, Mutex, Queue, Records,
+    Register, RemovalSet, Set, Stream, Transactions, UniqueIds, Watch, Znodes,
 };
 
 /// A request body, and whether the request only reads.
@@ -236,6 +236,7 @@ pub fn all() -> &'static [WorkloadInfo] {
         Files::INFO,
         AppendOnly::INFO,
         Znodes::INFO,
+        Election::INFO,
         Batch::INFO,
         Batch::DAG,
         Batch::WORD_COUNT,

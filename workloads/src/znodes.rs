@@ -61,8 +61,12 @@ const NODES: u8 = 4;
 /// The end of the error of a session that has ended.
 const EXPIRED: &str = "(14)";
 
-fn invocation(f: &'static str, value: Value) -> Invocation {
+pub(crate) fn invocation(f: &'static str, value: Value) -> Invocation {
     Invocation { f: f.into(), key: None, value, node: None }
+}
+
+fn is_strings(value: &Value) -> bool {
+    value.as_array().is_some_and(|items| items.iter().all(Value::is_string))
 }
 
 impl Znodes {
@@ -116,6 +120,22 @@ impl Znodes {
         ],
         ..WorkloadInfo::DEFAULT
     };
+
+    /// What the next request of a client carries; `None` if it must connect first.
+    pub(crate) fn session(&self, thread: usize) -> Option<Value> {
+        self.clients
+            .get(&thread)
+            .filter(|client| client.session.is_some() && !client.is_over)
+            .map(Client::known)
+    }
+
+    /// The operation that replaces the session of a client.
+    pub(crate) fn connect(&self, thread: usize) -> Invocation {
+        invocation(
+            "connect",
+            json!({ "former": self.clients.get(&thread).and_then(|client| client.session) }),
+        )
+    }
 }
 
 impl Generator<Invocation> for Znodes {
@@ -124,7 +144,7 @@ impl Generator<Invocation> for Znodes {
         let client = self.clients.entry(thread).or_default();
         let kind = context.rng.random_range(0..100_u8);
         if client.session.is_none() || client.is_over || kind == 0 {
-            return Next::Do(thread, invocation("connect", json!({ "former": client.session })));
+            return Next::Do(thread, self.connect(thread));
         }
         let number = context.rng.random_range(0..NODES);
         let is_ephemeral = context.rng.random_bool(0.5);
@@ -173,8 +193,9 @@ impl Generator<Invocation> for Znodes {
                     .watches
                     .retain(|path| !events.is_some_and(|events| events.iter().any(|event| event == path)));
                 let Some(path) = client.asked["path"].as_str() else { return };
-                if client.asked["watch"] == true && !client.watches.iter().any(|watched| watched == path) {
-                    client.watches.push(path.to_owned());
+                let watched = if op.f == "children" { format!("{path}/") } else { path.to_owned() };
+                if client.asked["watch"] == true && !client.watches.contains(&watched) {
+                    client.watches.push(watched);
                 }
                 let version = if op.f == "get" { &op.value["node"]["version"] } else { &op.value["version"] };
                 if version.is_u64() {
@@ -189,7 +210,7 @@ impl Workload for Znodes {
     fn request(&self, invocation: &Invocation) -> Request {
         let mut request = Request::new(&invocation.f, []);
         request.body.extend(invocation.value.as_object().cloned().unwrap_or_default());
-        if matches!(&*invocation.f, "get" | "sync") { request.read_only() } else { request }
+        if matches!(&*invocation.f, "get" | "children" | "sync") { request.read_only() } else { request }
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
@@ -199,6 +220,7 @@ impl Workload for Znodes {
             "connect" => has("id", Value::is_u64),
             "create" => has("path", Value::is_string),
             "set" => has("version", Value::is_u64),
+            "children" => has("children", is_strings),
             "get" => has("node", |node| {
                 let has_numbers = ["version", "created", "modified"].iter().all(|name| node[name].is_u64());
                 node.is_null()
@@ -208,11 +230,9 @@ impl Workload for Znodes {
             }),
             _ => true,
         };
-        let has_events =
-            has("events", |events| events.as_array().is_some_and(|paths| paths.iter().all(Value::is_string)));
         if is_complete
             && has("zxid", Value::is_u64)
-            && has_events
+            && has("events", is_strings)
             && reply.get("connection").is_none_or(Value::is_u64)
         {
             let fields = reply.iter().filter(|(name, _)| !matches!(name.as_str(), "type" | "in_reply_to"));

@@ -13,7 +13,7 @@ use crate::coordination::consensus::Consensus;
 use crate::coordination::critical_sections::CriticalSections;
 use crate::coordination::lookups::LookupAgreement;
 use crate::coordination::unique_ids::UniqueIds;
-use crate::coordination::znodes::Znodes;
+use crate::coordination::znodes::{Election, Znodes};
 use crate::echo::Echo;
 use crate::files::append_only::AppendOnly;
 use crate::files::regions::Files;
@@ -216,6 +216,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("files", |_| Box::new(Files)).of("file"),
     CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).of("file"),
     CheckerEntry::new("znodes", |_| Box::new(Znodes)),
+    CheckerEntry::new("election", |_| Box::new(Election)),
     // Jobs.
     CheckerEntry { timeout_anomalies: &["stuck"], ..CheckerEntry::new("effects", |_| Box::new(Effects)) },
     CheckerEntry {

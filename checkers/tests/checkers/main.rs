@@ -24,6 +24,7 @@ mod custom;
 mod effects;
 mod effects_oracle;
 mod eventual_sets;
+mod election;
 mod executions;
 mod files;
 mod formats;

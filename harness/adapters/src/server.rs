@@ -199,7 +199,7 @@ impl<P: Protocol> Server<P> {
         }
     }
 
-    async fn connect(&self, socket: NewSocket<'_>) -> io::Result<P::Connection> {
+    pub(crate) async fn connect(&self, socket: NewSocket<'_>) -> io::Result<P::Connection> {
         let stream = socket()?.connect(self.address.into()).await?;
         stream.set_nodelay(true)?;
         Ok(self.protocol.connection(stream))
@@ -209,7 +209,7 @@ impl<P: Protocol> Server<P> {
 /// Whether the node has neither closed an idle connection nor sent anything more on it.
 ///
 /// Queries the kernel directly, because tokio sees an event only when it polls.
-fn has_nothing_to_read(stream: &TcpStream) -> bool {
+pub(crate) fn has_nothing_to_read(stream: &TcpStream) -> bool {
     let peeked = recv(stream, &mut [0_u8], RecvFlags::PEEK | RecvFlags::DONTWAIT);
     peeked.is_err_and(|error| error == rustix::io::Errno::AGAIN)
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::http::UsualPages;
+use crate::zookeeper::Sessions;
 
 /// So many rejections in a row, over so long a time, are no passing state of a program that starts.
 const CONSTANT: (u32, Duration) = (5, Duration::from_secs(5));
@@ -18,6 +19,8 @@ pub struct SharedState {
     last_seen: Arc<Mutex<BTreeMap<u64, i64>>>,
     /// By the type of request.
     requests: Arc<Mutex<BTreeMap<String, Acceptance>>>,
+    /// The sessions of ZooKeeper's clients, which move between nodes.
+    pub(crate) sessions: Arc<Sessions>,
     hosts: Arc<Mutex<Hosts>>,
     pages: Arc<Mutex<UsualPages>>,
 }

@@ -1,5 +1,7 @@
 //! An operation with its request and its answer.
 
+use std::collections::BTreeSet;
+
 use rashomon_core::Kind;
 use rashomon_core::history::Pair;
 use serde::Deserialize;
@@ -38,6 +40,9 @@ pub(super) struct Answer {
     pub(super) path: Option<String>,
     pub(super) version: Option<u64>,
     pub(super) node: Option<Node>,
+    pub(super) children: Option<BTreeSet<String>>,
+    /// False if the former session may outlast this `connect`.
+    pub(super) closed: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -59,9 +64,10 @@ pub(super) struct Call<'h> {
 }
 
 impl<'h> Call<'h> {
-    pub(super) fn new(pair: Pair<'h>) -> Result<Call<'h>, String> {
+    /// Parses an operation that has one of these names.
+    pub(super) fn new(pair: Pair<'h>, names: &[&str]) -> Result<Call<'h>, String> {
         let malformed = |_| wrong(&pair, "this is no operation on znodes");
-        if !matches!(pair.invoke.f.as_str(), "connect" | "create" | "set" | "delete" | "get" | "sync") {
+        if !names.contains(&pair.invoke.f.as_str()) {
             return Err(wrong(&pair, format!("a tree of znodes has no operation `{}`", pair.invoke.f)));
         }
         let asked = Asked::deserialize(&pair.invoke.value).map_err(malformed)?;
@@ -70,12 +76,21 @@ impl<'h> Call<'h> {
         let is_complete = |answer: &Answer| match pair.invoke.f.as_str() {
             "connect" => answer.id.is_some(),
             "set" => answer.version.is_some(),
+            "children" => answer.children.is_some(),
             _ => true,
         };
         if !answer.as_ref().is_none_or(is_complete) {
             return Err(wrong(&pair, "the answer lacks a field"));
         }
         Ok(Call { pair, asked, answer })
+    }
+
+    /// The session that the operation begins or uses.
+    pub(super) fn session(&self) -> Option<u64> {
+        match &self.answer {
+            Some(answer) if self.pair.invoke.f == "connect" => answer.id,
+            _ => self.asked.client.map(|session| session.id),
+        }
     }
 
     pub(super) fn is_write(&self) -> bool {

@@ -3,6 +3,8 @@
 mod call;
 mod facts;
 
+mod election;
+
 use std::collections::BTreeMap;
 
 use rashomon_core::{History, Verdict};
@@ -12,6 +14,7 @@ use crate::anomalies::{Anomalies, Decide, completed};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use call::Call;
+pub use election::Election;
 use facts::Facts;
 
 /// Checks what a coordination service promises to its clients.
@@ -46,9 +49,19 @@ const ORDER: [&str; 9] = [
     "repeated-name",
 ];
 
-/// Checks that writes have different zxids, which follow real time.
-fn check_order(calls: &[Call<'_>], anomalies: &mut Anomalies) {
-    let writes = calls.iter().filter(|call| call.is_write() || call.pair.invoke.f == "connect");
+/// Parses a history whose operations have these names.
+fn parse<'h>(history: &'h History, names: &[&str], budget: &Budget<'_>) -> Result<Vec<Call<'h>>, Undecided> {
+    let mut calls = Vec::new();
+    for pair in history.pairs() {
+        calls.push(Call::new(pair, names)?);
+        budget.check(pair.invoke.index, calls.len() * 2 * size_of::<Call<'_>>())?;
+    }
+    Ok(calls)
+}
+
+/// Checks that the writes with these names have different zxids, which follow real time.
+fn check_order(calls: &[Call<'_>], names: &[&str], anomalies: &mut Anomalies) {
+    let writes = calls.iter().filter(|call| names.contains(&call.pair.invoke.f.as_str()));
     let mut writes: Vec<(u64, &Call<'_>)> =
         writes.filter_map(|call| Some((call.answer.as_ref()?.zxid, call))).collect();
     let mut report = |(one, before): (u64, &Call<'_>), (two, after): (u64, &Call<'_>)| {
@@ -92,19 +105,27 @@ fn check_order(calls: &[Call<'_>], anomalies: &mut Anomalies) {
     }
 }
 
+/// Checks that the answers to one session show states that follow each other.
+fn check_views(calls: &[&Call<'_>], anomalies: &mut Anomalies) {
+    let answers: Vec<(u64, &Call<'_>)> =
+        calls.iter().filter_map(|call| Some((call.answer.as_ref()?.zxid, *call))).collect();
+    for two in answers.windows(2).filter(|two| two[0].0 > two[1].0) {
+        anomalies.report("view-goes-back", [two[0].1.pair, two[1].1.pair], || {
+            let [before, after] = [two[0].1.index(), two[1].1.index()];
+            format!("op {after} shows the state {}, after op {before} has shown {}", two[1].0, two[0].0)
+        });
+    }
+}
+
 impl Decide for Znodes {
     fn name(&self) -> &'static str {
         "znodes"
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let mut calls = Vec::new();
-        for pair in history.pairs() {
-            calls.push(Call::new(pair)?);
-            budget.check(pair.invoke.index, calls.len() * 2 * size_of::<Call<'_>>())?;
-        }
+        let calls = parse(history, &["connect", "create", "set", "delete", "get", "sync"], budget)?;
         let mut anomalies = Anomalies::within(budget);
-        check_order(&calls, &mut anomalies);
+        check_order(&calls, &["connect", "create", "set", "delete"], &mut anomalies);
         let mut facts = Facts::new(&calls);
         let reads: Vec<&Call<'_>> = calls.iter().filter(|call| call.pair.invoke.f == "get").collect();
         for read in &reads {
@@ -119,9 +140,7 @@ impl Decide for Znodes {
         }
         let mut sessions: BTreeMap<u64, Vec<&Call<'_>>> = BTreeMap::new();
         for call in &calls {
-            let begun =
-                call.answer.as_ref().and_then(|answer| answer.id).filter(|_| call.pair.invoke.f == "connect");
-            if let Some(session) = begun.or(call.asked.client.map(|session| session.id)) {
+            if let Some(session) = call.session() {
                 sessions.entry(session).or_default().push(call);
             } else {
                 facts.check_watches(&[call], &mut anomalies);
@@ -130,17 +149,7 @@ impl Decide for Znodes {
         let mut events = 0;
         for (session, calls) in &sessions {
             facts.check_session(*session, calls, &mut anomalies);
-            let answers: Vec<(u64, &Call<'_>)> =
-                calls.iter().filter_map(|call| Some((call.answer.as_ref()?.zxid, *call))).collect();
-            for two in answers.windows(2).filter(|two| two[0].0 > two[1].0) {
-                anomalies.report("view-goes-back", [two[0].1.pair, two[1].1.pair], || {
-                    let [before, after] = [two[0].1.index(), two[1].1.index()];
-                    format!(
-                        "op {after} shows the state {}, after op {before} has shown {}",
-                        two[1].0, two[0].0
-                    )
-                });
-            }
+            check_views(calls, &mut anomalies);
             events += facts.check_watches(calls, &mut anomalies);
         }
         let writes = calls.iter().filter(|call| call.is_write() && call.answer.is_some()).count();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rashomon_core::rpc::RequestExample;
 
 use super::ZooKeeper;
+use super::sessions::Node;
 use crate::SharedState;
 use crate::adapter::{Adapter, Expand, address, socket_address};
 use crate::error::AdapterError;
@@ -55,6 +56,7 @@ impl Adapter for ZooKeeperClient {
         shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let address = socket_address(&expand(&self.address))?;
-        Ok(Box::new(Server::new(address, ZooKeeper { read: self.read, shared: shared.clone() })))
+        let registers = Server::new(address, ZooKeeper { read: self.read, shared: shared.clone() });
+        Ok(Box::new(Node { address, registers, sessions: Arc::clone(&shared.sessions) }))
     }
 }

@@ -4,6 +4,7 @@
 //! session. Requests of a connection are executed in order, which the two stronger kinds of read rely on.
 
 pub(crate) mod config;
+mod sessions;
 
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
@@ -17,9 +18,21 @@ use crate::shared_state::SharedState;
 use crate::stream;
 pub(crate) use config::ZooKeeperClient;
 use config::ZooKeeperRead;
+pub(crate) use sessions::Sessions;
 
 /// The requests that these clients can express: the type, and the names of the fields in alphabetical order.
-pub(crate) const REQUESTS: [&str; 3] = ["read key", "write key value", "cas from key to"];
+pub(crate) const REQUESTS: [&str; 10] = [
+    "read key",
+    "write key value",
+    "cas from key to",
+    "connect former",
+    "create client mode path value",
+    "children client path watch",
+    "get client path watch",
+    "sync client",
+    "set client path value",
+    "delete client path",
+];
 
 /// The znode that a client writes as a barrier before a read.
 const FENCE: &str = "/fence";
@@ -37,6 +50,12 @@ const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
 const SYNC: i32 = 9;
 
+/// The flags of a znode that stays until it is deleted.
+const PERSISTENT: i32 = 0;
+/// The `xid` of a notification, and the type of one about children.
+const NOTIFICATION: i32 = -1;
+const CHILDREN_CHANGED: i32 = 4;
+
 /// One node of ZooKeeper.
 #[derive(Debug)]
 pub(crate) struct ZooKeeper {
@@ -52,6 +71,15 @@ pub(crate) struct ZooKeeperConnection {
     xid: i32,
     /// Whether a request was sent that may have an effect.
     may_have_effect: bool,
+    /// The notifications that no client has taken yet. `/a/` stands for the children of `/a`.
+    events: Vec<String>,
+}
+
+/// What a client needs to continue a session. The default asks for a new one.
+#[derive(Clone, Copy, Debug, Default)]
+struct Credentials {
+    id: i64,
+    password: [u8; 16],
 }
 
 impl Connection for ZooKeeperConnection {
@@ -72,7 +100,7 @@ impl Protocol for ZooKeeper {
     type Connection = ZooKeeperConnection;
 
     fn connection(&self, stream: TcpStream) -> ZooKeeperConnection {
-        ZooKeeperConnection { stream, xid: 0, may_have_effect: false }
+        ZooKeeperConnection::new(stream)
     }
 
     async fn exchange(
@@ -82,7 +110,7 @@ impl Protocol for ZooKeeper {
     ) -> Result<Attempt, Attempt> {
         connection.may_have_effect = false;
         if connection.xid == 0 {
-            connection.open().await?;
+            connection.open(SESSION, 0).await?;
         }
         let field = |name: &str| request.get(name).unwrap_or(&Value::Null);
         let path = format!("/{}", field("key").as_str().unwrap_or_default());
@@ -149,16 +177,37 @@ impl Item {
 }
 
 impl ZooKeeperConnection {
-    async fn open(&mut self) -> Result<(), String> {
-        let request = Frame::default().int(0).long(0).int(SESSION).long(0).bytes(&[0; 16]).byte(0);
+    fn new(stream: TcpStream) -> ZooKeeperConnection {
+        ZooKeeperConnection { stream, xid: 0, may_have_effect: false, events: Vec::new() }
+    }
+
+    /// Opens a new session.
+    async fn open(&mut self, timeout: i32, seen: i64) -> Result<Credentials, String> {
+        let session = self.attach(Credentials::default(), timeout, seen).await?;
+        session.ok_or_else(|| "the server refused to open a session".to_owned())
+    }
+
+    /// Binds the connection to a session; `None` if that has expired. A server that is behind the zxid `seen`
+    /// closes the connection.
+    async fn attach(
+        &mut self,
+        session: Credentials,
+        timeout: i32,
+        seen: i64,
+    ) -> Result<Option<Credentials>, String> {
+        let request =
+            Frame::default().int(0).long(seen).int(timeout).long(session.id).bytes(&session.password).byte(0);
         self.send(&request).await?;
         let mut reply = Reader(&self.receive().await?);
         let (_protocol, timeout) = (reply.int()?, reply.int()?);
         if timeout <= 0 {
-            return Err("the server refused to open a session".to_owned());
+            return Ok(None);
         }
+        let id = reply.long()?;
+        let password =
+            reply.bytes()?.try_into().map_err(|_| "unparsable reply: the password has a wrong length")?;
         self.xid = 1;
-        Ok(())
+        Ok(Some(Credentials { id, password }))
     }
 
     /// Creates or overwrites a znode, and returns the `zxid` of the change.
@@ -169,7 +218,8 @@ impl ZooKeeperConnection {
             if reply.error == 0 {
                 return Ok(reply.zxid);
             }
-            let reply = self.change(CREATE, create(path, value)).await?.accepted(&[NODE_EXISTS])?;
+            let reply =
+                self.change(CREATE, create(path, value, PERSISTENT)).await?.accepted(&[NODE_EXISTS])?;
             if reply.error == 0 {
                 return Ok(reply.zxid);
             }
@@ -181,7 +231,7 @@ impl ZooKeeperConnection {
         if item.value == *from {
             let to = crate::plain(to);
             let reply = if item.version < 0 {
-                self.change(CREATE, create(path, &to)).await?
+                self.change(CREATE, create(path, &to, PERSISTENT)).await?
             } else {
                 let set = Frame::default().text(path).bytes(to.as_bytes()).int(item.version);
                 self.change(SET_DATA, set).await?
@@ -217,7 +267,10 @@ impl ZooKeeperConnection {
             let frame = self.receive().await?;
             let mut reply = Reader(&frame);
             let (xid, zxid, error) = (reply.int()?, reply.long()?, reply.int()?);
-            // Frames with another `xid` are notifications.
+            if xid == NOTIFICATION {
+                let (kind, _state) = (reply.int()?, reply.int()?);
+                self.events.push(reply.text()? + if kind == CHILDREN_CHANGED { "/" } else { "" });
+            }
             if xid == self.xid {
                 return Ok(Reply { zxid, error, body: reply.0.to_vec() });
             }
@@ -240,9 +293,9 @@ impl ZooKeeperConnection {
 }
 
 /// The request that creates a world-writable znode.
-fn create(path: &str, value: &str) -> Frame {
+fn create(path: &str, value: &str, flags: i32) -> Frame {
     let node = Frame::default().text(path).bytes(value.as_bytes());
-    node.int(1).int(31).text("world").text("anyone").int(0)
+    node.int(1).int(31).text("world").text("anyone").int(flags)
 }
 
 #[derive(Debug)]
@@ -311,6 +364,10 @@ impl<'a> Reader<'a> {
 
     fn long(&mut self) -> Result<i64, String> {
         Ok(i64::from_be_bytes(self.take(8)?.try_into().expect("it has eight bytes")))
+    }
+
+    fn text(&mut self) -> Result<String, String> {
+        Ok(String::from_utf8_lossy(self.bytes()?).into_owned())
     }
 
     /// Reads length-prefixed bytes. A length of -1 means empty.

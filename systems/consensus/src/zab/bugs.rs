@@ -10,6 +10,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     ACTIVE_BEFORE_QUORUM,
     EPHEMERAL_OUTLIVES_SESSION,
     EPOCH_BEFORE_HISTORY,
+    EXPIRY_SKIPS_PARENT,
     NO_TRUNCATION,
     UNCOMMITTED_AFTER_RESTART,
     WATCH_LOST_ON_RECONNECT,
@@ -50,6 +51,16 @@ pub(super) const EPOCH_BEFORE_HISTORY: BugInfo = BugInfo {
     anomaly: "the follower wins the next election although it lacks committed transactions, which are then lost",
     found_in: FoundIn::Sim,
     plan: None,
+};
+
+/// The end of a session triggers only the watches of its own nodes: a step is missing.
+pub(super) const EXPIRY_SKIPS_PARENT: BugInfo = BugInfo {
+    name: "expiry-skips-parent",
+    summary: "when an ephemeral node ends with its session, a server does not notify the clients that watch the children of its \
+              parent",
+    anomaly: "a candidate keeps waiting although the primary is gone",
+    found_in: FoundIn::Live,
+    plan: Some(include_str!("plans/election.json")),
 };
 
 /// A leader sends only what a follower lacks: a case is missing.

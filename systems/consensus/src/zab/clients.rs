@@ -13,12 +13,12 @@ use rand::RngExt;
 use rashomon_core::Ticket;
 use rashomon_core::rpc::{ErrorCode, RequestId, RpcError};
 
-use super::bugs::{WATCH_LOST_ON_RECONNECT, ZXID_GOES_BACK};
+use super::bugs::{EXPIRY_SKIPS_PARENT, WATCH_LOST_ON_RECONNECT, ZXID_GOES_BACK};
 use super::protocol::{
     Answer, Ask, Change, Client, Probe, Refusal, Reply, SessionId, Transaction, View, Zxid,
 };
 use super::system::Cx;
-use super::tree::Tree;
+use super::tree::{Tree, is_list, list_of};
 
 /// The clients of a server, and the tree that they see.
 #[derive(Debug, Default)]
@@ -86,23 +86,28 @@ impl Clients {
     }
 
     /// Answers a read from the server's own state, which may be behind others.
-    pub(super) fn get(
+    pub(super) fn read(
         &mut self,
         ticket: Ticket,
         id: RequestId,
         session: Option<SessionId>,
-        path: String,
-        watch: bool,
+        ask: Ask,
         cx: &mut Cx<'_>,
     ) {
         if self.has_expired(session) {
             return cx.refuse(ticket, Refusal::SessionExpired.into());
         }
         cx.probe(Probe::Read { zxid: self.tree.zxid, session, heartbeats: self.heartbeats });
-        let node = self.tree.stat(&path);
-        self.reply(&[ticket], id, session, Answer::GetOk { node }, cx);
-        if let Some(connection) = session.filter(|_| watch).and_then(|id| self.connections.get_mut(&id)) {
-            connection.watches.insert(path);
+        let (answer, subject, watch) = match ask {
+            Ask::Get { path, watch } => (Answer::GetOk { node: self.tree.stat(&path) }, path, watch),
+            Ask::Children { path, watch } => {
+                (Answer::ChildrenOk { children: self.tree.children(&path) }, list_of(&path), watch)
+            }
+            other => unreachable!("{other:?} needs the leader"),
+        };
+        self.reply(&[ticket], id, session, answer, cx);
+        if watch && let Some(connection) = session.and_then(|id| self.connections.get_mut(&id)) {
+            connection.watches.insert(subject);
         }
     }
 
@@ -114,15 +119,19 @@ impl Clients {
     /// Applies a committed transaction. Notifies the clients that watch what it changes, and answers the one
     /// that asked for it.
     pub(super) fn apply(&mut self, transaction: &Transaction, cx: &mut Cx<'_>) {
-        for path in self.tree.apply(transaction) {
+        let mut changed = self.tree.apply(transaction);
+        if let Change::CloseSession(ended) | Change::OpenSession(Some(ended)) = &transaction.change {
+            self.connections.remove(ended);
+            if cx.has(EXPIRY_SKIPS_PARENT) {
+                changed.retain(|path| !is_list(path));
+            }
+        }
+        for path in changed {
             for connection in self.connections.values_mut() {
                 if connection.watches.remove(&path) {
                     connection.events.push(path.clone());
                 }
             }
-        }
-        if let Change::CloseSession(ended) | Change::OpenSession(Some(ended)) = &transaction.change {
-            self.connections.remove(ended);
         }
         let Some((id, Waiting { tickets, mut session, ask })) =
             transaction.origin.and_then(|id| self.waiting.remove_entry(&id))

@@ -113,6 +113,30 @@ fn watch_lost_on_reconnect_announces_nothing() {
 }
 
 #[test]
+fn a_watch_of_children_ignores_values_and_grandchildren() {
+    for (key, events) in [("/a/new", r#"["/a/"]"#), ("/a/old", "[]"), ("/a/old/new", "[]"), ("/ab", "[]")] {
+        let mut cluster = Scenario::zab(&[]);
+        cluster.elect(&[1, 2, 3]);
+        cluster.request(1, r#"{"type":"connect","former":null,"session":1,"sequence":1}"#);
+        for (session, key) in [(2, "/a/old"), (3, key)] {
+            let write =
+                format!(r#"{{"type":"write","key":"{key}","value":7,"session":{session},"sequence":1}}"#);
+            cluster.request(1, &write);
+        }
+        cluster.deliver_all();
+        cluster.comment("The client has seen the first write");
+        let list = r#""type":"children","path":"/a","watch":false"#;
+        cluster.ask_in_session(2, 2, list, r#""zxid":4294967298,"connection":1,"watches":["/a/"]"#);
+        let transcript = cluster.transcript(&[]);
+        let (_, answer) = transcript.split_once("the first write").unwrap();
+        assert!(
+            answer.contains(r#""old"]"#) && answer.contains(&format!(r#""events":{events}"#)),
+            "{answer}"
+        );
+    }
+}
+
+#[test]
 fn an_answer_that_no_client_waits_for_announces_nothing() {
     let mut cluster = Scenario::zab(&[]);
     cluster.elect(&[1, 2, 3]);

@@ -54,6 +54,12 @@
 //! silent for too long. A *sequential* node gets a number that is higher than all before. `tree.rs`,
 //! `leader.rs`
 //!
+//! A client can also list the *children* of a path, and watch that list. This is enough for clients to elect
+//! a primary among themselves (ATC 2.4). Each candidate creates a sequential child of one path, and the
+//! lowest number is the primary. Every other candidate watches the one before it, and lists the children
+//! again when that changes. If the primary fails, its node ends with its session. The workload `election`
+//! follows this recipe.
+//!
 //! # What must hold
 //!
 //! | invariant              | says                                                                           | section |
@@ -93,7 +99,7 @@
 //! - Changes of the servers while they run.
 //! - Several outstanding requests of a client. A write that timed out may take effect after the client's
 //!   later requests, which ZooKeeper's FIFO client order forbids (ATC 2.3).
-//! - Children, access rights, and several operations in one transaction. Paths are only names.
+//! - Access rights, and several operations in one transaction.
 //!
 //! # Departures
 //!
@@ -105,6 +111,8 @@
 //!   could not join.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
+//! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted
+//!   last, and numbers only its own sequential children.
 //! - The event of a watch arrives with the client's next answer, and requests replace the client's
 //!   heartbeats.
 //! - A follower names the ends of all epochs in its history, so that the leader finds the common part in one

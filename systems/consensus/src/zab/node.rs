@@ -149,8 +149,8 @@ impl Node<ZabProtocol> for Server {
         if client.is_some_and(|client| !self.clients.connect(ticket, id, client, cx)) {
             return;
         }
-        if let Ask::Get { path, watch } = ask {
-            return self.clients.get(ticket, id, session, path, watch, cx);
+        if let Ask::Get { .. } | Ask::Children { .. } = ask {
+            return self.clients.read(ticket, id, session, ask, cx);
         }
         if ask == Ask::Sync {
             let timeout_ms = self.config.session_timeout.as_millis() as u64;

@@ -327,7 +327,7 @@ pub struct Client {
     pub zxid: Zxid,
     /// The connection number of the last answer.
     pub connection: u64,
-    /// The paths that the client watches.
+    /// The paths that the client watches. `/a/` stands for the children of `/a`.
     pub watches: BTreeSet<String>,
 }
 
@@ -399,6 +399,14 @@ pub enum Ask {
         #[serde(deserialize_with = "key")]
         path: String,
         /// Whether to notify the client of the next change.
+        watch: bool,
+    },
+    /// The names of the znodes that this server has directly below a path.
+    Children {
+        /// The path.
+        #[serde(deserialize_with = "key")]
+        path: String,
+        /// Whether to notify the client when a child is next created or deleted.
         watch: bool,
     },
     /// Wait until this server has received what the leader has committed.
@@ -473,6 +481,11 @@ pub enum Answer {
     GetOk {
         /// The node, if there is one.
         node: Option<Stat>,
+    },
+    /// To `children`.
+    ChildrenOk {
+        /// The names, without the path of their parent.
+        children: Vec<String>,
     },
     /// To `sync`.
     SyncOk,

@@ -82,7 +82,7 @@ impl System for Zab {
             name: "zab",
             summary: "atomic broadcast and a tree of files, as in ZooKeeper",
             paper: "Junqueira, Reed and Serafini, Zab: High-performance broadcast for primary-backup systems, 2011",
-            workloads: &["znodes", "register", "read-write", "session-register"],
+            workloads: &["znodes", "election", "register", "read-write", "session-register"],
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Leader { epoch, .. }) => Some(epoch.0),
                 _ => None,

@@ -16,10 +16,29 @@ struct Place {
     node: Option<Znode>,
 }
 
+/// The nodes directly below a path.
+#[derive(Clone, Debug, Default)]
+struct Children {
+    /// When a child was last created or deleted.
+    modified: Zxid,
+    names: BTreeSet<String>,
+}
+
+/// The name under which clients watch the children of a path.
+pub(super) fn list_of(parent: &str) -> String {
+    format!("{}/", parent.trim_end_matches('/'))
+}
+
+pub(super) fn is_list(name: &str) -> bool {
+    name.ends_with('/')
+}
+
 /// The state after some transactions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tree {
     places: BTreeMap<String, Place>,
+    /// The children of each path that has had any, by the [name of their list](list_of).
+    lists: BTreeMap<String, Children>,
     sessions: BTreeSet<SessionId>,
     /// How many nodes were created: the number of the next sequential one.
     created: u64,
@@ -48,9 +67,15 @@ impl Tree {
         Some(Stat { node: place.node.clone()?, modified: place.modified })
     }
 
-    /// Whether anything has changed at a path since this state.
+    /// The names of the nodes directly below a path.
+    pub(super) fn children(&self, parent: &str) -> Vec<String> {
+        self.lists.get(&list_of(parent)).into_iter().flat_map(|list| list.names.iter().cloned()).collect()
+    }
+
+    /// Whether anything has changed at a path, or in a list of children, since this state.
     pub(super) fn has_changed(&self, path: &str, since: Zxid) -> bool {
         self.places.get(path).is_some_and(|place| place.modified > since)
+            || self.lists.get(path).is_some_and(|list| list.modified > since)
     }
 
     /// The change that a request means in this state, if it gets this zxid.
@@ -88,11 +113,11 @@ impl Tree {
                 Ok(_) => Change::Delete(path),
                 Err(refusal) => Change::Refuse(refusal),
             },
-            Ask::Read { .. } | Ask::Get { .. } | Ask::Sync => Change::Nothing,
+            Ask::Read { .. } | Ask::Get { .. } | Ask::Children { .. } | Ask::Sync => Change::Nothing,
         }
     }
 
-    /// Applies the next transaction. Returns the paths that it changes.
+    /// Applies the next transaction. Returns the paths and the lists of children that it changes.
     pub(super) fn apply(&mut self, transaction: &Transaction) -> Vec<String> {
         let zxid = transaction.zxid;
         self.zxid = zxid;
@@ -110,8 +135,22 @@ impl Tree {
             Change::CloseSession(session) => return self.close(*session),
             Change::Refuse(_) | Change::Nothing => return Vec::new(),
         };
-        self.places.insert(path.clone(), Place { modified: zxid, node });
-        vec![path.clone()]
+        let list = self.put(path, node);
+        [path.clone()].into_iter().chain(list).collect()
+    }
+
+    /// Sets or deletes a node. Returns the list of its parent's children, if that changes.
+    fn put(&mut self, path: &str, node: Option<Znode>) -> Option<String> {
+        let exists = node.is_some();
+        self.places.insert(path.to_owned(), Place { modified: self.zxid, node });
+        let (parent, name) = path.rsplit_once('/')?;
+        let list = self.lists.entry(list_of(parent)).or_default();
+        let has_changed = if exists { list.names.insert(name.to_owned()) } else { list.names.remove(name) };
+        if !has_changed {
+            return None;
+        }
+        list.modified = self.zxid;
+        Some(list_of(parent))
     }
 
     /// Ends a session, unless it has ended before, and deletes its ephemeral nodes.
@@ -119,12 +158,11 @@ impl Tree {
         if !self.sessions.remove(&session) {
             return Vec::new();
         }
-        let mut changed = Vec::new();
-        for (path, place) in &mut self.places {
-            if place.node.as_ref().is_some_and(|node| node.owner == Some(session)) {
-                *place = Place { modified: self.zxid, node: None };
-                changed.push(path.clone());
-            }
+        let is_owned = |place: &Place| place.node.as_ref().is_some_and(|node| node.owner == Some(session));
+        let owned = self.places.iter().filter(|(_, place)| is_owned(place));
+        let mut changed: Vec<String> = owned.map(|(path, _)| path.clone()).collect();
+        for path in changed.clone() {
+            changed.extend(self.put(&path, None));
         }
         changed
     }

@@ -3,7 +3,7 @@
 use rashomon_core::StateView;
 
 use super::protocol::{Probe, Stat, Transaction};
-use super::tree::Tree;
+use super::tree::{Tree, is_list};
 
 /// All views of the service.
 pub(super) fn all() -> Vec<StateView<Probe>> {
@@ -36,7 +36,7 @@ fn znodes() -> StateView<Probe> {
             }
             let before = tree.sessions().clone();
             let changed = tree.apply(&Transaction { zxid: *zxid, origin: *origin, change: change.clone() });
-            for path in changed {
+            for path in changed.into_iter().filter(|path| !is_list(path)) {
                 match tree.stat(&path) {
                     None => lanes.end(path),
                     Some(stat) => lanes.set(path, describe(&stat)),
