@@ -10,6 +10,7 @@ mod findings;
 mod follow;
 mod kills;
 mod memory;
+mod nemeses;
 mod network;
 mod runs;
 mod shrink;
@@ -32,6 +33,8 @@ enum Command {
     Findings(findings::Arguments),
     /// Measure how often and how fast each seeded bug is found in real processes.
     Bugs(bugs::Arguments),
+    /// Count the seeded bugs that the search and random faults find in simulated black boxes.
+    Nemeses(nemeses::Arguments),
     /// Run a correct system many times, and count the verdicts.
     Clean(clean::Arguments),
     /// Measure the time until the first operation succeeds, and the time that a run needs after its time
@@ -61,6 +64,7 @@ fn main() -> Result<()> {
     match Arguments::parse().command {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Bugs(arguments) => bugs::run(&arguments),
+        Command::Nemeses(arguments) => nemeses::run(&arguments),
         Command::Clean(arguments) => clean::run(&arguments),
         Command::Startup(arguments) => startup::run(&arguments),
         Command::Shrink(arguments) => shrink::run(&arguments),

@@ -1,0 +1,192 @@
+//! Counts the seeded bugs that the search and random faults find in black boxes, in the same virtual time.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+
+use crate::runs;
+
+/// The faults that take a node away. A run also has `slow-disk`.
+const OUTAGES: [&str; 4] = ["partition", "kill", "power-off", "pause"];
+/// The timeouts of a slow system are this many times as long.
+const SLOWDOWN: u64 = 4;
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// Families, systems or bugs. Tune the search on `consensus` only, so that the others stay a test of it.
+    #[arg(long, value_delimiter = ',', default_value = "consensus,storage,compute,services")]
+    only: Vec<String>,
+    /// `search`, or the interval of random faults.
+    #[arg(long, value_delimiter = ',', default_value = "search,1s,5s")]
+    nemeses: Vec<String>,
+    /// How fast the systems start and fail over.
+    #[arg(long, value_delimiter = ',', default_value = "quick,slow")]
+    speeds: Vec<Speed>,
+    /// Runs of each bug, and of each correct system.
+    #[arg(long, default_value_t = 3)]
+    runs: u64,
+    /// The virtual time of a run.
+    #[arg(long, default_value = "4m", value_parser = humantime::parse_duration)]
+    time_limit: Duration,
+    /// Operations per second.
+    #[arg(long, default_value_t = 50)]
+    rate: u32,
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Runs at a time.
+    #[arg(long, default_value_t = 1)]
+    jobs: usize,
+    /// Another `rashomon` to measure, such as that of an earlier commit.
+    #[arg(long)]
+    binary: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Speed {
+    /// The default timeouts, and starts of a few milliseconds.
+    Quick,
+    /// Timeouts that are four times as long, and starts of one to two seconds.
+    Slow,
+}
+
+/// A system as `list systems` describes it, with one of its bugs or with none.
+#[derive(Clone, Copy)]
+struct Variant<'a> {
+    system: &'a Value,
+    bug: Option<&'a str>,
+}
+
+struct Outcome<'a> {
+    variant: Variant<'a>,
+    is_invalid: bool,
+    outages: u64,
+    tested: Duration,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
+    let binary = arguments.binary.clone().map_or_else(runs::binary, Ok)?;
+    let systems = list(&binary, "systems")?;
+    let bugs = list(&binary, "bugs")?;
+    let variants = select(&systems, &bugs, &arguments.only);
+    ensure!(!variants.is_empty(), "--only matches no seeded bug");
+    println!(
+        "| family | speed | nemesis | runs that found their bug | bugs | invalid controls | faults a minute |"
+    );
+    println!("|---|---|---|---|---|---|---|");
+    for family in variants.chunk_by(|one, other| one.system["family"] == other.system["family"]) {
+        for speed in &arguments.speeds {
+            for nemesis in &arguments.nemeses {
+                let seeds = arguments.seed..arguments.seed + arguments.runs;
+                let jobs = family.iter().flat_map(|variant| seeds.clone().map(|seed| (*variant, seed)));
+                let outcomes = runs::in_parallel(jobs.collect(), arguments.jobs, |(variant, seed)| {
+                    simulate(&binary, variant, seed, &plan(variant.system, *speed, nemesis, arguments))
+                })?;
+                let speed = format!("{speed:?}").to_lowercase();
+                let name = text(&family[0].system["family"]);
+                println!("| {name} | {speed} | {nemesis} | {} |", summary(&outcomes));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn list(binary: &Path, what: &str) -> Result<Vec<Value>> {
+    let listed = Command::new(binary).args(["list", what, "--json"]).output()?;
+    serde_json::from_slice(&listed.stdout).with_context(|| format!("list {what} --json"))
+}
+
+/// The selected bugs by family, and each of their systems without a bug, as a control.
+fn select<'a>(systems: &'a [Value], bugs: &'a [Value], only: &[String]) -> Vec<Variant<'a>> {
+    let is_named = |name: &Value| only.iter().any(|only| name == only);
+    let mut variants = Vec::new();
+    // A flawed design fails without a bug, and a system without a disk does not promise to survive crashes.
+    for system in systems.iter().filter(|system| system["flaw"].is_null() && system["durable"] == true) {
+        let has_all = is_named(&system["family"]) || is_named(&system["name"]);
+        let own = bugs.iter().filter(|bug| bug["system"] == system["name"]);
+        let mut own = own.filter(|bug| has_all || is_named(&bug["bug"])).peekable();
+        if own.peek().is_some() {
+            variants.push(Variant { system, bug: None });
+        }
+        variants.extend(own.map(|bug| Variant { system, bug: bug["bug"].as_str() }));
+    }
+    variants.sort_by_key(|variant| text(&variant.system["family"]));
+    variants
+}
+
+fn plan(system: &Value, speed: Speed, nemesis: &str, arguments: &Arguments) -> Value {
+    let mut plan = json!({
+        "version": 1,
+        "black-box": true,
+        "time-limit": humantime::format_duration(arguments.time_limit).to_string(),
+        "rate": arguments.rate,
+    });
+    let kinds = [&OUTAGES[..], &["slow-disk"]].concat();
+    plan["nemesis"] = match nemesis {
+        "search" => json!({"kinds": kinds, "closed-loop": true, "search": true}),
+        interval => json!({"kinds": kinds, "interval": interval}),
+    };
+    if speed == Speed::Slow {
+        plan["simulation"] = json!({"timing": {"boot": {"at-least": "1s", "at-most": "2s"}}});
+        for option in system["options"].as_array().into_iter().flatten() {
+            if option["unit"] == "milliseconds"
+                && let Some(default) = option["default"].as_u64()
+            {
+                plan["options"][text(&option["name"])] = (default * SLOWDOWN).into();
+            }
+        }
+    }
+    plan
+}
+
+fn simulate<'a>(binary: &Path, variant: Variant<'a>, seed: u64, plan: &Value) -> Result<Outcome<'a>> {
+    let out = tempfile::tempdir()?;
+    let file = out.path().join("plan.json");
+    std::fs::write(&file, plan.to_string())?;
+    let mut words = vec![text(&variant.system["name"]).to_owned(), format!("--seed={seed}")];
+    words.extend(variant.bug.map(|bug| format!("--bug={bug}")));
+    let name = words.join(" ");
+    words.extend(["--no-shrink".to_owned(), format!("--plan={}", file.display())]);
+    let run = runs::command(binary, "sim", &words, out.path())?;
+    ensure!((0..=2).contains(&run.exit), "{name} has no verdict:\n{}", run.log);
+    eprintln!("{name}: exit {}, {}", run.exit, runs::seconds(run.wall));
+    let coverage = run.verdict["coverage"].as_array().context("a verdict without `coverage`")?;
+    let outages = coverage.iter().filter(|fault| OUTAGES.contains(&text(&fault["kind"])));
+    Ok(Outcome {
+        variant,
+        is_invalid: run.exit == 1,
+        outages: outages.filter_map(|fault| fault["injected"].as_u64()).sum(),
+        tested: Duration::from_nanos(run.total("tested_ns")),
+    })
+}
+
+/// The cells of a row. Only the controls give the rate of faults, since a bug may end its run.
+fn summary(outcomes: &[Outcome<'_>]) -> String {
+    let (bugs, controls): (Vec<_>, Vec<_>) = outcomes.iter().partition(|run| run.variant.bug.is_some());
+    let found: Vec<_> = bugs.iter().copied().filter(|run| run.is_invalid).collect();
+    let distinct = |runs: &[&Outcome<'_>]| {
+        let names = runs.iter().map(|run| (text(&run.variant.system["name"]), run.variant.bug));
+        names.collect::<BTreeSet<_>>().len()
+    };
+    let outages: u64 = controls.iter().map(|run| run.outages).sum();
+    let tested: Duration = controls.iter().map(|run| run.tested).sum();
+    format!(
+        "{} of {} | {} of {} | {} of {} | {}",
+        found.len(),
+        bugs.len(),
+        distinct(&found),
+        distinct(&bugs),
+        controls.iter().filter(|run| run.is_invalid).count(),
+        controls.len(),
+        outages * 60 / tested.as_secs().max(1),
+    )
+}
