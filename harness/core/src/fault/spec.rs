@@ -95,7 +95,7 @@ pub enum Need {
     Clocks,
 }
 
-/// Similar faults. Each run of a search has at most one fault of each group.
+/// Similar faults. Each run of a search draws at most one fault of each group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SearchGroup {
     /// `partition`.
@@ -385,6 +385,11 @@ impl FaultKind {
     /// See [`FaultSpec::is_operational`].
     pub fn is_operational(self) -> bool {
         self.spec().is_operational
+    }
+
+    /// Whether the fault is work of an operator that the system itself defines.
+    pub fn is_action(self) -> bool {
+        matches!(self, FaultKind::Custom(_) | FaultKind::Membership | FaultKind::RollingUpgrade)
     }
 
     /// Whether the fault acts on network links.

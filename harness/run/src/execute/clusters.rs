@@ -16,7 +16,7 @@ use rashomon_results::{RunVerdict, Status};
 
 use super::{FinishedRun, RunError, Settings, write_results};
 use crate::nemesis::Learned;
-use crate::plan::{Nemesis, Plan};
+use crate::plan::{Nemesis, Pacing, Plan};
 use crate::progress::{Event, Logged, Observer};
 use crate::search::sweep::is_vacuous;
 use crate::verdict::add_run;
@@ -124,7 +124,9 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     random.learned.add(&last.learned);
     random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
     let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
-    random.at_least = random.at_least.map(|time| time.saturating_sub(tested));
+    if let Pacing::ClosedLoop(options) = &mut random.pacing {
+        options.at_least = options.at_least.map(|time| time.saturating_sub(tested));
+    }
     let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);
     (last.verdict.is_cut_short && (!random.kinds.is_empty() || plan.kinds().is_empty())).then(|| Plan {
         nemesis: Nemesis::Random(random),

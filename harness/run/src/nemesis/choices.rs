@@ -7,7 +7,7 @@ use rashomon_core::{Direction, Fault, FaultKind, NodeId, Reconfiguration, Rng, S
 
 use super::bag::Bag;
 use super::up_to;
-use crate::plan::{LEAST_LATE, Random};
+use crate::plan::{LEAST_LATE, MaxDown, Random};
 
 /// For how long messages are held back if they are not late.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
@@ -62,7 +62,7 @@ pub(super) struct Choices {
 
 impl Choices {
     pub(super) fn new(plan: &Random) -> Choices {
-        Choices {
+        let choices = Choices {
             messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
             shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
             directions: Bag::new(vec![
@@ -86,9 +86,15 @@ impl Choices {
             changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
             late: plan.late,
             // The leases of our own systems last seconds. Those of an unknown program may last many minutes.
-            doublings: if plan.closed_loop { 16 } else { 8 },
+            doublings: if plan.closed_loop().is_some() { 16 } else { 8 },
             last: Vec::new(),
+        };
+        if plan.max_down == MaxDown::All {
+            return choices;
         }
+        let few = || Bag::new(vec![Target::Leader, Target::One, Target::Minority]);
+        let shapes = Bag::new(vec![Shape::One, Shape::Minority, Shape::Leader, Shape::OneWay]);
+        Choices { shapes, targets: few(), power_targets: few(), ..choices }
     }
 
     /// A fault of this kind. Targets and shapes come from shuffled bags.

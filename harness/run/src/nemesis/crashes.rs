@@ -13,8 +13,10 @@ use rashomon_core::{Breakpoint, Cluster, Fault, FaultKind, NodeId, NodePhase, Po
 use rashomon_results::{PointCoverage, Tries};
 
 use super::Avoidance;
-use super::patterns::{Step, pause};
-use crate::plan::{Random, is_first_start, is_removal};
+use super::states::{Origin, RarePoints, RareState};
+use super::step::{Step, pause};
+use super::trials::Trial;
+use crate::plan::{MaxDown, Random, is_first_start, is_removal};
 
 /// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
 /// points.
@@ -33,6 +35,8 @@ pub(crate) enum Moment {
     /// The nodes are down, and about to start.
     Restart,
     Serving,
+    /// A rare state is about to begin.
+    During(RareState),
 }
 
 /// A fault that waits for a point.
@@ -49,6 +53,8 @@ pub(crate) struct CrashSearch {
     /// The kinds to draw from. A power failure has many outcomes, so it is listed twice.
     kinds: Vec<FaultKind>,
     has_other_kinds: bool,
+    max_down: MaxDown,
+    pub(crate) rare: RarePoints,
     /// The points of this run and of the earlier runs of its search.
     pub(crate) known: PointCoverage,
     /// How often each message point occurs in this run, per second.
@@ -72,10 +78,13 @@ pub(crate) struct CrashSearch {
 impl CrashSearch {
     pub(super) fn new(plan: &Random) -> CrashSearch {
         let mut kinds = vec![FaultKind::Kill, FaultKind::PowerOff, FaultKind::PowerOff];
-        kinds.retain(|kind| plan.crash_points && plan.kinds.contains(kind));
+        let is_wanted = plan.closed_loop().is_some_and(|options| options.crash_points);
+        kinds.retain(|kind| is_wanted && plan.kinds.contains(kind));
         CrashSearch {
             has_other_kinds: plan.kinds.iter().any(|kind| !kinds.contains(kind)),
             kinds,
+            max_down: plan.max_down,
+            rare: RarePoints::new(plan.learned.rare_points.clone()),
             known: plan.learned.points.clone(),
             messages: BTreeMap::new(),
             avoided: plan.learned.avoided.clone(),
@@ -96,6 +105,7 @@ impl CrashSearch {
     pub(crate) fn observe(&mut self, counts: Vec<(Point, u64)>, elapsed: Duration, faults: usize) {
         let (waits, starts) =
             (elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64, faults as u64 + 1);
+        self.rare.observe(&counts);
         self.max_skips.clear();
         for (point, count) in counts {
             self.known.record(&point, Tries::default());
@@ -121,25 +131,46 @@ impl CrashSearch {
         self.known.iter().any(|(point, _)| point.file().is_some())
     }
 
+    pub(super) fn has_points_during(&self, state: RareState) -> bool {
+        !self.kinds.is_empty() && self.known.iter().any(|(point, _)| self.rare.is_of(state, point))
+    }
+
+    pub(super) fn begin_trial(&mut self, now: Time, trial: &Trial, steps: &[Step]) {
+        self.trial = (*trial == Trial::CrashPoints).then_some(now);
+        self.rare.origin = match trial {
+            Trial::Alone(kind, _) if kind.is_action() => Origin::Rare(RareState::Action(*kind)),
+            Trial::CrashDuring(RareState::CatchUp) => Origin::Rare(RareState::CatchUp),
+            _ if steps.iter().filter_map(Step::kind).any(FaultKind::is_action) => Origin::Unclear,
+            _ => Origin::Ordinary,
+        };
+    }
+
     pub(super) fn end_trial(&mut self, now: Time) {
         self.only_kills = false;
         self.spent += self.trial.take().map_or(Duration::ZERO, |start| now.since(start));
     }
 
-    /// Begins a trial, unless the search has had its share of the time.
-    pub(super) fn trial(&mut self, now: Time, nodes: usize, rng: &mut Rng) -> Option<Vec<Step>> {
-        let percent = match (nodes, self.has_other_kinds) {
+    /// The percentage of a run that goes to [`Trial::CrashPoints`].
+    fn share(&self, nodes: usize) -> u32 {
+        match (nodes, self.has_other_kinds) {
             (1, false) => 100,
             (1, true) | (_, false) => 40,
             (_, true) => 20,
-        };
-        if !self.has_points() || self.spent * 100 > now.since(Time::ZERO) * percent {
-            return None;
         }
-        let random = Step::Inject(self.fault(Target::One, rng)?);
-        self.trial = Some(now);
+    }
+
+    /// Whether the search has points to try, and has not had its share of the time.
+    pub(super) fn is_due(&self, now: Time, nodes: usize) -> bool {
+        !self.kinds.is_empty()
+            && self.has_points()
+            && self.spent * 100 <= now.since(Time::ZERO) * self.share(nodes)
+    }
+
+    /// The steps of [`Trial::CrashPoints`], up to its healing.
+    pub(super) fn steps(&self, nodes: usize, rng: &mut Rng) -> Vec<Step> {
+        let random = Step::Inject(self.fault(Target::One, rng).expect("a search that is due has kinds"));
         let mut steps = if self.spent.is_zero() {
-            vec![Step::Sleep(LONG_WAIT * percent / 100), random]
+            vec![Step::Sleep(LONG_WAIT * self.share(nodes) / 100), random]
         } else if rng.random_ratio(1, RANDOM_ONE_IN) {
             vec![pause(500, rng), random]
         } else {
@@ -149,25 +180,32 @@ impl CrashSearch {
             let (arm, point) = (Step::Arm(Moment::Restart), Step::Point(Moment::Restart));
             steps.extend([pause(30, rng), arm, Step::HealAll, point]);
         }
-        steps.extend([Step::HealAll, Step::Recover, Step::Checkpoint]);
-        Some(steps)
+        steps
     }
 
     /// A crash of `one` node or of all.
     fn fault(&self, one: Target, rng: &mut Rng) -> Option<Fault> {
         let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill || self.only_kills;
-        let target = if rng.random_bool(0.5) { one } else { Target::All };
+        let target =
+            if self.max_down == MaxDown::Minority || rng.random_bool(0.5) { one } else { Target::All };
         Some(if is_kill { Fault::Kill { target } } else { Fault::PowerOff { target } })
     }
 
     /// Chooses the next crash. `None` if this moment has no point that is worth a crash now.
     pub(crate) fn choose(&self, moment: Moment, cluster: &Cluster<'_>, rng: &mut Rng) -> Option<Attempt> {
-        let fault = self.fault(Target::Source, rng)?;
+        let mut fault = self.fault(Target::Source, rng)?;
+        if let Moment::During(_) = moment {
+            // Only the node at the point is known to be in the rare state.
+            fault = fault.at(Target::Source);
+        }
         let kind = fault.kind();
         let (crashes, score) = (|tries: Tries| u64::from(tries.of(kind)), |tries: Tries| tries.score(kind));
         let candidates = |moment| {
             let all = self.known.iter().filter(move |(point, _)| !self.avoided.has_point(kind, point));
-            all.filter(move |(point, tries)| is_candidate(moment, point, *tries))
+            all.filter(move |(point, tries)| match moment {
+                Moment::During(state) => self.rare.is_of(state, point),
+                _ => is_candidate(moment, point, *tries) && !self.rare.contains(point),
+            })
         };
         let lowest = |moment| candidates(moment).map(|(_, tries)| score(tries)).min();
         let level = lowest(moment)?;
@@ -178,6 +216,8 @@ impl CrashSearch {
             if nodes.is_empty() || is_ahead && !rng.random_ratio(1, 4) {
                 return None;
             }
+        } else if moment == Moment::During(RareState::CatchUp) {
+            nodes.retain(|node| !cluster.running.contains(node));
         } else if moment == Moment::Serving && rng.random_bool(0.5) {
             // Otherwise the fastest node, usually the leader, would reach every point first.
             nodes = skip_one(nodes, cluster.leader);
@@ -275,6 +315,7 @@ mod tests {
     use rashomon_core::{RoleInfo, Roles, Seed};
 
     use super::*;
+    use crate::plan::LoopOptions;
 
     #[test]
     fn only_frequent_classes_are_skipped() {
@@ -296,11 +337,10 @@ mod tests {
             {"point": {"operation": "rare"}, "kills": 1},
             {"point": {"operation": "gone"}, "power-offs": 9},
             {"point": {"operation": "first", "during": "first-start"}}]}}"#;
+        let options = LoopOptions { crash_points: true, ..LoopOptions::default() };
         let mut search = CrashSearch::new(&Random {
-            kinds: vec![FaultKind::Kill],
-            crash_points: true,
             learned: serde_json::from_str(learned).unwrap(),
-            ..Random::default()
+            ..Random::in_closed_loop(vec![FaultKind::Kill], options)
         });
         let nodes = &NodeId::first(1);
         let roles = &Roles::assign(&[RoleInfo::PEER], nodes).unwrap();

@@ -3,10 +3,10 @@
 //! A run gets the sum of all earlier runs as part of its plan, so its `plan.json` still repeats it. It
 //! returns only its own observations, so runs can overlap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::FaultKind;
+use rashomon_core::{FaultKind, Point};
 use rashomon_results::PointCoverage;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,9 @@ pub struct Learned {
     /// The crash points and message points, and how often each was tried.
     #[serde(with = "points", skip_serializing_if = "PointCoverage::is_empty")]
     pub points: PointCoverage,
+    /// The crash points that were seen only in a rare state, by the name of that state.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rare_points: BTreeMap<String, BTreeSet<Point>>,
     /// The faults after which known failures have ended runs.
     #[serde(skip_serializing_if = "Avoidance::is_empty")]
     pub avoided: Avoidance,
@@ -105,6 +108,9 @@ impl Learned {
             let sum = self.trials.entry(trial.clone()).or_default();
             *sum = sum.saturating_add(*count);
         }
+        for (state, points) in &other.rare_points {
+            self.rare_points.entry(state.clone()).or_default().extend(points.iter().cloned());
+        }
         for (kind, reaction) in &other.reactions {
             self.record(*kind, *reaction);
         }
@@ -122,6 +128,13 @@ impl Learned {
     /// The longest time that the system needed to react.
     pub fn reaction_time(&self) -> Option<Duration> {
         if let Reaction::After(time) = self.reactions.values().max()? { Some(*time) } else { None }
+    }
+
+    /// The time that the system needed to react to the kind of fault that it notices soonest.
+    pub(super) fn quickest_reaction(&self) -> Option<Duration> {
+        let time =
+            |reaction: &Reaction| if let Reaction::After(time) = reaction { Some(*time) } else { None };
+        self.reactions.values().filter_map(time).min()
     }
 
     /// The kinds to which the system never reacted, each with the longest wait.

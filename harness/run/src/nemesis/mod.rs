@@ -1,14 +1,18 @@
 //! Decides which faults are injected when.
 //!
-//! A [`FaultScheduler`] does not know the world. It gets probes and the time, and returns [`FaultCommand`]s,
-//! which the interpreter carries out. So its decisions can be tested without a process.
+//! A [`FaultScheduler`] does not know the world. It gets [`Observation`]s and the time, and returns
+//! [`FaultCommand`]s, which the interpreter carries out. So its decisions can be tested without a process.
+//! Behind it is one of four strategies: a timer, a script, a recording, or the closed loop.
 
+mod agenda;
 mod avoidance;
 mod bag;
 mod choices;
 mod closed_loop;
 mod crashes;
+mod executor;
 mod learned;
+mod minority;
 mod names;
 mod outage;
 mod patterns;
@@ -17,20 +21,24 @@ mod recorded;
 mod rounds;
 mod script;
 mod stalls;
+mod states;
+mod step;
+mod strategy;
 mod trials;
 
+use std::any::Any;
 use std::time::Duration;
 
-use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, Rng, Roles, SyncBegins, Time,
-};
+use rashomon_core::{Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
 
-use crate::plan::{Nemesis, ProbeMatch};
+use crate::plan::{MaxDown, Nemesis, Pacing};
 pub use avoidance::Avoidance;
 use closed_loop::NewTrial;
-pub use closed_loop::{ClosedLoop, Reached, Timeouts};
+pub use closed_loop::{ClosedLoop, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
+pub use executor::Reached;
 pub use learned::{Learned, Reaction};
+pub(crate) use minority::leaves_majority;
 pub(crate) use outage::hit;
 use random::RandomFaults;
 pub(crate) use random::{REACTION, up_to};
@@ -38,6 +46,9 @@ use recorded::RecordedFaults;
 pub(crate) use rounds::LONG_ROUND;
 use script::ScriptedFaults;
 pub use stalls::Write;
+pub use strategy::Observation;
+pub(crate) use strategy::Seen;
+use strategy::Strategy;
 pub(crate) use trials::{round_name, selectable_trials};
 
 /// The longest time by which the wait for a crash point that a plan names extends the run.
@@ -73,114 +84,44 @@ pub enum FaultCommand {
 #[derive(Debug)]
 pub struct FaultScheduler {
     rng: Rng,
-    kind: Kind,
+    strategy: Box<dyn Strategy>,
+    pub(crate) max_down: MaxDown,
     /// When the run began: a program may have needed seconds to start.
     start: Time,
     /// How far the plan was postponed. `start` includes this time.
     postponed: Duration,
 }
 
-#[derive(Debug)]
-enum Kind {
-    ClosedLoop(Box<ClosedLoop>),
-    Random(Box<RandomFaults>),
-    Script(ScriptedFaults),
-    Recorded(RecordedFaults),
-}
-
 impl FaultScheduler {
     /// A nemesis that follows the plan of a run of this length.
+    ///
+    /// # Panics
+    ///
+    /// If the plan has a closed loop, which needs [`Self::observing`].
     pub fn new(nemesis: &Nemesis, time_limit: Duration, rng: Rng) -> FaultScheduler {
-        let kind = match nemesis {
-            Nemesis::Random(random) => Kind::Random(Box::new(RandomFaults::new(random, time_limit))),
-            Nemesis::Script(script) => Kind::Script(ScriptedFaults::new(script)),
-            Nemesis::Recorded(faults) => Kind::Recorded(RecordedFaults::new(faults)),
+        let strategy: Box<dyn Strategy> = match nemesis {
+            Nemesis::Random(random) => {
+                let Pacing::Timed(timed) = random.pacing else { panic!("a closed loop needs the roles") };
+                Box::new(RandomFaults::new(random, timed, time_limit))
+            }
+            Nemesis::Script(script) => Box::new(ScriptedFaults::new(script)),
+            Nemesis::Recorded(faults) => Box::new(RecordedFaults::new(faults)),
         };
-        FaultScheduler { rng, kind, start: Time::ZERO, postponed: Duration::ZERO }
+        FaultScheduler::with(strategy, nemesis, rng)
     }
 
     /// Like [`Self::new`], but also supports a plan with a closed loop.
     pub fn observing(nemesis: &Nemesis, roles: &Roles, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
-        let Some(random) = nemesis.closed_loop() else {
+        let Some((random, options)) = nemesis.random().zip(nemesis.closed_loop()) else {
             return FaultScheduler::new(nemesis, timeouts.run, rng);
         };
-        let kind = Kind::ClosedLoop(Box::new(ClosedLoop::new(random, roles, timeouts, &mut rng)));
-        FaultScheduler { rng, kind, start: Time::ZERO, postponed: Duration::ZERO }
+        let closed = ClosedLoop::new(random, options, roles, timeouts, &mut rng);
+        FaultScheduler::with(Box::new(closed), nemesis, rng)
     }
 
-    /// The state of the closed loop, if the nemesis has one.
-    pub fn closed_loop(&self) -> Option<&ClosedLoop> {
-        if let Kind::ClosedLoop(closed) = &self.kind { Some(closed) } else { None }
-    }
-
-    /// Records which nodes are ready, and whether healed faults have ended completely, for a closed loop.
-    pub fn observe_ready(&mut self, is_settled: bool, ready: impl FnOnce() -> Vec<NodeId>) {
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.ready = if is_settled { ready() } else { Vec::new() };
-        }
-    }
-
-    /// Lets a closed loop go on, since the system has recovered at its checkpoint.
-    pub fn pass_checkpoint(&mut self, now: Time) {
-        let now = self.elapsed(now);
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.pass_checkpoint(now);
-        }
-    }
-
-    /// Makes the faults of a closed loop end at this time. The last run of a budget goes on until then.
-    pub(crate) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
-        let deadline = self.elapsed(deadline);
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.set_deadline(deadline, is_last_run);
-        }
-    }
-
-    /// The names of the trials that a closed loop must still have.
-    pub(crate) fn remaining_trials(&self) -> Vec<String> {
-        self.closed_loop().map(|closed| closed.trials.remaining()).unwrap_or_default()
-    }
-
-    /// Records which roles need which others, for a closed loop.
-    pub fn observe_calls(&mut self, calls: impl IntoIterator<Item = (String, String)>) {
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.trials.calls.extend(calls);
-        }
-    }
-
-    /// The trial that a closed loop has begun since the last call.
-    pub(crate) fn take_new_trial(&mut self) -> Option<NewTrial> {
-        if let Kind::ClosedLoop(closed) = &mut self.kind { closed.new_trial.take() } else { None }
-    }
-
-    /// Ends a closed loop early. Returns false for other faults.
-    pub fn end_trials(&mut self) -> bool {
-        let Kind::ClosedLoop(closed) = &mut self.kind else { return false };
-        closed.wake.take().is_some()
-    }
-
-    /// Records that the system has served a request that was invoked at this time, for a closed loop.
-    pub fn observe_progress(&mut self, invoked: Time) {
-        let invoked = self.elapsed(invoked);
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.progress = closed.progress.max(invoked);
-        }
-    }
-
-    /// Records that a client has sent a write, for a closed loop.
-    pub fn observe_write(&mut self, write: Write<'_>) {
-        let invoked = self.elapsed(write.invoked);
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.stalls.sent(Write { invoked, ..write });
-        }
-    }
-
-    /// Records that a node has acknowledged a write, for a closed loop.
-    pub fn observe_ack(&mut self, now: Time, write: Write<'_>, node: NodeId) {
-        let (now, invoked) = (self.elapsed(now), self.elapsed(write.invoked));
-        if let Kind::ClosedLoop(closed) = &mut self.kind {
-            closed.observe_ack(now, Write { invoked, ..write }, node);
-        }
+    fn with(strategy: Box<dyn Strategy>, nemesis: &Nemesis, rng: Rng) -> FaultScheduler {
+        let max_down = nemesis.random().map_or(MaxDown::All, |random| random.max_down);
+        FaultScheduler { rng, strategy, max_down, start: Time::ZERO, postponed: Duration::ZERO }
     }
 
     /// Counts the times of the plan from `now`.
@@ -194,145 +135,113 @@ impl FaultScheduler {
         self.postponed += time;
     }
 
-    /// Describes the faults of the plan that were never injected. `seen` and `passed` describe the events and
-    /// crash points that did occur.
-    pub fn unfired(
-        &self,
-        time_limit: Duration,
-        seen: impl Fn(&ProbeMatch) -> String,
-        passed: impl Fn(&Point) -> String,
-    ) -> Vec<String> {
-        match &self.kind {
-            Kind::Script(script) => script.unfired(seen, passed),
-            Kind::Recorded(recorded) => recorded.unfired(time_limit),
-            Kind::ClosedLoop(_) | Kind::Random(_) => Vec::new(),
-        }
-    }
-
-    /// Lets random faults begin again at `now`, after all were healed. Returns false for other faults.
-    pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
-        let now = self.elapsed(now);
-        let Kind::Random(random) = &mut self.kind else { return false };
-        random.resume(now, unused);
-        random.next_due().is_some()
-    }
-
-    /// Heals the `active` random faults at `now`, and begins no fault for `length`. Other faults keep their
-    /// times.
-    pub(crate) fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
-        let now = self.elapsed(now);
-        if let Kind::Random(random) = &mut self.kind {
-            random.suspend(now, length, active);
-        }
-    }
-
-    /// Gives a kind of random fault an extra turn.
-    pub fn retry(&mut self, kind: rashomon_core::FaultKind) {
-        match &mut self.kind {
-            Kind::ClosedLoop(closed) => closed.retry(kind),
-            Kind::Random(random) => random.retry(kind),
-            Kind::Script(_) | Kind::Recorded(_) => {}
-        }
-    }
-
     /// The time since the start of the run.
     fn elapsed(&self, now: Time) -> Time {
         Time::ZERO + now.since(self.start)
     }
 
+    /// Handles something that has happened at `now`.
+    pub fn observe(&mut self, now: Time, mut observation: Observation<'_>) {
+        if let Observation::Progress(invoked)
+        | Observation::Sent(Write { invoked, .. })
+        | Observation::Acknowledged(_, Write { invoked, .. }) = &mut observation
+        {
+            *invoked = self.elapsed(*invoked);
+        }
+        self.strategy.observe(self.elapsed(now), observation, &mut self.rng);
+    }
+
     /// When the next command is due; `None` if it waits for a probe.
     pub fn next_due(&self) -> Option<Time> {
-        let due = match &self.kind {
-            Kind::ClosedLoop(closed) => closed.next_due(),
-            Kind::Random(random) => random.next_due(),
-            Kind::Script(script) => script.next_due(),
-            Kind::Recorded(recorded) => recorded.next_due(),
-        };
-        due.map(|due| self.start + due.since(Time::ZERO))
+        self.strategy.next_due().map(|due| self.start + due.since(Time::ZERO))
     }
 
     /// The commands that are due at `now`, in order.
     pub fn due(&mut self, now: Time, cluster: &Cluster<'_>) -> Vec<FaultCommand> {
-        let now = self.elapsed(now);
-        match &mut self.kind {
-            Kind::ClosedLoop(closed) => closed.due(now, cluster, &mut self.rng),
-            Kind::Random(random) => random.due(now, cluster, &mut self.rng),
-            Kind::Script(script) => script.due(now, cluster, &mut self.rng),
-            Kind::Recorded(recorded) => recorded.due(now),
-        }
-    }
-
-    /// The search for crash points, if the nemesis has a closed loop.
-    pub(crate) fn crash_search(&mut self) -> Option<&mut CrashSearch> {
-        if let Kind::ClosedLoop(closed) = &mut self.kind { Some(&mut closed.crashes) } else { None }
+        self.strategy.due(self.elapsed(now), cluster, &mut self.rng)
     }
 
     /// The points that faults wait for now.
     pub(crate) fn breakpoints(&self) -> Vec<Breakpoint> {
-        match &self.kind {
-            Kind::ClosedLoop(closed) => {
-                closed.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
-            }
-            Kind::Script(script) => script.breakpoints(),
-            Kind::Recorded(recorded) => recorded.breakpoint().into_iter().collect(),
-            Kind::Random(_) => Vec::new(),
-        }
-    }
-
-    /// Handles a node that has reached one of the breakpoints.
-    pub(crate) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
-        let now = self.elapsed(now);
-        match &mut self.kind {
-            Kind::ClosedLoop(closed) => closed.observe_point(now, node, point, &mut self.rng),
-            Kind::Script(script) => script.observe_point(now, node, point),
-            Kind::Recorded(recorded) => recorded.end_wait(now),
-            Kind::Random(_) => {}
-        }
+        self.strategy.breakpoints()
     }
 
     /// The time by which waits for crash points and recoveries extend the run.
     pub(crate) fn waited(&self, now: Time) -> Duration {
-        let for_points = match &self.kind {
-            Kind::Script(script) => script.waited(self.elapsed(now)),
-            Kind::Recorded(recorded) => recorded.waited(self.elapsed(now)),
-            Kind::ClosedLoop(_) | Kind::Random(_) => Duration::ZERO,
-        };
-        for_points + self.postponed
+        self.strategy.waited(self.elapsed(now)) + self.postponed
     }
 
     /// Reserves an id for a crash in the first start.
     pub(crate) fn take_id(&mut self) -> FaultId {
-        let next = match &mut self.kind {
-            Kind::ClosedLoop(closed) => &mut closed.next_id,
-            Kind::Script(script) => &mut script.next_id,
-            Kind::Random(_) | Kind::Recorded(_) => unreachable!("these have no crash without an id"),
-        };
-        *next += 1;
-        FaultId(*next - 1)
+        self.strategy.take_id().expect("a recorded crash has its id")
+    }
+
+    /// Describes the faults of the plan that were never injected.
+    pub(crate) fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
+        self.strategy.unfired(seen)
+    }
+
+    fn strategy<S: Strategy>(&self) -> Option<&S> {
+        (self.strategy.as_ref() as &dyn Any).downcast_ref()
+    }
+
+    fn strategy_mut<S: Strategy>(&mut self) -> Option<&mut S> {
+        (self.strategy.as_mut() as &mut dyn Any).downcast_mut()
+    }
+
+    /// The state of the closed loop, if the nemesis has one.
+    pub fn closed_loop(&self) -> Option<&ClosedLoop> {
+        self.strategy()
+    }
+
+    /// Makes the faults of a closed loop end at this time. The last run of a budget goes on until then.
+    pub(crate) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
+        let deadline = self.elapsed(deadline);
+        if let Some(closed) = self.strategy_mut::<ClosedLoop>() {
+            closed.agenda.set_deadline(deadline, is_last_run);
+        }
+    }
+
+    /// The names of the trials that a closed loop must still have.
+    pub(crate) fn remaining_trials(&self) -> Vec<String> {
+        self.closed_loop().map(|closed| closed.agenda.remaining()).unwrap_or_default()
+    }
+
+    /// The trial that a closed loop has begun since the last call.
+    pub(crate) fn take_new_trial(&mut self) -> Option<NewTrial> {
+        self.strategy_mut::<ClosedLoop>()?.new_trial.take()
+    }
+
+    /// Ends a closed loop early. Returns false for other faults.
+    pub fn end_trials(&mut self) -> bool {
+        self.strategy_mut().is_some_and(ClosedLoop::end)
+    }
+
+    /// The search for crash points, if the nemesis has a closed loop.
+    pub(crate) fn crash_search(&mut self) -> Option<&mut CrashSearch> {
+        self.strategy_mut().map(ClosedLoop::crash_search)
+    }
+
+    /// Lets timed faults begin again at `now`, after all were healed. Returns false for other faults.
+    pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
+        let now = self.elapsed(now);
+        let Some(random) = self.strategy_mut::<RandomFaults>() else { return false };
+        random.resume(now, unused);
+        random.next_due().is_some()
+    }
+
+    /// Heals the `active` timed faults at `now`, and begins no fault for `length`. Other faults keep their
+    /// times.
+    pub(crate) fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
+        let now = self.elapsed(now);
+        if let Some(random) = self.strategy_mut::<RandomFaults>() {
+            random.suspend(now, length, active);
+        }
     }
 
     /// Whether a fault may wait for a sync.
     pub fn triggers_on_syncs(&self) -> bool {
-        matches!(&self.kind, Kind::Random(random) if random.triggers_on_syncs())
-    }
-
-    /// Handles the beginning of a sync.
-    pub fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins) {
-        let now = self.elapsed(now);
-        if let Kind::Random(random) = &mut self.kind {
-            random.observe_sync(now, node, sync, &mut self.rng);
-        }
-    }
-
-    /// Handles a probe of a node.
-    pub fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
-        let now = self.elapsed(now);
-        match &mut self.kind {
-            Kind::ClosedLoop(closed) => closed.observe(now, node, probe),
-            Kind::Random(random) => random.observe(now, node, probe, &mut self.rng),
-            Kind::Recorded(_) => {}
-            Kind::Script(script) => script.observe(now, node, probe),
-        }
+        self.strategy().is_some_and(RandomFaults::triggers_on_syncs)
     }
 }
 

@@ -10,10 +10,10 @@ use rashomon_core::{
     Target, Time,
 };
 
-use super::FaultCommand;
 use super::bag::Bag;
 use super::choices::Choices;
-use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timetable};
+use super::{FaultCommand, Observation, Strategy};
+use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timed, Timetable};
 
 /// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would
 /// succeed.
@@ -85,36 +85,36 @@ enum Trigger {
 }
 
 impl RandomFaults {
-    pub(super) fn new(plan: &Random, time_limit: Duration) -> RandomFaults {
-        let timetable = Timetable::new(time_limit, plan.interval);
+    pub(super) fn new(plan: &Random, timed: Timed, time_limit: Duration) -> RandomFaults {
+        let timetable = Timetable::new(time_limit, timed.interval);
         let (mut kinds, mut constant) = (Vec::new(), Vec::new());
         let up_to = plan.late.unwrap_or(LEAST_LATE);
         for kind in &plan.kinds {
             match kind {
-                FaultKind::Duplicate if plan.delayed_messages => {
+                FaultKind::Duplicate if timed.delayed_messages => {
                     constant.push(Fault::Duplicate { target: Target::All, percent: 20, up_to });
                 }
-                FaultKind::Reorder if plan.delayed_messages => {
+                FaultKind::Reorder if timed.delayed_messages => {
                     constant.push(Fault::Reorder { target: Target::All, percent: 3, up_to });
                 }
-                FaultKind::Clock if plan.delayed_messages => {}
+                FaultKind::Clock if timed.delayed_messages => {}
                 _ => kinds.push(*kind),
             }
         }
         RandomFaults {
             interval: timetable.interval,
-            retries: kinds.repeat(if plan.retries { MAX_RETRIES } else { 0 }),
+            retries: kinds.repeat(if timed.retries { MAX_RETRIES } else { 0 }),
             kinds: Bag::new(kinds),
             constant,
-            drifts: plan.delayed_messages && plan.kinds.contains(&FaultKind::Clock),
+            drifts: timed.delayed_messages && plan.kinds.contains(&FaultKind::Clock),
             has_begun: false,
             is_suspended: false,
             next_start: (!plan.kinds.is_empty()).then_some(Time::ZERO + timetable.quiet_start),
             next_id: 0,
             heals: BTreeMap::new(),
             planned: BTreeMap::new(),
-            max_active: plan.at_once.unwrap_or(MAX_ACTIVE).into(),
-            triggered: plan.triggered,
+            max_active: timed.at_once.unwrap_or(MAX_ACTIVE).into(),
+            triggered: timed.triggered,
             no_slow_disk: plan.no_slow_disk,
             probes: Vec::new(),
             records: BTreeMap::new(),
@@ -142,21 +142,15 @@ impl RandomFaults {
 
     /// Injects a kind again as soon as all kinds have had their turn. It may have nothing to affect, so the
     /// tries are limited.
-    pub(super) fn retry(&mut self, kind: FaultKind) {
+    fn retry(&mut self, kind: FaultKind) {
         if let Some(turn) = self.retries.iter().position(|other| *other == kind) {
             self.retries.swap_remove(turn);
             self.kinds.put_back(kind);
         }
     }
 
-    pub(super) fn next_due(&self) -> Option<Time> {
-        let heal = self.heals.values().copied();
-        let planned = self.planned.values().map(|planned| planned.at);
-        self.next_start.into_iter().chain(heal).chain(planned).min()
-    }
-
     /// Handles a probe. A fault that waits for it begins now, or shortly after.
-    pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe, rng: &mut Rng) {
+    fn observe_probe(&mut self, now: Time, node: NodeId, probe: &AnyProbe, rng: &mut Rng) {
         if !self.triggered {
             return;
         }
@@ -202,7 +196,7 @@ impl RandomFaults {
 
     /// Handles the beginning of a sync. A power failure that waits for this sync starts before the sync
     /// completes.
-    pub(super) fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins, rng: &mut Rng) {
+    fn observe_sync(&mut self, now: Time, node: NodeId, sync: SyncBegins, rng: &mut Rng) {
         let SyncBegins { records, has_sent, takes } = sync;
         let bits = || (0..=records.checked_ilog2().unwrap_or(0)).map(|kind| 1 << kind);
         let kinds = || bits().filter(|bit| records & bit != 0).map(|bit| (bit, has_sent));
@@ -221,59 +215,6 @@ impl RandomFaults {
                 self.strike(FaultKind::PowerOff, node, now + up_to(takes, rng), rng);
             }
         }
-    }
-
-    pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
-        let mut commands = Vec::new();
-        while let Some((id, planned)) = take_due(&mut self.planned, |planned| planned.at <= now) {
-            let Planned { mut fault, power_off, source, .. } = planned;
-            if let Some((mut disruption, slow_disk)) = power_off {
-                // Some bugs appear only if this node alone loses data, others only if all nodes lose the same
-                // data.
-                let alone = source.filter(|node| disruption.nodes().contains(node) && rng.random_bool(0.5));
-                if let Some(node) = alone {
-                    disruption = Disruption::PowerOff { nodes: vec![node] };
-                    fault = Fault::PowerOff { target: Target::Source };
-                }
-                // Healed right after the power failure, since a node without power syncs nothing.
-                self.heals.insert(slow_disk, now + Duration::from_millis(1));
-                commands.push(self.inject(id, fault, disruption, now, rng));
-            } else {
-                let fault = if source.is_some() && rng.random_bool(0.75) { at_source(fault) } else { fault };
-                let fault = fault.or_any_node(cluster);
-                commands.push(match fault.resolve(&Cluster { source, ..cluster.clone() }, rng) {
-                    Some(disruption) => self.inject(id, fault, disruption, now, rng),
-                    None => FaultCommand::Skip { id, fault },
-                });
-            }
-        }
-        while let Some((id, _)) = take_due(&mut self.heals, |at| *at <= now) {
-            commands.push(FaultCommand::Heal { id });
-        }
-        if self.next_start.is_some_and(|start| start <= now) {
-            self.is_suspended = false;
-            let has_begun = std::mem::replace(&mut self.has_begun, true);
-            for fault in if has_begun { Vec::new() } else { self.constant_faults(cluster, rng) } {
-                let id = self.fresh_id();
-                commands.push(match fault.resolve(cluster, rng) {
-                    Some(disruption) => FaultCommand::Inject { id, fault, disruption },
-                    None => FaultCommand::Skip { id, fault },
-                });
-            }
-            if self.heals.len() + self.planned.len() >= self.max_active {
-                // The next fault can start when one is healed.
-                let ends =
-                    self.heals.values().copied().chain(self.planned.values().map(|planned| planned.at));
-                self.next_start = ends.min().map(|end| end.max(now) + Duration::from_millis(1));
-            } else {
-                commands.extend(self.begin(now, cluster, rng));
-                let gap = rng.random_range(
-                    self.interval.as_nanos() as u64 / 2..=self.interval.as_nanos() as u64 * 3 / 2,
-                );
-                self.next_start = Some(now + Duration::from_nanos(gap));
-            }
-        }
-        commands
     }
 
     /// The faults that last until the time limit.
@@ -366,6 +307,80 @@ impl RandomFaults {
         } else {
             None
         }
+    }
+}
+
+impl Strategy for RandomFaults {
+    fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng) {
+        match observation {
+            Observation::Probe(node, probe) => self.observe_probe(now, node, probe, rng),
+            Observation::Sync(node, sync) => self.observe_sync(now, node, sync, rng),
+            Observation::NoEffect(kind) => self.retry(kind),
+            _ => {}
+        }
+    }
+
+    fn next_due(&self) -> Option<Time> {
+        let heal = self.heals.values().copied();
+        let planned = self.planned.values().map(|planned| planned.at);
+        self.next_start.into_iter().chain(heal).chain(planned).min()
+    }
+
+    fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+        let mut commands = Vec::new();
+        while let Some((id, planned)) = take_due(&mut self.planned, |planned| planned.at <= now) {
+            let Planned { mut fault, power_off, source, .. } = planned;
+            if let Some((mut disruption, slow_disk)) = power_off {
+                // Some bugs appear only if this node alone loses data, others only if all nodes lose the same
+                // data.
+                let alone = source.filter(|node| disruption.nodes().contains(node) && rng.random_bool(0.5));
+                if let Some(node) = alone {
+                    disruption = Disruption::PowerOff { nodes: vec![node] };
+                    fault = Fault::PowerOff { target: Target::Source };
+                }
+                // Healed right after the power failure, since a node without power syncs nothing.
+                self.heals.insert(slow_disk, now + Duration::from_millis(1));
+                commands.push(self.inject(id, fault, disruption, now, rng));
+            } else {
+                let fault = if source.is_some() && rng.random_bool(0.75) { at_source(fault) } else { fault };
+                let fault = fault.or_any_node(cluster);
+                commands.push(match fault.resolve(&Cluster { source, ..cluster.clone() }, rng) {
+                    Some(disruption) => self.inject(id, fault, disruption, now, rng),
+                    None => FaultCommand::Skip { id, fault },
+                });
+            }
+        }
+        while let Some((id, _)) = take_due(&mut self.heals, |at| *at <= now) {
+            commands.push(FaultCommand::Heal { id });
+        }
+        if self.next_start.is_some_and(|start| start <= now) {
+            self.is_suspended = false;
+            let has_begun = std::mem::replace(&mut self.has_begun, true);
+            for fault in if has_begun { Vec::new() } else { self.constant_faults(cluster, rng) } {
+                let id = self.fresh_id();
+                commands.push(match fault.resolve(cluster, rng) {
+                    Some(disruption) => FaultCommand::Inject { id, fault, disruption },
+                    None => FaultCommand::Skip { id, fault },
+                });
+            }
+            if self.heals.len() + self.planned.len() >= self.max_active {
+                // The next fault can start when one is healed.
+                let ends =
+                    self.heals.values().copied().chain(self.planned.values().map(|planned| planned.at));
+                self.next_start = ends.min().map(|end| end.max(now) + Duration::from_millis(1));
+            } else {
+                commands.extend(self.begin(now, cluster, rng));
+                let gap = rng.random_range(
+                    self.interval.as_nanos() as u64 / 2..=self.interval.as_nanos() as u64 * 3 / 2,
+                );
+                self.next_start = Some(now + Duration::from_nanos(gap));
+            }
+        }
+        commands
+    }
+
+    fn take_id(&mut self) -> Option<FaultId> {
+        Some(self.fresh_id())
     }
 }
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rashomon_core::{Breakpoint, FaultId, Time};
+use rashomon_core::{Breakpoint, Cluster, FaultId, Rng, Time};
 
-use super::{FaultCommand, POINT_WAIT};
+use super::{FaultCommand, Observation, POINT_WAIT, Seen, Strategy};
 use crate::plan::{RecordedFault, is_first_start};
 
 #[derive(Debug)]
@@ -48,36 +48,25 @@ impl RecordedFaults {
         RecordedFaults { commands: commands.into(), points, wait: None, delay: Duration::ZERO }
     }
 
-    /// Describes each fault that is planned for after the time limit.
-    pub(super) fn unfired(&self, time_limit: Duration) -> Vec<String> {
-        let is_late = |(at, command): &&(Time, _)| {
-            *at > time_limit.into() && matches!(command, FaultCommand::Inject { .. })
-        };
-        self.commands
-            .iter()
-            .filter(is_late)
-            .map(|(at, _)| format!("the fault at {at} never fired: the run ended first"))
-            .collect()
+    fn end_wait(&mut self, now: Time) {
+        self.delay = self.waited(now);
+        self.wait = None;
+    }
+}
+
+impl Strategy for RecordedFaults {
+    fn observe(&mut self, now: Time, observation: Observation<'_>, _: &mut Rng) {
+        if let Observation::Point(..) = observation {
+            self.end_wait(now);
+        }
     }
 
-    pub(super) fn next_due(&self) -> Option<Time> {
+    fn next_due(&self) -> Option<Time> {
         let timeout = self.wait.as_ref().map(|(since, _)| *since + POINT_WAIT);
         timeout.or(self.commands.front().map(|(at, _)| *at + self.delay))
     }
 
-    pub(super) fn breakpoint(&self) -> Option<Breakpoint> {
-        self.wait.as_ref().map(|(_, breakpoint)| breakpoint.clone())
-    }
-
-    pub(super) fn waited(&self, now: Time) -> Duration {
-        self.delay + self.wait.as_ref().map_or(Duration::ZERO, |(since, _)| now.since(*since))
-    }
-
-    pub(super) fn end_wait(&mut self, now: Time) {
-        (self.delay, self.wait) = (self.waited(now), None);
-    }
-
-    pub(super) fn due(&mut self, now: Time) -> Vec<FaultCommand> {
+    fn due(&mut self, now: Time, _: &Cluster<'_>, _: &mut Rng) -> Vec<FaultCommand> {
         let mut commands = Vec::new();
         while let Some(due) = self.next_due().filter(|due| *due <= now) {
             self.end_wait(now);
@@ -90,5 +79,28 @@ impl RecordedFaults {
             commands.extend(self.commands.pop_front().map(|(_, command)| command));
         }
         commands
+    }
+
+    fn take_id(&mut self) -> Option<FaultId> {
+        None
+    }
+
+    fn breakpoints(&self) -> Vec<Breakpoint> {
+        self.wait.iter().map(|(_, breakpoint)| breakpoint.clone()).collect()
+    }
+
+    fn waited(&self, now: Time) -> Duration {
+        self.delay + self.wait.as_ref().map_or(Duration::ZERO, |(since, _)| now.since(*since))
+    }
+
+    fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
+        let is_late = |(at, command): &&(Time, _)| {
+            *at > seen.time_limit.into() && matches!(command, FaultCommand::Inject { .. })
+        };
+        self.commands
+            .iter()
+            .filter(is_late)
+            .map(|(at, _)| format!("the fault at {at} never fired: the run ended first"))
+            .collect()
     }
 }

@@ -13,7 +13,7 @@ use rashomon_core::{
 };
 
 use super::crashes::{Attempt, CrashSearch};
-use super::patterns::{Step, pause};
+use super::step::{Step, pause};
 
 /// The usual length of a round of a search, and of a test.
 pub(crate) const LONG_ROUND: Duration = Duration::from_secs(15);

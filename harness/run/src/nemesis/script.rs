@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::{AnyProbe, Breakpoint, Cluster, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time};
 
 use super::names::Names;
-use super::{Attempt, FaultCommand, POINT_WAIT, planned};
+use super::{Attempt, FaultCommand, Observation, POINT_WAIT, Seen, Strategy, planned};
 use crate::plan::{ProbeMatch, Script, ScriptStep, is_first_start};
 
 /// Polling interval of a step that waits for a leader.
@@ -23,7 +23,7 @@ pub(super) struct ScriptedFaults {
     fired: BTreeSet<usize>,
     skipped: BTreeSet<usize>,
     names: Names,
-    pub(super) next_id: u32,
+    next_id: u32,
     /// The crashes that wait for a point or have just reached it, by the position of their step.
     attempts: BTreeMap<usize, Attempt>,
     /// When each step first began to wait for its point, and when that wait ended.
@@ -70,39 +70,6 @@ impl ScriptedFaults {
         faults
     }
 
-    /// Describes each step that was never carried out. `seen` describes the events that could have triggered
-    /// a step.
-    pub(super) fn unfired(
-        &self,
-        seen: impl Fn(&ProbeMatch) -> String,
-        passed: impl Fn(&Point) -> String,
-    ) -> Vec<String> {
-        let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
-            let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
-            let reason = match (earlier, &step.on) {
-                _ if self.without_leader.contains(&position) => {
-                    "it targets the leader, and there was none".to_owned()
-                }
-                _ if self.skipped.contains(&position) => "no node was left to target".to_owned(),
-                _ if let (State::Watching, Some(point)) = (state, &step.point) => {
-                    format!("no node reached {point}{}", passed(point))
-                }
-                (Some(name), _) => format!("it waits for the step `{name}`"),
-                (None, Some(on)) if *state == State::Waiting => {
-                    format!("it waits for a matching event `{}`, which never came{}", on.probe, seen(on))
-                }
-                (None, _) => "the run ended first".to_owned(),
-            };
-            format!("step {} of the script never fired: {reason}", position + 1)
-        };
-        self.steps
-            .iter()
-            .enumerate()
-            .filter(|(position, _)| !self.fired.contains(position))
-            .map(describe)
-            .collect()
-    }
-
     /// Triggers the steps that wait only for a time.
     fn arm(&mut self, now: Time) {
         for (step, state) in &mut self.steps {
@@ -115,7 +82,7 @@ impl ScriptedFaults {
         }
     }
 
-    pub(super) fn observe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
+    fn observe_probe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         let waits = |(step, state): &(ScriptStep, State)| *state == State::Waiting && step.on.is_some();
         if !self.steps.iter().any(waits) {
             return;
@@ -130,11 +97,7 @@ impl ScriptedFaults {
         }
     }
 
-    pub(super) fn breakpoints(&self) -> Vec<Breakpoint> {
-        self.attempts.values().map(|attempt| attempt.breakpoint.clone()).collect()
-    }
-
-    pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
+    fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
         let mut attempts = self.attempts.iter();
         if let Some((position, _)) = attempts.find(|(_, attempt)| {
             attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip() == point.skip())
@@ -143,68 +106,6 @@ impl ScriptedFaults {
             self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
             self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));
         }
-    }
-
-    pub(super) fn waited(&self, now: Time) -> Duration {
-        self.waits.values().map(|(since, until)| now.min(*until).since(*since)).sum()
-    }
-
-    pub(super) fn next_due(&self) -> Option<Time> {
-        self.steps
-            .iter()
-            .filter_map(|(_, state)| match state {
-                State::Armed { at, .. } => Some(*at),
-                State::Active { until, .. } => *until,
-                State::Waiting | State::Watching | State::Done => None,
-            })
-            .min()
-    }
-
-    pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
-        let mut commands = Vec::new();
-        // A step may trigger others that are due at once.
-        while let Some(position) = self.next_due_step(now) {
-            let (step, state) = self.steps[position].clone();
-            match state {
-                State::Active { id, .. } => {
-                    commands.push(FaultCommand::Heal { id });
-                    self.steps[position].1 = if step.repeat { State::Waiting } else { State::Done };
-                    self.arm(now);
-                }
-                State::Armed { source, .. }
-                    if cluster.leader.is_none()
-                        && !self.attempts.contains_key(&position)
-                        && (step.leader_as.is_some()
-                            || step.fault.iter().any(|fault| {
-                                matches!(fault.target(), Some(Target::Leader | Target::Follower))
-                            })) =>
-                {
-                    self.without_leader.insert(position);
-                    self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
-                }
-                State::Armed { source, .. } => {
-                    self.without_leader.remove(&position);
-                    let state = self.inject(position, source, now, cluster, rng, &mut commands);
-                    self.steps[position].1 = state;
-                    if state == State::Watching {
-                        continue;
-                    }
-                    if step.fault.is_none() || matches!(state, State::Active { .. }) {
-                        self.fired.insert(position);
-                    } else {
-                        self.skipped.insert(position);
-                    }
-                    if state != State::Waiting {
-                        self.injected.extend(step.name);
-                        self.arm(now);
-                    }
-                }
-                State::Waiting | State::Watching | State::Done => {
-                    unreachable!("only armed and active steps are ever due")
-                }
-            }
-        }
-        commands
     }
 
     /// The step that has been due for longest.
@@ -263,6 +164,115 @@ impl ScriptedFaults {
             // A probe may be read after another step has killed its node. The next probe may find a target.
             if step.on.is_some() { State::Waiting } else { State::Done }
         }
+    }
+}
+
+impl Strategy for ScriptedFaults {
+    fn observe(&mut self, now: Time, observation: Observation<'_>, _: &mut Rng) {
+        match observation {
+            Observation::Probe(node, probe) => self.observe_probe(now, node, probe),
+            Observation::Point(node, point) => self.observe_point(now, node, point),
+            _ => {}
+        }
+    }
+
+    fn next_due(&self) -> Option<Time> {
+        self.steps
+            .iter()
+            .filter_map(|(_, state)| match state {
+                State::Armed { at, .. } => Some(*at),
+                State::Active { until, .. } => *until,
+                State::Waiting | State::Watching | State::Done => None,
+            })
+            .min()
+    }
+
+    fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+        let mut commands = Vec::new();
+        // A step may trigger others that are due at once.
+        while let Some(position) = self.next_due_step(now) {
+            let (step, state) = self.steps[position].clone();
+            match state {
+                State::Active { id, .. } => {
+                    commands.push(FaultCommand::Heal { id });
+                    self.steps[position].1 = if step.repeat { State::Waiting } else { State::Done };
+                    self.arm(now);
+                }
+                State::Armed { source, .. }
+                    if cluster.leader.is_none()
+                        && !self.attempts.contains_key(&position)
+                        && (step.leader_as.is_some()
+                            || step.fault.iter().any(|fault| {
+                                matches!(fault.target(), Some(Target::Leader | Target::Follower))
+                            })) =>
+                {
+                    self.without_leader.insert(position);
+                    self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
+                }
+                State::Armed { source, .. } => {
+                    self.without_leader.remove(&position);
+                    let state = self.inject(position, source, now, cluster, rng, &mut commands);
+                    self.steps[position].1 = state;
+                    if state == State::Watching {
+                        continue;
+                    }
+                    if step.fault.is_none() || matches!(state, State::Active { .. }) {
+                        self.fired.insert(position);
+                    } else {
+                        self.skipped.insert(position);
+                    }
+                    if state != State::Waiting {
+                        self.injected.extend(step.name);
+                        self.arm(now);
+                    }
+                }
+                State::Waiting | State::Watching | State::Done => {
+                    unreachable!("only armed and active steps are ever due")
+                }
+            }
+        }
+        commands
+    }
+
+    fn take_id(&mut self) -> Option<FaultId> {
+        self.next_id += 1;
+        Some(FaultId(self.next_id - 1))
+    }
+
+    fn breakpoints(&self) -> Vec<Breakpoint> {
+        self.attempts.values().map(|attempt| attempt.breakpoint.clone()).collect()
+    }
+
+    fn waited(&self, now: Time) -> Duration {
+        self.waits.values().map(|(since, until)| now.min(*until).since(*since)).sum()
+    }
+
+    fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
+        let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
+            let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
+            let reason = match (earlier, &step.on) {
+                _ if self.without_leader.contains(&position) => {
+                    "it targets the leader, and there was none".to_owned()
+                }
+                _ if self.skipped.contains(&position) => "no node was left to target".to_owned(),
+                _ if let (State::Watching, Some(point)) = (state, &step.point) => {
+                    format!("no node reached {point}{}", (seen.points)(point))
+                }
+                (Some(name), _) => format!("it waits for the step `{name}`"),
+                (None, Some(on)) if *state == State::Waiting => {
+                    let others = (seen.events)(on);
+                    format!("it waits for a matching event `{}`, which never came{others}", on.probe)
+                }
+                (None, _) => "the run ended first".to_owned(),
+            };
+            format!("step {} of the script never fired: {reason}", position + 1)
+        };
+        self.steps
+            .iter()
+            .enumerate()
+            .filter(|(position, _)| !self.fired.contains(position))
+            .map(describe)
+            .collect()
     }
 }
 

@@ -144,7 +144,10 @@ impl Stalls {
         forget_oldest(&mut self.writers);
         let last = self.last.replace(node);
         self.writes += 1;
-        self.switches += u64::from(last.is_some_and(|last| last != node && !self.suspects.contains(&last)));
+        // A fault at other nodes can also cause an election, so the first write after it shows no shard.
+        if period.successes > 1 && last.is_some_and(|last| last != node && !self.suspects.contains(&last)) {
+            self.switches += 1;
+        }
         let is_sole_owner =
             !self.has_many_writers() && last.is_some_and(|last| self.suspects.contains(&last));
         let old = if is_sole_owner { last } else { previous.map(|(old, _)| old).or(failed) };
@@ -239,6 +242,16 @@ mod tests {
         }
         assert_eq!(clients.write([3, 3, 2]), Keys::Resumed);
         assert_eq!((clients.failovers, clients.stalls.owners()), (1, vec![NodeId(2), NodeId(3)]));
+    }
+
+    #[test]
+    fn elections_after_faults_at_other_nodes_show_no_shards() {
+        let mut clients = Clients::with_fault_at_n1([3; 3]);
+        for leader in [4, 5, 3, 4] {
+            clients.stalls.set_hit(clients.now, [NodeId(1)].into());
+            clients.write([leader; 3]);
+        }
+        assert!(!clients.stalls.has_many_writers());
     }
 
     #[test]

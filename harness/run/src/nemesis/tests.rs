@@ -2,11 +2,13 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, FaultKind, RoleInfo, Roles, Seed, Shape, Skew, Target};
+use rashomon_core::{
+    AnyProbe, Disruption, FaultKind, NodeId, RoleInfo, Roles, Seed, Shape, Skew, SyncBegins, Target,
+};
 use serde::{Deserialize, Serialize};
 
 use super::*;
-use crate::plan::{Random, Script, ScriptStep};
+use crate::plan::{LoopOptions, Random, Script, ScriptStep, Timed};
 
 /// How long the runs are.
 const RUN: Duration = Duration::from_secs(15);
@@ -31,22 +33,21 @@ fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, Fault
     while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + until) {
         commands.extend(scheduler.due(now, &cluster()).into_iter().map(|order| (now, order)));
         if scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint) {
-            scheduler.pass_checkpoint(now);
+            scheduler.observe(now, Observation::Recovered);
         }
     }
     commands
 }
 
 fn random(kinds: Vec<FaultKind>, seed: u64) -> FaultScheduler {
-    let plan =
-        Nemesis::Random(Random { kinds, interval: Some(Duration::from_millis(1500)), ..Random::default() });
+    let plan = Nemesis::Random(Random::timed(kinds, Timed::every(Duration::from_millis(1500))));
     FaultScheduler::new(&plan, RUN, Seed(seed).rng())
 }
 
 #[test]
 fn suspended_faults_are_healed_and_begin_again() {
     let kinds = vec![FaultKind::Duplicate];
-    let plan = Nemesis::Random(Random { kinds, delayed_messages: true, ..Random::default() });
+    let plan = Nemesis::Random(Random::timed(kinds, Timed { delayed_messages: true, ..Timed::default() }));
     let mut scheduler = FaultScheduler::new(&plan, RUN, Seed(1).rng());
     let (at, length) = (Duration::from_secs(6), Duration::from_secs(3));
     assert_eq!(commands(&mut scheduler, at).len(), 1);
@@ -62,12 +63,8 @@ fn suspended_faults_are_healed_and_begin_again() {
 fn half_of_the_faults_of_messages_affect_clients_if_the_plan_says_so() {
     let kinds = vec![FaultKind::Loss, FaultKind::Partition, FaultKind::Bandwidth];
     let injected = |clients| -> Vec<(FaultKind, bool)> {
-        let plan = Random {
-            kinds: kinds.clone(),
-            interval: Some(Duration::from_millis(100)),
-            clients,
-            ..Random::default()
-        };
+        let plan =
+            Random { clients, ..Random::timed(kinds.clone(), Timed::every(Duration::from_millis(100))) };
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(3).rng());
         let commands = commands(&mut scheduler, Duration::from_secs(14)).into_iter();
         let disruptions = commands.filter_map(|(_, command)| match command {
@@ -92,8 +89,7 @@ fn half_of_the_faults_of_messages_affect_clients_if_the_plan_says_so() {
 fn messages_can_be_later_than_any_timeout() {
     let kinds = vec![FaultKind::Delay, FaultKind::Jitter, FaultKind::Duplicate, FaultKind::Reorder];
     let late = Duration::from_secs(2);
-    let plan =
-        Random { kinds, interval: Some(Duration::from_millis(50)), late: Some(late), ..Random::default() };
+    let plan = Random { late: Some(late), ..Random::timed(kinds, Timed::every(Duration::from_millis(50))) };
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
     let mut held = std::collections::BTreeMap::<FaultKind, Vec<Duration>>::new();
     for (_, command) in commands(&mut scheduler, Duration::from_secs(14)) {
@@ -112,7 +108,7 @@ fn messages_can_be_later_than_any_timeout() {
 #[test]
 fn delayed_messages_last_while_other_faults_come_and_go() {
     let kinds = vec![FaultKind::Kill, FaultKind::Duplicate, FaultKind::Reorder];
-    let plan = Random { kinds, delayed_messages: true, at_once: Some(1), ..Random::default() };
+    let plan = Random::timed(kinds, Timed { delayed_messages: true, at_once: Some(1), ..Timed::default() });
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
     let (mut active, mut kills) = (std::collections::BTreeMap::new(), 0);
     for (_, command) in commands(&mut scheduler, RUN) {
@@ -129,7 +125,7 @@ fn delayed_messages_last_while_other_faults_come_and_go() {
 
 #[test]
 fn with_delayed_messages_each_clock_keeps_its_own_rate() {
-    let plan = Random { kinds: vec![FaultKind::Clock], delayed_messages: true, ..Random::default() };
+    let plan = Random::timed(vec![FaultKind::Clock], Timed { delayed_messages: true, ..Timed::default() });
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
     let (mut targets, mut skews) = (Vec::new(), Vec::new());
     for (_, command) in commands(&mut scheduler, RUN) {
@@ -146,13 +142,10 @@ fn with_delayed_messages_each_clock_keeps_its_own_rate() {
 #[test]
 fn triggered_faults_follow_probes_and_meet_their_nodes() {
     let triggered = |triggered| {
-        let plan = Random {
-            kinds: vec![FaultKind::Kill],
-            interval: Some(Duration::from_millis(400)),
-            triggered,
-            at_once: Some(4),
-            ..Random::default()
-        };
+        let plan = Random::timed(
+            vec![FaultKind::Kill],
+            Timed { triggered, at_once: Some(4), ..Timed::every(Duration::from_millis(400)) },
+        );
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
         let (mut at_source, mut kills) = (0, 0);
         // Every 100 ms another node votes.
@@ -160,7 +153,10 @@ fn triggered_faults_follow_probes_and_meet_their_nodes() {
             let now = Time::ZERO + Duration::from_millis(10 * tick);
             let voter = NodeId((tick / 10 % 5 + 1) as u16);
             if tick.is_multiple_of(10) {
-                scheduler.observe(now, voter, &AnyProbe::new(Report::Vote { candidate: NodeId(1) }));
+                scheduler.observe(
+                    now,
+                    Observation::Probe(voter, &AnyProbe::new(Report::Vote { candidate: NodeId(1) })),
+                );
             }
             for command in scheduler.due(now, &cluster()) {
                 if let FaultCommand::Inject { fault, disruption, .. } = command {
@@ -183,7 +179,7 @@ fn triggered_power_failures_begin_while_a_node_syncs() {
     // How many power failures begin while a record of a rare kind is synced, and how many there are.
     let in_rare_syncs = |triggered| {
         let (kinds, interval) = (vec![FaultKind::PowerOff], Some(Duration::from_millis(400)));
-        let plan = Random { kinds, interval, triggered, ..Random::default() };
+        let plan = Random::timed(kinds, Timed { interval, triggered, ..Timed::default() });
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
         assert_eq!(scheduler.triggers_on_syncs(), triggered);
         let (mut rare, mut all) = (0, 0);
@@ -195,7 +191,8 @@ fn triggered_power_failures_begin_while_a_node_syncs() {
             if phase == 0 && triggered {
                 let node = NodeId((number / 10 % 5 + 1) as u16);
                 let (records, takes) = (if is_rare { 1 } else { 2 }, Duration::from_millis(4));
-                scheduler.observe_sync(now, node, SyncBegins { records, has_sent: false, takes });
+                scheduler
+                    .observe(now, Observation::Sync(node, SyncBegins { records, has_sent: false, takes }));
             }
             for command in scheduler.due(now, &cluster()) {
                 let is_power_off =
@@ -215,7 +212,7 @@ fn triggered_power_failures_begin_while_a_node_syncs() {
 /// In how many of 200 runs an event causes a fault at once, after `before` such events.
 fn struck(before: u32, event: impl Fn(&mut FaultScheduler, Time)) -> usize {
     let is_struck = |seed: &u64| {
-        let plan = Random { kinds: vec![FaultKind::PowerOff], triggered: true, ..Random::default() };
+        let plan = Random::timed(vec![FaultKind::PowerOff], Timed { triggered: true, ..Timed::default() });
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(*seed).rng());
         (0..before).for_each(|_| event(&mut scheduler, Time::ZERO));
         scheduler.resume(secs(0), FaultId(0));
@@ -231,12 +228,13 @@ fn struck(before: u32, event: impl Fn(&mut FaultScheduler, Time)) -> usize {
 #[test]
 fn rare_events_cause_triggered_faults() {
     let probe = |scheduler: &mut FaultScheduler, now| {
-        scheduler.observe(now, NODES[0], &AnyProbe::new(Report::Leader));
+        scheduler.observe(now, Observation::Probe(NODES[0], &AnyProbe::new(Report::Leader)));
     };
     assert!((30..70).contains(&struck(0, probe)) && struck(100, probe) < 6);
     for (has_sent, expected) in [(false, 30..70), (true, 80..120)] {
         let sync = SyncBegins { records: 1, has_sent, takes: Duration::from_millis(1) };
-        let sync = |scheduler: &mut FaultScheduler, now| scheduler.observe_sync(now, NODES[0], sync);
+        let sync =
+            |scheduler: &mut FaultScheduler, now| scheduler.observe(now, Observation::Sync(NODES[0], sync));
         assert!(expected.contains(&struck(0, sync)) && struck(100, sync) < 6);
     }
 }
@@ -345,17 +343,17 @@ fn a_probe_triggers_the_step_that_waits_for_it() {
     );
     assert_eq!(scheduler.next_due(), None);
     let vote = |candidate: u16| AnyProbe::new(Report::Vote { candidate: NodeId(candidate) });
-    scheduler.observe(secs(1), NodeId(3), &vote(5));
-    scheduler.observe(secs(1), NodeId(4), &vote(1));
-    scheduler.observe(secs(1), NodeId(3), &AnyProbe::new(Report::Leader));
+    scheduler.observe(secs(1), Observation::Probe(NodeId(3), &vote(5)));
+    scheduler.observe(secs(1), Observation::Probe(NodeId(4), &vote(1)));
+    scheduler.observe(secs(1), Observation::Probe(NodeId(3), &AnyProbe::new(Report::Leader)));
     assert_eq!(scheduler.next_due(), None, "another candidate, another node, another probe");
-    scheduler.observe(secs(1), NodeId(3), &vote(2));
+    scheduler.observe(secs(1), Observation::Probe(NodeId(3), &vote(2)));
     let commands = scheduler.due(secs(1), &cluster());
     assert!(
         matches!(&commands[..], [FaultCommand::Inject { disruption: Disruption::Kill { nodes }, .. }] if nodes == &[NodeId(3)])
     );
     assert_eq!(scheduler.due(secs(2), &cluster()), [FaultCommand::Heal { id: FaultId(0) }]);
-    scheduler.observe(secs(3), NodeId(3), &vote(1));
+    scheduler.observe(secs(3), Observation::Probe(NodeId(3), &vote(1)));
     assert_eq!(scheduler.due(secs(3), &cluster()).len(), 1, "it repeats");
 }
 
@@ -392,7 +390,7 @@ fn a_step_waits_for_the_next_probe_if_the_source_has_died() {
             {"once-after":["slow"],"do":{"fault":"partition"}}]"#,
     );
     let mut probe = |at, running| {
-        scheduler.observe(secs(at), NodeId(1), &AnyProbe::new(Report::Leader));
+        scheduler.observe(secs(at), Observation::Probe(NodeId(1), &AnyProbe::new(Report::Leader)));
         scheduler.due(secs(at), &Cluster { running, ..cluster() })
     };
     assert!(matches!(probe(1, &NODES[1..])[..], [FaultCommand::Skip { .. }]), "the next step waits too");
@@ -429,14 +427,14 @@ fn recorded_faults_target_the_same_nodes_at_the_same_times() {
 #[test]
 fn a_closed_loop_restarts_every_node_whose_disk_has_failed_before_the_run_ends() {
     let kinds = vec![FaultKind::FullDisk, FaultKind::FsyncError];
-    let plan = Nemesis::Random(Random { kinds, closed_loop: true, ..Random::default() });
+    let plan = Nemesis::Random(Random::in_closed_loop(kinds, LoopOptions::default()));
     for seconds in 11..40 {
         let run = Duration::from_secs(seconds);
         let timeouts = Timeouts { run, recovery: RUN, request: Duration::from_secs(1) };
         let roles = Roles::assign(&[RoleInfo::PEER], &NODES).unwrap();
         let mut scheduler = FaultScheduler::observing(&plan, &roles, timeouts, Seed(seconds).rng());
-        scheduler.observe_ready(true, || NODES.to_vec());
-        scheduler.observe_progress(Time::ZERO + run);
+        scheduler.observe(Time::ZERO, Observation::Ready(&NODES));
+        scheduler.observe(Time::ZERO, Observation::Progress(Time::ZERO + run));
         let (mut broken, mut failures) = (Vec::new(), 0);
         for (_, command) in commands(&mut scheduler, run) {
             let FaultCommand::Inject { disruption, .. } = command else { continue };

@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{Nemesis, ProbeMatch, RecordedFault, points, programs};
+use super::{Nemesis, Pacing, ProbeMatch, RecordedFault, Timed, points, programs};
 use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
@@ -33,13 +33,13 @@ pub(super) fn nemesis(
     points::check(nemesis, system, nodes, world)?;
     match nemesis {
         Nemesis::Random(random) => {
-            if random.interval.is_some_and(|interval| interval < Duration::from_millis(10)) {
+            if random.interval().is_some_and(|interval| interval < Duration::from_millis(10)) {
                 return Err(("\"interval\"".into(), "the nemesis interval must be at least 10ms".into()));
             }
             if random.late.is_some_and(|late| !(LEAST_LATE..=Duration::from_hours(1)).contains(&late)) {
                 return Err(("\"late\"".into(), "messages can be late by 100ms to an hour".into()));
             }
-            if random.at_once == Some(0) {
+            if matches!(random.pacing, Pacing::Timed(Timed { at_once: Some(0), .. })) {
                 return Err(("\"at-once\"".into(), "at least one fault must be active at a time".into()));
             }
             random.kinds.iter().try_for_each(|kind| {

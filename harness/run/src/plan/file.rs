@@ -13,6 +13,7 @@ use rashomon_system_file::ProgramError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::{LoopOptions, MaxDown, Pacing, Random, Timed};
 use crate::nemesis::Learned;
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
@@ -132,6 +133,10 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[arg(skip)]
     pub nemesis: Option<Nemesis>,
+    /// How many nodes random faults may take away at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[arg(skip)]
+    pub max_down: Option<MaxDown>,
     /// The scenarios to run after the faults, or `all` or `none`; see `rashomon list scenarios`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")]
@@ -184,12 +189,21 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
-    /// The options of the closed loop, if this nemesis is one.
-    pub fn closed_loop(&self) -> Option<&Random> {
+    /// The options of faults that are not listed one by one.
+    pub fn random(&self) -> Option<&Random> {
+        if let Nemesis::Random(random) = self { Some(random) } else { None }
+    }
+
+    pub(super) fn with_max_down(self, max_down: MaxDown) -> Nemesis {
         match self {
-            Nemesis::Random(random) if random.closed_loop => Some(random),
-            _ => None,
+            Nemesis::Random(random) => Nemesis::Random(Random { max_down, ..random }),
+            Nemesis::Script(_) | Nemesis::Recorded(_) => self,
         }
+    }
+
+    /// The options of the closed loop, if this nemesis is one.
+    pub fn closed_loop(&self) -> Option<&LoopOptions> {
+        self.random()?.closed_loop()
     }
 }
 
@@ -216,49 +230,6 @@ pub struct RecordedFault {
     pub disruption: Disruption,
 }
 
-/// Random faults.
-#[derive(Clone, Debug, Default, PartialEq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
-pub struct Random {
-    /// The kinds to draw from. An empty list means no faults.
-    pub kinds: Vec<FaultKind>,
-    /// The mean time from the start of one fault to the start of the next. The default depends on the time
-    /// limit.
-    pub interval: Option<Duration>,
-    /// Whether half of the faults that change messages affect those of clients instead of those between
-    /// nodes.
-    pub clients: bool,
-    /// How late a message may arrive because of a fault. The default is three times the longest timeout of
-    /// the system.
-    pub late: Option<Duration>,
-    /// Whether events trigger faults: right after a probe, on the node that emitted it, and again at the same
-    /// node. Rare probes and syncs then cause further faults.
-    pub triggered: bool,
-    /// The maximum number of active faults; by default 2.
-    pub at_once: Option<u8>,
-    /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while.
-    /// With `clock`, each node then has its own clock rate all the time.
-    pub delayed_messages: bool,
-    /// Whether a kind of fault that has not taken effect gets extra turns. A sweep relies on other seeds
-    /// instead.
-    pub retries: bool,
-    /// Whether faults wait for the system to react and to recover, instead of following an interval.
-    pub closed_loop: bool,
-    /// In a closed loop, the run ends when each service has had its trials, but not before this time. By
-    /// default it ends at the time limit.
-    pub at_least: Option<Duration>,
-    /// Whether a closed loop is part of a search. It then has long outages, and mixed and dense trials.
-    pub search: bool,
-    /// Whether `power-off` comes without the `slow-disk` that usually precedes it.
-    pub no_slow_disk: bool,
-    /// Whether a closed loop also searches the crash points of a program, with `kill` and `power-off`.
-    pub crash_points: bool,
-    /// In a closed loop, the names of the only trials to run. Empty means all.
-    pub only: Vec<String>,
-    /// In a closed loop, what the earlier runs of a search have observed.
-    pub learned: Learned,
-}
-
 /// Scripted faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Script {
@@ -269,7 +240,7 @@ pub struct Script {
 /// A nemesis as written: `kinds` with options, or a `script`, or `recorded` faults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a key of the file")]
 struct NemesisFile {
     #[serde(skip_serializing_if = "Option::is_none")]
     kinds: Option<Vec<FaultKind>>,
@@ -311,22 +282,33 @@ impl TryFrom<NemesisFile> for Nemesis {
     type Error = &'static str;
 
     fn try_from(file: NemesisFile) -> Result<Nemesis, &'static str> {
-        let options = Random {
-            kinds: Vec::new(),
+        let timed = Timed {
             interval: file.interval,
-            clients: file.clients,
-            late: file.late,
             triggered: file.triggered,
             at_once: file.at_once,
             delayed_messages: file.delayed_messages,
             retries: file.retries,
-            closed_loop: file.closed_loop,
+        };
+        let closed = LoopOptions {
             at_least: file.at_least,
             search: file.search,
-            no_slow_disk: file.no_slow_disk,
             crash_points: file.crash_points,
             only: file.only,
+        };
+        if file.closed_loop && timed != Timed::default() {
+            return Err("a `closed-loop` times its faults itself, so it takes no `interval`, `at-once`, \
+                `triggered`, `delayed-messages` or `retries`");
+        }
+        if !file.closed_loop && closed != LoopOptions::default() {
+            return Err("`at-least`, `search`, `crash-points` and `only` are for a `closed-loop`");
+        }
+        let options = Random {
+            pacing: if file.closed_loop { Pacing::ClosedLoop(closed) } else { Pacing::Timed(timed) },
+            clients: file.clients,
+            late: file.late,
+            no_slow_disk: file.no_slow_disk,
             learned: file.learned,
+            ..Random::default()
         };
         match (file.kinds, file.script, file.recorded) {
             (Some(kinds), None, None) => Ok(Nemesis::Random(Random { kinds, ..options })),
@@ -342,24 +324,24 @@ impl TryFrom<NemesisFile> for Nemesis {
 impl From<Nemesis> for NemesisFile {
     fn from(nemesis: Nemesis) -> NemesisFile {
         match nemesis {
-            Nemesis::Random(random) => NemesisFile {
-                kinds: Some(random.kinds),
-                interval: random.interval,
-                clients: random.clients,
-                late: random.late,
-                triggered: random.triggered,
-                at_once: random.at_once,
-                delayed_messages: random.delayed_messages,
-                retries: random.retries,
-                closed_loop: random.closed_loop,
-                at_least: random.at_least,
-                search: random.search,
-                no_slow_disk: random.no_slow_disk,
-                crash_points: random.crash_points,
-                only: random.only,
-                learned: random.learned,
-                ..NemesisFile::default()
-            },
+            Nemesis::Random(random) => {
+                let common = NemesisFile {
+                    kinds: Some(random.kinds),
+                    clients: random.clients,
+                    late: random.late,
+                    no_slow_disk: random.no_slow_disk,
+                    learned: random.learned,
+                    ..NemesisFile::default()
+                };
+                match random.pacing {
+                    Pacing::Timed(Timed { interval, triggered, at_once, delayed_messages, retries }) => {
+                        NemesisFile { interval, triggered, at_once, delayed_messages, retries, ..common }
+                    }
+                    Pacing::ClosedLoop(LoopOptions { at_least, search, crash_points, only }) => {
+                        NemesisFile { closed_loop: true, at_least, search, crash_points, only, ..common }
+                    }
+                }
+            }
             Nemesis::Script(Script { steps }) => {
                 NemesisFile { script: Some(steps), ..NemesisFile::default() }
             }

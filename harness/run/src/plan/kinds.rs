@@ -93,10 +93,6 @@ impl KindList {
     /// Keeps the kinds that a seed draws from this pool.
     pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
         self.restrict(system, nodes, world);
-        // The search for crash points alternates between its kinds by itself.
-        if world.crash_points.is_ok() && self.kinds.iter().copied().all(super::takes_crash_point) {
-            return;
-        }
         self.kinds = crate::search::sweep::draw_kinds(seed, system, std::mem::take(&mut self.kinds));
     }
 

@@ -14,6 +14,7 @@ mod measure;
 pub mod portable;
 mod points;
 mod programs;
+mod random;
 pub(crate) mod replay;
 mod schema;
 mod selection;
@@ -42,8 +43,8 @@ pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
 pub use file::{
-    Nemesis, PlanError, PlanFile, ProbeMatch, Random, RecordedFault, Script, ScriptStep, Simulation, parse,
-    read, read_with_names, resolve_names,
+    Nemesis, PlanError, PlanFile, ProbeMatch, RecordedFault, Script, ScriptStep, Simulation, parse, read,
+    read_with_names, resolve_names,
 };
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
@@ -52,6 +53,7 @@ pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{PROGRAM_KINDS, is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use points::{is_first_start, is_removal, takes_crash_point};
+pub use random::{LoopOptions, MaxDown, Pacing, Random, Timed};
 pub use schema::{plan_schema, system_file_schema};
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
 pub(crate) use values::check_value_size;
@@ -88,13 +90,15 @@ impl Faults {
         let base = match self.kinds {
             Some(mut list) => {
                 list.restrict(system, nodes, world);
-                let random = match base {
+                let mut random = match base {
                     Some(Nemesis::Random(random)) => random,
                     Some(Nemesis::Script(_) | Nemesis::Recorded(_)) | None => Random::default(),
                 };
+                if let Pacing::Timed(timed) = &mut random.pacing {
+                    timed.interval = None;
+                }
                 Some(Nemesis::Random(Random {
                     kinds: list.kinds,
-                    interval: None,
                     no_slow_disk: list.excluded.contains(&FaultKind::SlowDisk),
                     ..random
                 }))
@@ -102,7 +106,7 @@ impl Faults {
             None => base,
         };
         let interval = match &base {
-            Some(Nemesis::Random(random)) => self.interval.or(random.interval),
+            Some(Nemesis::Random(random)) => self.interval.or(random.interval()),
             Some(Nemesis::Script(_) | Nemesis::Recorded(_)) if self.interval.is_some() => {
                 return Err("--nemesis-interval is for random faults; this plan sets the time of each fault");
             }
@@ -120,46 +124,24 @@ impl Faults {
                     &timetable,
                     interval.is_none() && time_limit.is_none_or(|limit| limit > DEFAULT_TIME_LIMIT * 2),
                 ),
-                retries: !system.kind.is_black_box(),
+                pacing: Pacing::Timed(Timed { retries: !system.kind.is_black_box(), ..Timed::default() }),
                 ..Random::default()
             },
         };
-        if random.closed_loop
-            && (random.interval.is_some()
-                || random.at_once.is_some()
-                || random.triggered
-                || random.delayed_messages)
-        {
-            return Err(
-                "a `closed-loop` times its faults itself, so it takes no `interval`, `at-once`, `triggered` or `delayed-messages`",
-            );
-        }
-        if random.at_least.is_some() && !random.closed_loop {
-            return Err("`at-least` is for a `closed-loop`");
-        }
-        if random.crash_points && !random.closed_loop {
-            return Err("`crash-points` is for a `closed-loop`");
-        }
-        if !random.only.is_empty() && !random.closed_loop {
-            return Err("`only` is for a `closed-loop`");
-        }
-        if random.search && !random.closed_loop {
-            return Err("`search` is for a `closed-loop`");
-        }
         let has_options = random
             != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
-            random.closed_loop = true;
+            random.pacing = Pacing::ClosedLoop(LoopOptions::default());
         }
-        if interval.is_some() || random.kinds.is_empty() {
-            (random.closed_loop, random.crash_points, random.at_least) = (false, false, None);
-            random.search = false;
-            random.only.clear();
-        }
-        if !random.closed_loop {
-            random.interval = Some(timetable.interval);
-        } else if time_limit.is_none() {
-            random.at_least.get_or_insert(DEFAULT_TIME_LIMIT);
+        match &mut random.pacing {
+            Pacing::Timed(timed) => timed.interval = Some(timetable.interval),
+            Pacing::ClosedLoop(_) if interval.is_some() || random.kinds.is_empty() => {
+                random.pacing = Pacing::Timed(Timed::every(timetable.interval));
+            }
+            Pacing::ClosedLoop(options) if time_limit.is_none() => {
+                options.at_least.get_or_insert(DEFAULT_TIME_LIMIT);
+            }
+            Pacing::ClosedLoop(_) => {}
         }
         let late = random
             .late
@@ -171,7 +153,7 @@ impl Faults {
 /// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually
 /// ends much earlier.
 fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
-    nemesis.closed_loop().map_or(DEFAULT_TIME_LIMIT, |random| {
+    nemesis.random().zip(nemesis.closed_loop()).map_or(DEFAULT_TIME_LIMIT, |(random, options)| {
         let [timeout, settle] =
             [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
         let services = system.roles.iter().filter(|role| role.faults).count().max(1);
@@ -181,7 +163,7 @@ fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
             + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
         let trials = (random.kinds.len() * services) as u32;
         let rounds = random.kinds.iter().filter(|kind| kind.is_connection()).count() as u32;
-        random.at_least.unwrap_or_default().saturating_add(
+        options.at_least.unwrap_or_default().saturating_add(
             crate::nemesis::LONG_ROUND * rounds + timeout * 2 + (trial * trials).min(Duration::from_hours(2)),
         )
     })
@@ -467,7 +449,7 @@ impl Plan {
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
-        let nemesis = choice.adapt(nemesis);
+        let nemesis = choice.adapt(nemesis).with_max_down(asked.max_down.unwrap_or_default());
         let time_limit = asked.time_limit.unwrap_or_else(|| default_time_limit(&nemesis, &system));
         check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;

@@ -26,8 +26,7 @@ impl Nemesis {
     pub(crate) fn has_crash_points(&self) -> bool {
         match self {
             Nemesis::Random(random) => {
-                random.closed_loop
-                    && random.crash_points
+                random.closed_loop().is_some_and(|options| options.crash_points)
                     && random.kinds.iter().copied().any(takes_crash_point)
             }
             _ => self.named_points().iter().any(|(.., point)| point.file().is_some()),
@@ -37,7 +36,7 @@ impl Nemesis {
     /// Whether any fault may wait for a message.
     pub(crate) fn has_message_points(&self) -> bool {
         match self {
-            Nemesis::Random(random) => random.closed_loop && !random.round_kinds().is_empty(),
+            Nemesis::Random(random) => !random.round_kinds().is_empty(),
             _ => self.named_points().iter().any(|(.., point)| point.message().is_some()),
         }
     }
@@ -69,8 +68,9 @@ impl Nemesis {
 impl super::Random {
     /// The kinds that a closed loop tries at message points, the cheapest first.
     pub(crate) fn round_kinds(&self) -> Vec<FaultKind> {
-        let is_selected = self.only.contains(&round_name(FaultKind::Kill));
-        let has_rounds = self.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
+        let Some(options) = self.closed_loop() else { return Vec::new() };
+        let is_selected = options.only.contains(&round_name(FaultKind::Kill));
+        let has_rounds = options.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
         let all = [FaultKind::Reset, FaultKind::Stall, FaultKind::Kill, FaultKind::Blackhole];
         all.into_iter().filter(|kind| has_rounds && self.kinds.contains(kind)).collect()
     }
@@ -79,7 +79,7 @@ impl super::Random {
 impl Plan {
     /// Whether the run has crashes before `setup`.
     pub(crate) fn crashes_in_first_start(&self) -> bool {
-        let Some(random) = self.nemesis.closed_loop() else {
+        let Some(random) = self.nemesis.random() else {
             return !self.nemesis.first_start_crashes().is_empty();
         };
         self.nemesis.has_crash_points()

@@ -95,7 +95,7 @@ pub(super) fn complete(
         || asked
             .nemesis
             .as_ref()
-            .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval.is_none()))
+            .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval().is_none()))
     {
         faults.interval = faults.interval.or(interval);
     }

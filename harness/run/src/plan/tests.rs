@@ -369,18 +369,20 @@ fn plans_with_every_key() -> Vec<Value> {
             "once-after": ["b"], "leader-as": "n1", "point": point, "do": fault, "for": "1s", "repeat": true})
     });
     let random = json!({"kinds": FaultKind::builtin().collect::<Vec<_>>(), "interval": "1s", "clients": true,
-        "late": "1s", "triggered": true, "at-once": 1, "delayed-messages": true, "retries": true,
+        "late": "1s", "triggered": true, "at-once": 1, "delayed-messages": true, "retries": true});
+    let closed = json!({"kinds": ["kill"],
         "closed-loop": true, "at-least": "1s", "no-slow-disk": true, "crash-points": true,
         "learned": {"reactions": {"power-off": {"not-within": "1s"}},
             "points": {"points": [{"point": point, "power-offs": 1}]}}});
     let plan = |nemesis| {
         json!({"version": 1, "time-limit": "1s", "both-sides": true, "black-box": true, "keys": {"ops": 1},
+            "max-down": "minority",
             "fabric": "tun", "disk": "ext4", "options": {"snapshot-every": 1}, "nemesis": nemesis,
             "measure": {"max-outage": "1s", "max-recovery": "1s", "max-p99": "1s"},
             "simulation": {"small-limits": true, "stale-duplicates": true, "backoff-at": "1s"}})
     };
     let (script, recorded): (Vec<_>, Vec<_>) = (script.collect(), recorded.collect());
-    [random, json!({"script": script}), json!({"recorded": recorded})].map(plan).into()
+    [random, closed, json!({"script": script}), json!({"recorded": recorded})].map(plan).into()
 }
 
 #[test]

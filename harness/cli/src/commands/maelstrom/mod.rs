@@ -9,7 +9,7 @@ use std::time::Duration;
 use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
 use rashomon_live::{DiskKind, FabricKind};
-use rashomon_run::plan::{self, Environment, Random, Simulation};
+use rashomon_run::plan::{self, Environment, Random, Simulation, Timed};
 use rashomon_run::registry::{self, unknown};
 use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
@@ -117,11 +117,10 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         given: Box::default(),
         options: Map::new(),
         simulation: Simulation::default(),
-        nemesis: Nemesis::Random(Random {
-            kinds: faults(&arguments.nemesis, nodes.len())?,
-            interval: Some(arguments.nemesis_interval),
-            ..Random::default()
-        }),
+        nemesis: Nemesis::Random(Random::timed(
+            faults(&arguments.nemesis, nodes.len())?,
+            Timed::every(arguments.nemesis_interval),
+        )),
     };
     let latency = Latency {
         mean: Duration::from_millis(arguments.latency.into()),

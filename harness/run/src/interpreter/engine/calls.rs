@@ -11,6 +11,7 @@ use crate::interpreter::faults::separate;
 use crate::interpreter::health::request_line;
 use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
 use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
+use crate::nemesis::Observation;
 
 impl Interpreter<'_> {
     pub(super) fn call(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Fallible {
@@ -60,7 +61,7 @@ impl Interpreter<'_> {
             && self.plan.nemesis.closed_loop().is_some()
             && self.workload.inner().is_write(&open.invocation)
         {
-            self.faults.scheduler.observe_write(open.as_write());
+            self.faults.scheduler.observe(open.invoked, Observation::Sent(open.as_write()));
         }
         self.pool.begin(process, open);
         // `recovery` counts failed requests, which another attempt would hide.

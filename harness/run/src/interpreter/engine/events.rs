@@ -12,7 +12,7 @@ use super::Interpreter;
 use super::absence::Source;
 use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, TICK, Watcher};
-use crate::nemesis::{ClosedLoop, FaultCommand};
+use crate::nemesis::{ClosedLoop, FaultCommand, Observation};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Symptom};
 
@@ -78,8 +78,8 @@ impl Interpreter<'_> {
             self.inform_closed_loop(now);
         }
         for command in self.faults.due(now, self.world) {
-            self.faults.release_disks_for(&command, self.world)?;
             if let Some(command) = self.faults.admit(command, self.world) {
+                self.faults.release_disks_for(&command, self.world)?;
                 self.carry_out(command)?;
             }
         }
@@ -152,7 +152,7 @@ impl Interpreter<'_> {
                 self.observe_probe(at, node, &probe);
             }
             WorldEvent::Sync { node, sync } => {
-                self.faults.scheduler.observe_sync(self.world.now(), node, sync);
+                self.faults.scheduler.observe(self.world.now(), Observation::Sync(node, sync));
             }
             WorldEvent::Point { node, point } => {
                 self.faults.observe_point(node, *point, self.world)?;

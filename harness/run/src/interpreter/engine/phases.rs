@@ -21,7 +21,7 @@ use crate::interpreter::scenarios::{self, Context, Stage, stage};
 use crate::interpreter::{
     Failure, Fallible, Halt, InterpreterError, Load, Record, Shell, Step, TICK, health, until,
 };
-use crate::nemesis::FaultCommand;
+use crate::nemesis::{ClosedLoop, FaultCommand, Seen};
 use crate::plan::Measure;
 use crate::progress::{Event, Phase};
 use crate::verdict::Deadline;
@@ -49,6 +49,8 @@ impl Interpreter<'_> {
             record.problems.push(Problem::new(Cause::Harness, text));
             record.ended = Ended::Failed;
         }
+        record.is_out_of_time |=
+            self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::has_dropped_kinds);
         if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
@@ -235,10 +237,12 @@ impl Interpreter<'_> {
         self.last_ok = None;
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
-            let seen = |point: &Point| seen_instead_of(&self.reporter.record, point);
-            for step in
-                self.faults.scheduler.unfired(self.plan.time_limit, |on| self.events.describe(on), seen)
-            {
+            let seen = Seen {
+                time_limit: self.plan.time_limit,
+                events: &|on| self.events.describe(on),
+                points: &|point: &Point| seen_instead_of(&self.reporter.record, point),
+            };
+            for step in self.faults.scheduler.unfired(&seen) {
                 self.reporter.problem(Cause::Vacuous, &format!("vacuous: {step}"));
             }
         }

@@ -8,18 +8,18 @@ use rashomon_results::{Note, NoteKind};
 
 use super::Interpreter;
 use crate::interpreter::{Report, Step};
-use crate::nemesis::ClosedLoop;
+use crate::nemesis::{ClosedLoop, Observation};
 
 impl Interpreter<'_> {
     /// Passes the calls between roles to a closed loop.
     pub(super) fn inform_closed_loop(&mut self, now: Time) {
         if !self.plan.has_clients() {
             // Only `verify` shows whether the system serves, and that runs at the checkpoint.
-            self.faults.scheduler.observe_progress(now);
+            self.faults.scheduler.observe(now, Observation::Progress(now));
         }
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
             let calls = self.calls();
-            self.faults.scheduler.observe_calls(calls);
+            self.faults.scheduler.observe(now, Observation::Calls(&calls));
         }
     }
 

@@ -5,7 +5,7 @@ use rashomon_results::{Note, NoteKind, Tries};
 
 use super::Faults;
 use crate::interpreter::{Fallible, Record};
-use crate::nemesis::FaultCommand;
+use crate::nemesis::{FaultCommand, Observation};
 use crate::plan::{Plan, takes_crash_point};
 
 #[derive(Default)]
@@ -44,7 +44,7 @@ impl Faults {
         };
         // A replay must count the same operations, which may be more than one class.
         let point = if awaited.skip() > 0 { awaited.clone() } else { point };
-        self.scheduler.observe_point(world.now(), node, &point);
+        self.scheduler.observe(world.now(), Observation::Point(node, &point));
         state.reached = Some((node, point));
         Ok(())
     }
@@ -90,6 +90,7 @@ impl Faults {
         if let Some(search) = self.scheduler.crash_search() {
             record.points.add(&search.misses);
             record.learned.points.clone_from(&record.points);
+            record.learned.rare_points.clone_from(&search.rare.by_state);
             let summary = record.points.summaries();
             record.notes.extend(summary.map(|text| Note::new(NoteKind::Reached, text)));
         }

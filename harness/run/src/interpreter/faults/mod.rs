@@ -17,8 +17,8 @@ use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption
 use super::record::reporter::Reporter;
 use super::{Fallible, Record, Sink};
 use crate::System;
-use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler};
-use crate::plan::is_first_start;
+use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler, Observation, leaves_majority};
+use crate::plan::{MaxDown, is_first_start};
 use crate::progress::Event;
 use crate::verdict::InjectedFault;
 use breakpoints::Breakpoints;
@@ -245,7 +245,7 @@ impl Faults {
             self.leaders.insert(node, term);
             self.terms.insert(term);
         }
-        self.scheduler.observe(now, node, probe);
+        self.scheduler.observe(now, Observation::Probe(node, probe));
     }
 
     /// The number of leader changes; `None` for a system without leaders.
@@ -278,7 +278,8 @@ impl Faults {
         // the successor.
         let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
         let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
-        self.scheduler.observe_ready(is_settled, || world.ready());
+        let ready = if is_settled { world.ready() } else { Vec::new() };
+        self.scheduler.observe(now, Observation::Ready(&ready));
         let cluster =
             Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
         let mut commands = self.scheduler.due(now, &cluster);
@@ -288,7 +289,7 @@ impl Faults {
     }
 
     /// Filters a nemesis command while operational faults are in progress. Their healing is deferred, and a
-    /// node never gets the same fault twice at once.
+    /// node never gets the same fault twice at once. A fault that would exceed `max-down` is skipped.
     pub(super) fn admit(&mut self, command: FaultCommand, world: &mut dyn World) -> Option<FaultCommand> {
         match command {
             FaultCommand::Heal { id } if !world.prepare_heal(id) => {
@@ -296,11 +297,20 @@ impl Faults {
                 None
             }
             FaultCommand::Inject { id, fault, disruption } => Some(match self.narrow(disruption) {
-                Some(disruption) => FaultCommand::Inject { id, fault, disruption },
-                None => FaultCommand::Skip { id, fault },
+                Some(disruption) if self.keeps_limit(&disruption, world) => {
+                    FaultCommand::Inject { id, fault, disruption }
+                }
+                _ => FaultCommand::Skip { id, fault },
             }),
             other => Some(other),
         }
+    }
+
+    fn keeps_limit(&self, new: &Disruption, world: &dyn World) -> bool {
+        let nodes = &self.nodes;
+        let cluster = Cluster { nodes, roles: &self.roles, running: nodes, leader: None, source: None };
+        self.scheduler.max_down == MaxDown::All
+            || leaves_majority(new, self.active.values(), &world.ready(), &cluster)
     }
 
     /// Leaves out the nodes that already have this operational fault, or whose wipe the system need not
@@ -358,9 +368,9 @@ impl Faults {
         self.at_points.get(&id).map(|point| point.place(disruption.kind(), &targets)).unwrap_or(targets)
     }
 
-    fn retry(&mut self, kind: FaultKind, record: &Record) {
+    fn retry(&mut self, now: Time, kind: FaultKind, record: &Record) {
         if record.coverage.get(&kind).is_some_and(|fault| fault.took_effect == 0) {
-            self.scheduler.retry(kind);
+            self.scheduler.observe(now, Observation::NoEffect(kind));
         }
     }
 
@@ -382,7 +392,7 @@ impl Faults {
         }
         match order {
             FaultCommand::Skip { id, fault } => {
-                self.retry(fault.kind(), record);
+                self.retry(world.now(), fault.kind(), record);
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Skipped);
                 entry.fault = Some(fault);
                 entry.note = Some("no node was left to target".to_owned());
@@ -459,7 +469,7 @@ impl Faults {
                 self.restarts += restarts(&disruption, &impact);
                 record.add_details(kind, &impact.details);
                 record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind)).add(&impact);
-                self.retry(kind, record);
+                self.retry(world.now(), kind, record);
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Healed);
                 entry.impact = Some(impact);
                 sink.schedule(&entry)?;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{Link, NodeId, Time};
+use rashomon_core::{FaultId, Link, NodeId, Time};
 
 /// Number of consecutive writes that a node must acknowledge to be considered the leader.
 const STREAK: u32 = 5;
@@ -27,8 +27,10 @@ pub(super) struct Inference {
     /// Whether one write counts as a whole streak.
     pub(super) trusts_one_write: bool,
     leader: Option<NodeId>,
-    /// The nodes that have acknowledged writes since a leader was last the only writer.
+    /// The nodes that have acknowledged writes since a leader was last the only writer, or since the last
+    /// fault.
     writers: BTreeSet<NodeId>,
+    next_fault: Option<FaultId>,
     /// The node of the last writes, their number, and whether another node was asked first.
     streak: Option<(NodeId, u32, bool)>,
     /// The message count of each node, and the traffic centre, at the last sample.
@@ -38,6 +40,13 @@ pub(super) struct Inference {
 }
 
 impl Inference {
+    /// Takes the id of the next fault. After each fault, an earlier leader may be the successor again.
+    pub(super) fn observe_faults(&mut self, next: FaultId) {
+        if self.next_fault.replace(next) != Some(next) {
+            self.writers = self.leader.into_iter().collect();
+        }
+    }
+
     /// Handles a write that `node` has acknowledged, and returns the leader if it changed. Redirects reveal
     /// the system's design only before the first fault.
     pub(super) fn observe_write(
@@ -124,6 +133,18 @@ mod tests {
         assert_eq!(leaders(|_| 2, true), [NodeId(2)]);
         assert_eq!(leaders(|at| 2 + at % 2, false), [NodeId(3)]);
         assert_eq!(leaders(|_| 2, false), [NodeId(2)]);
+    }
+
+    #[test]
+    fn an_earlier_leader_takes_over_again_without_a_redirect() {
+        let mut inference = Inference::default();
+        for _ in 0..STREAK {
+            inference.observe_write(NodeId(3), NodeId(1), true);
+        }
+        for (fault, node) in (1..).zip([2, 1, 2].map(NodeId)) {
+            inference.observe_faults(FaultId(fault));
+            assert_eq!(inference.observe_write(node, node, false), Some(node));
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ use super::clients::pool::ClientPool;
 use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
 use super::record::reporter::Reporter;
-use crate::nemesis::Reached;
+use crate::nemesis::{Observation, Reached};
 use crate::plan::Plan;
 use leader::{Evidence, Inference};
 
@@ -88,8 +88,8 @@ impl ExternalView {
         };
         let only_reads = crate::custom::is_unchecked(plan);
         if is_write || only_reads || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
-            faults.scheduler.observe_progress(open.invoked);
-            faults.scheduler.observe_ack(op.time, open.as_write(), node);
+            faults.scheduler.observe(op.time, Observation::Progress(open.invoked));
+            faults.scheduler.observe(op.time, Observation::Acknowledged(node, open.as_write()));
         }
         if !is_write || op.kind != Kind::Ok {
             return None;
@@ -102,7 +102,9 @@ impl ExternalView {
 
     /// Handles a write that `node` has acknowledged. Returns the leader if it changed.
     pub(super) fn observe_write(&mut self, first: NodeId, node: NodeId, faults: &Faults) -> Option<NodeId> {
-        self.inference.as_mut()?.observe_write(first, node, faults.changed == Time::ZERO)
+        let inference = self.inference.as_mut()?;
+        inference.observe_faults(faults.unused_id());
+        inference.observe_write(first, node, faults.changed == Time::ZERO)
     }
 
     /// Looks for the centre of the traffic. A fault can create a centre even in a leaderless system.
@@ -160,7 +162,7 @@ impl ExternalView {
             record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
         };
-        let Reached { failovers, triggered, learned, .. } = &closed.reached;
+        let Reached { failovers, triggered, learned, .. } = closed.reached();
         record.learned.clone_from(learned);
         (record.totals.failovers, record.totals.restarts) = (Some(*failovers), Some(restarts));
         let leader = leader.or(faults.leader(&faults.nodes).map(|_| "the system reported its leader"));

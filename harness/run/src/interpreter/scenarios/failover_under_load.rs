@@ -14,7 +14,7 @@ use super::service::await_service;
 use crate::interpreter::health::{after, check_recovery};
 use crate::interpreter::{Halt, Interpreter, Step, Watcher};
 use crate::nemesis::{FaultScheduler, REACTION, up_to};
-use crate::plan::{Nemesis, Random};
+use crate::plan::{Nemesis, Random, Timed};
 
 /// The number of failovers under load in one run.
 const ROUNDS: u64 = 4;
@@ -47,7 +47,8 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
 fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step {
     let kinds = vec![FaultKind::Partition, FaultKind::Isolate, FaultKind::Loss];
     let interval = Some(Duration::from_millis(rng.random_range(200..=1200)));
-    let nemesis = Nemesis::Random(Random { kinds, interval, triggered: true, ..Random::default() });
+    let nemesis =
+        Nemesis::Random(Random::timed(kinds, Timed { interval, triggered: true, ..Timed::default() }));
     let kills = run.active_faults().clone();
     let nemesis = FaultScheduler::new(&nemesis, LONGEST_FAULTS, Seed(rng.random()).rng());
     run.with_nemesis(Some(nemesis), |run| run.run_clients(LONGEST_FAULTS, &mut ()))?;

@@ -12,7 +12,7 @@ use rashomon_sim::Timing;
 
 use super::{Feature, Profile};
 use crate::System;
-use crate::plan::{Nemesis, Plan, PlanFile, Random, Simulation, Timetable, is_applicable};
+use crate::plan::{Nemesis, Pacing, Plan, PlanFile, Random, Simulation, Timed, Timetable, is_applicable};
 
 /// The shortest mean time between the faults of a sweep.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
@@ -68,16 +68,8 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     let through_json = of(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]) == 0;
     let (clients, triggered) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
-    let random = Random {
-        kinds,
-        interval: Some(interval),
-        clients,
-        late: None,
-        triggered,
-        at_once,
-        delayed_messages,
-        ..Random::default()
-    };
+    let timed = Timed { triggered, at_once, delayed_messages, ..Timed::every(interval) };
+    let random = Random { clients, ..Random::timed(kinds, timed) };
     let small_limits = profile.has(Feature::SmallLimits);
     let stale_duplicates = profile.has(Feature::StaleDuplicates);
     let backoff_at = backoff_at(time_limit.unwrap_or(TIME_LIMIT));
@@ -191,19 +183,14 @@ pub fn describe(plan: &Plan) -> String {
     );
     match &plan.nemesis {
         Nemesis::Random(random) if random.kinds.is_empty() => text.push_str("; no faults"),
-        Nemesis::Random(Random {
-            kinds,
-            interval,
-            clients,
-            triggered,
-            at_once,
-            delayed_messages,
-            closed_loop,
-            ..
-        }) => {
+        Nemesis::Random(Random { kinds, clients, pacing, .. }) => {
+            let Timed { interval, triggered, at_once, delayed_messages, .. } = match pacing {
+                Pacing::Timed(timed) => *timed,
+                Pacing::ClosedLoop(_) => Timed::default(),
+            };
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
-            text.push_str(if *closed_loop { " in a closed loop" } else { "" });
+            text.push_str(if plan.nemesis.closed_loop().is_some() { " in a closed loop" } else { "" });
             text.push_str(if plan.nemesis.has_crash_points() { ", with crash points" } else { "" });
             if let Some(interval) = interval {
                 let _ = write!(text, " every {interval:?}");
@@ -211,9 +198,9 @@ pub fn describe(plan: &Plan) -> String {
             if let Some(most) = at_once {
                 let _ = write!(text, ", {most} at once");
             }
-            text.push_str(if *triggered { ", triggered" } else { "" });
+            text.push_str(if triggered { ", triggered" } else { "" });
             text.push_str(if *clients { ", also at clients" } else { "" });
-            text.push_str(if *delayed_messages { ", with delayed messages" } else { "" });
+            text.push_str(if delayed_messages { ", with delayed messages" } else { "" });
             text.push_str(if plan.simulation.stale_duplicates { ", with stale duplicates" } else { "" });
         }
         Nemesis::Script(_) => text.push_str("; faults by script"),

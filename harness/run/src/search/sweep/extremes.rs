@@ -15,7 +15,7 @@ use rashomon_sim::Config;
 
 use super::{Feature, Profile};
 use crate::System;
-use crate::plan::{Nemesis, PlanFile, Timetable};
+use crate::plan::{Nemesis, Pacing, PlanFile, Timetable};
 
 /// Long enough that a few dozen keys fill a message.
 const KEY_LENGTH: u16 = 200;
@@ -62,9 +62,11 @@ fn set_times(drawn: &mut PlanFile, time_limit: Duration, interval: Option<Durati
     if let Some(simulation) = &mut drawn.simulation {
         simulation.backoff_at = simulation.backoff_at.and(super::draw::backoff_at(time_limit));
     }
-    if let Some(Nemesis::Random(random)) = &mut drawn.nemesis {
+    if let Some(Nemesis::Random(random)) = &mut drawn.nemesis
+        && let Pacing::Timed(timed) = &mut random.pacing
+    {
         let timetable = Timetable::new(time_limit, interval);
-        random.interval = Some(timetable.interval);
+        timed.interval = Some(timetable.interval);
         random.kinds = timetable.fitting(std::mem::take(&mut random.kinds));
     }
 }

@@ -12,7 +12,9 @@ use rashomon_core::generator::KeySizes;
 use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
-use crate::plan::{Capabilities, DEFAULT_KINDS, Environment, Nemesis, Plan, PlanFile, Random, is_possible};
+use crate::plan::{
+    Capabilities, DEFAULT_KINDS, Environment, LoopOptions, Nemesis, Plan, PlanFile, Random, is_possible,
+};
 use crate::{System, registry};
 
 /// Minimum length of a run.
@@ -29,18 +31,16 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let is_late = profile.has(Feature::DelayedMessages);
     let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own);
     let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
+    let crash_points = system.durable && world.crash_points.is_ok();
+    let at_least = Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH });
+    let options = LoopOptions { at_least, search: true, crash_points, ..LoopOptions::default() };
     let random = Random {
-        kinds: draw_kinds(asked.seed, system, pool),
-        search: true,
         clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
-        closed_loop: true,
-        crash_points: system.durable && world.crash_points.is_ok(),
-        at_least: Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH }),
-        ..Random::default()
+        ..Random::in_closed_loop(draw_kinds(asked.seed, system, pool), options)
     };
     // Rare file operations, such as those of a snapshot, need many writes between two crashes.
-    let least_rate = if random.crash_points && asked.nodes == 1 { 500 } else { 50 };
+    let least_rate = if crash_points && asked.nodes == 1 { 500 } else { 50 };
     let is_busy = profile.has(Feature::HighLoad);
     let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
     PlanFile {
@@ -70,8 +70,10 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     }
 }
 
-/// Draws the faults of a seed from a pool: at most one kind of each group, from at least half of the groups.
-/// A program with several roles always has the ordinary faults, which most of its trials need.
+/// Draws the faults of a seed from a pool: one kind each from at least half of the groups.
+///
+/// A short search may have only one run. So every run also has the kinds that its early trials need: the
+/// default faults, the actions of the system file, and between services the faults of connections.
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let (rng, profile) = (&mut seed.split("kinds").rng(), Profile::of(seed.0));
     pool.sort_by_key(|kind| (kind.spec().group, *kind));
@@ -84,7 +86,6 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
         let is_required = match kind.spec().group {
             Some(SearchGroup::Messages) => profile.has(Feature::DelayedMessages),
             Some(SearchGroup::Clock) => profile.has(Feature::UnevenClocks),
-            Some(SearchGroup::Partition | SearchGroup::Kill) => profile.has(Feature::Failover),
             _ => false,
         };
         // After a wrong clock, a failed recovery needs a second run to find its cause.
@@ -98,15 +99,11 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
     while kinds.len() < spare.len() {
         kinds.extend(spare.pop());
     }
-    // A run that takes no node away tests no recovery, and a short search may have no other run.
-    if !kinds.iter().any(|kind| kind.is_outage()) {
-        kinds.extend(spare.into_iter().find(|kind| kind.is_outage()));
-    }
-    let is_ordinary =
-        |kind: &FaultKind| DEFAULT_KINDS.contains(kind) || *kind == FaultKind::Stop || kind.is_connection();
-    kinds.extend(
-        pool.into_iter().filter(is_ordinary).filter(|_| system.kind.is_program() && system.roles.len() > 1),
-    );
+    let has_services = system.kind.is_program() && system.roles.len() > 1;
+    kinds.extend(pool.into_iter().filter(|kind| {
+        let is_of_services = *kind == FaultKind::Stop || kind.is_connection();
+        DEFAULT_KINDS.contains(kind) || kind.is_action() || has_services && is_of_services
+    }));
     kinds.sort_unstable();
     kinds.dedup();
     kinds
@@ -133,6 +130,14 @@ mod tests {
         Plan::assemble(file(fields), None, None, Faults::default(), 1).unwrap()
     }
 
+    fn stored_run(plan: &Plan) -> (tempfile::TempDir, crate::FinishedRun) {
+        let (out, stop) = (tempfile::tempdir().unwrap(), std::sync::atomic::AtomicBool::new(false));
+        let settings = crate::Settings { out: out.path().to_owned(), ..Default::default() };
+        let run =
+            crate::execute::simulated(plan, &settings, &mut crate::progress::NoObserver, &stop).unwrap();
+        (out, run)
+    }
+
     fn note(verdict: &RunVerdict, kind: NoteKind) -> &str {
         verdict.notes.iter().find(|note| note.kind == kind).map_or("", |note| &note.text)
     }
@@ -156,10 +161,7 @@ mod tests {
         let text = r#"{"version": 1, "system": "gfs", "black-box": true, "rate": 30,
             "nemesis": {"kinds": ["kill", "pause"]}}"#;
         let plan = Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap();
-        let (out, stop) = (tempfile::tempdir().unwrap(), std::sync::atomic::AtomicBool::new(false));
-        let settings = crate::Settings { out: out.path().to_owned(), ..Default::default() };
-        let run =
-            crate::execute::simulated(&plan, &settings, &mut crate::progress::NoObserver, &stop).unwrap();
+        let (_out, run) = stored_run(&plan);
         assert_eq!(run.verdict.valid, Validity::Valid, "{}", run.verdict.summary);
         let entries = run.folder.schedule().unwrap().unwrap().entries;
         let roles = plan.system.setup(plan.nodes, &plan.options).unwrap().roles;
@@ -210,6 +212,30 @@ mod tests {
     }
 
     #[test]
+    fn faults_of_a_minority_never_take_a_quorum_away() {
+        let most_down = |max_down, pacing| {
+            let (_out, run) = stored_run(&plan(&format!(
+                r#""nodes": 3, "time-limit": "40s", "max-down": "{max_down}",
+                "nemesis": {{"kinds": ["kill", "pause", "power-off"], "no-slow-disk": true, {pacing}}}"#
+            )));
+            let mut down = std::collections::BTreeMap::new();
+            let mut most = 0;
+            for entry in run.folder.schedule().unwrap().unwrap().entries {
+                if let Some(fault) = entry.disruption {
+                    down.insert(entry.id, fault.nodes().len());
+                } else if entry.impact.is_some() {
+                    down.remove(&entry.id);
+                }
+                most = down.values().sum::<usize>().max(most);
+            }
+            most
+        };
+        for pacing in [r#""interval": "1s""#, r#""closed-loop": true, "search": true"#] {
+            assert_eq!(["minority", "all"].map(|max_down| most_down(max_down, pacing)), [1, 3], "{pacing}");
+        }
+    }
+
+    #[test]
     fn a_list_is_the_pool_of_a_search() {
         let drawn = |list, seed| {
             let faults = Faults { kinds: crate::plan::parse_kinds(list, &[]).ok(), ..Faults::default() };
@@ -218,11 +244,11 @@ mod tests {
             plan(Some(draw_observed(&plan(None), Environment::Simulation)))
         };
         let sets: std::collections::BTreeSet<_> =
-            (0..30).map(|seed| drawn("kill,power-off", seed).kinds()).collect();
+            (0..30).map(|seed| drawn("loss,kill", seed).kinds()).collect();
         let (kill, power_off) = (FaultKind::Kill, FaultKind::PowerOff);
-        assert_eq!(sets, [[kill].into(), [power_off].into(), [kill, power_off].into()].into());
+        assert_eq!(sets, [[kill].into(), [kill, FaultKind::Loss].into()].into());
         assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
-        assert!((0..30).all(|seed| drawn("loss,kill", seed).kinds().contains(&kill)));
+        assert!((0..30).all(|seed| drawn("all", seed).kinds().contains(&FaultKind::Membership)));
         let injected: Vec<_> =
             check(&drawn("power-off", 1)).coverage.iter().map(|fault| fault.kind).collect();
         assert_eq!(injected, [power_off]);

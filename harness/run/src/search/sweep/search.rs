@@ -35,7 +35,7 @@ impl Experience {
     /// Adds what was learned to a plan. Returns whether the budget has time for its run.
     pub fn prepare(&self, plan: &mut Plan, budget: TimeBudget) -> bool {
         match &mut plan.nemesis {
-            Nemesis::Random(random) if random.closed_loop => {
+            Nemesis::Random(random) if random.closed_loop().is_some() => {
                 random.learned.add(&self.learned);
                 budget.fits_run(self.overhead)
             }
@@ -88,6 +88,6 @@ mod tests {
         assert!(!experience.prepare(&mut plan.clone(), TimeBudget::start(overhead)));
         assert!(experience.prepare(&mut plan, TimeBudget::start(overhead * 2)));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
-        assert_eq!(stored.nemesis.closed_loop().unwrap().learned, learned);
+        assert_eq!(stored.nemesis.random().unwrap().learned, learned);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use rashomon_core::{Disruption, Fault, FaultKind, NodeId, Target};
 
 use super::*;
-use crate::plan::{DEFAULT_KINDS, Nemesis, PlanFile, Random, RecordedFault};
+use crate::plan::{DEFAULT_KINDS, Nemesis, PlanFile, Random, RecordedFault, Timed};
 use crate::progress::NoObserver;
 use crate::schedule;
 use crate::search::sweep::plan_of;
@@ -19,11 +19,10 @@ fn flags(bug: &str) -> PlanFile {
         bugs: vec![bug.to_owned()],
         time_limit: Some(Duration::from_secs(4)),
         rate: Some(100),
-        nemesis: Some(Nemesis::Random(Random {
-            kinds: DEFAULT_KINDS.to_vec(),
-            interval: Some(Duration::from_millis(400)),
-            ..Random::default()
-        })),
+        nemesis: Some(Nemesis::Random(Random::timed(
+            DEFAULT_KINDS.to_vec(),
+            Timed::every(Duration::from_millis(400)),
+        ))),
         ..PlanFile::default()
     }
 }
@@ -59,7 +58,7 @@ fn a_run_repeated_from_its_schedule_is_the_same_run() {
 #[test]
 fn a_schedule_repeats_membership_changes_after_the_time_limit() {
     let kinds = vec![FaultKind::Membership, FaultKind::Partition];
-    let random = Random { kinds, interval: Some(Duration::from_millis(200)), ..Random::default() };
+    let random = Random::timed(kinds, Timed::every(Duration::from_millis(200)));
     let nemesis = Some(Nemesis::Random(random));
     let flags = PlanFile { nemesis, nodes: Some(5), failover: Some(false), ..flags("local-read") };
     for seed in 0..10 {

@@ -9,7 +9,7 @@ use super::backlog::ClientState;
 use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
-use crate::nemesis::ClosedLoop;
+use crate::nemesis::{ClosedLoop, Observation};
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
@@ -47,7 +47,7 @@ impl Interpreter<'_> {
                 run.run_clients(POLL, &mut ())?;
             }
             if !run.faults.has_none_left() {
-                run.faults.scheduler.pass_checkpoint(run.world.now());
+                run.faults.scheduler.observe(run.world.now(), Observation::Recovered);
                 run.pace_trials(run.now().since(start));
             }
             Ok(())

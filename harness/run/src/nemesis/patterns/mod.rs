@@ -1,5 +1,8 @@
 //! The steps of each trial: short lists of faults, and of things to wait for.
 
+mod rare;
+mod storm;
+
 use std::time::Duration;
 
 use rand::RngExt;
@@ -8,55 +11,19 @@ use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
 
 use super::bag::Bag;
 use super::choices::Choices;
-use super::crashes::Moment;
+use super::crashes::CrashSearch;
+use super::step::{Step, pause};
 use super::trials::Trial;
 use super::{REACTION, up_to};
-use crate::plan::{Random, SLOW_BEFORE_POWER_OFF};
+use crate::plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
 /// The shortest long outage.
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
 /// The length of [`Trial::Quiet`].
 pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
-/// The number of faults of a dense trial, and the mean time between them in milliseconds.
-const DENSE: (usize, u64) = (20, 500);
-
-/// A part of a trial. When a trial ends, all its faults are healed.
-#[derive(Clone, Debug)]
-pub(super) enum Step {
-    /// `source` is the node of the last event or fault.
-    Inject(Fault),
-    /// Injects a fault that lasts as long as the trial.
-    Background(Fault),
-    /// Heals the oldest fault that is not in the background.
-    Heal,
-    HealAll,
-    /// Heals the latest fault after this time, while the trial goes on.
-    HealAfter(Duration),
-    Sleep(Duration),
-    /// Sleeps for this percentage of the system's usual time to react.
-    Linger(u32),
-    /// Waits until the system has reacted to the active faults.
-    React {
-        /// Whether the trial is repeated with a longer timeout if the system does not react.
-        may_repeat: bool,
-    },
-    /// Waits for an event of the kind that has triggered the fewest faults.
-    Event,
-    /// Waits until all nodes are ready and writes succeed.
-    Recover,
-    /// Waits until the system has passed its recovery check.
-    Checkpoint,
-    /// Leaves the system alone for a moment.
-    Rest,
-    /// Restarts the nodes whose disks have failed.
-    Repair,
-    /// Chooses a crash, and the points that it waits for.
-    Arm(Moment),
-    /// Waits for one of those points, and injects the crash.
-    Point(Moment),
-    /// Injects the faults of a round at their message points, and waits until the last has ended.
-    Round,
-}
+const REACT: Step = Step::React { may_repeat: false };
+/// The longest wait of a mixed pattern for an event.
+const EVENT_LIMIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Pattern {
@@ -70,13 +37,10 @@ pub(super) enum Pattern {
     Escalation,
     /// Each new leader fails while its predecessor recovers.
     Chase,
-    /// Many faults that do not wait for the system.
-    Dense,
 }
 
 impl Pattern {
-    /// The patterns that wait for the system.
-    pub(super) const CLOSED: [Pattern; 5] =
+    pub(super) const ALL: [Pattern; 5] =
         [Pattern::Hold, Pattern::Burst, Pattern::DuringRecovery, Pattern::Escalation, Pattern::Chase];
 }
 
@@ -90,6 +54,9 @@ pub(super) struct Patterns {
     cuts: Bag<FaultKind>,
     /// The kinds under which nodes go on working.
     others: Bag<FaultKind>,
+    /// The outage kinds of a storm.
+    pub(super) storm_kinds: Vec<FaultKind>,
+    max_down: MaxDown,
     no_slow_disk: bool,
 }
 
@@ -103,13 +70,21 @@ impl Patterns {
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
             cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
+            storm_kinds: storm::kinds(&plan.kinds),
+            max_down: plan.max_down,
             no_slow_disk: plan.no_slow_disk,
             others: bag(|kind| !kind.is_outage() && !kind.is_connection()),
         }
     }
 
     /// The steps of a trial, up to its healing.
-    pub(super) fn steps(&mut self, trial: &Trial, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Step> {
+    pub(super) fn steps(
+        &mut self,
+        trial: &Trial,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Vec<Step> {
         // A caller notices an outage only when its own timeouts have expired.
         let wait = |rng: &mut Rng| Step::Linger(rng.random_range(100..=200));
         let steps = match trial {
@@ -132,12 +107,22 @@ impl Patterns {
                 vec![Step::Inject(Fault::Partition { shape }), Step::Linger(200)]
             }
             Trial::Long(kind, role) => {
-                vec![
-                    self.at(*kind, Target::Role(role.clone()), rng),
-                    Step::Sleep(LONG_OUTAGE),
-                    pause(5000, rng),
-                ]
+                let outage = match self.max_down {
+                    MaxDown::All => self.at(*kind, Target::Role(role.clone()), rng),
+                    MaxDown::Minority => self.at_member(*kind, role, cluster, rng),
+                };
+                vec![outage, Step::Sleep(LONG_OUTAGE), pause(5000, rng)]
             }
+            Trial::Shape(shape) => {
+                vec![Step::Inject(Fault::Partition { shape: shape.clone() }), REACT, Step::Linger(100)]
+            }
+            Trial::Minority(kind) => vec![self.at(*kind, Target::Minority, rng), REACT, linger(rng)],
+            Trial::CutThenKill => rare::cut_then_kill(),
+            Trial::CrashDuring(state) => return self.crash_during(*state, cluster, crashes, rng),
+            Trial::FailoverDuring { fault, action } => self.failover_during(*fault, *action, cluster, rng),
+            Trial::RestartAfter(action) => self.restart_after(*action, cluster, rng),
+            Trial::Storm => self.storm(rng),
+            Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
             Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
             Trial::Round(_) => vec![Step::Round],
             Trial::Mixed(pattern) => self.mixed(*pattern, rng),
@@ -181,19 +166,18 @@ impl Patterns {
             steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
         }
         let Some(kind) = outage else { return steps };
-        let react = || Step::React { may_repeat: false };
         match pattern {
-            Pattern::Hold => steps.extend([self.any(kind, rng), react(), linger(rng)]),
+            Pattern::Hold => steps.extend([self.any(kind, rng), REACT, linger(rng)]),
             Pattern::Burst => {
                 for _ in 0..3 {
                     steps.extend(self.after_event(kind, rng));
                 }
             }
             Pattern::DuringRecovery => {
-                steps.extend([self.any(kind, rng), react(), linger(rng), Step::Heal]);
-                steps.push(if rng.random_bool(0.5) { Step::Event } else { pause(200, rng) });
+                steps.extend([self.any(kind, rng), REACT, linger(rng), Step::Heal]);
+                steps.push(if rng.random_bool(0.5) { Step::Event(EVENT_LIMIT) } else { pause(200, rng) });
                 let second = self.outages.draw(rng).unwrap_or(kind);
-                steps.extend([self.at_leader(second, rng), react(), linger(rng)]);
+                steps.extend([self.at_leader(second, rng), REACT, linger(rng)]);
             }
             Pattern::Escalation => {
                 let (cut, crash) =
@@ -203,28 +187,15 @@ impl Patterns {
                 steps.extend((cut == FaultKind::Pause).then_some(Step::Heal));
                 steps.extend([Step::Inject(self.choices.fault(crash, rng).at(Target::Source)), linger(rng)]);
                 steps.extend((cut != FaultKind::Pause).then_some(Step::Heal));
-                steps.extend([react(), linger(rng)]);
+                steps.extend([REACT, linger(rng)]);
             }
             Pattern::Chase => {
-                steps.extend([self.at_leader(kind, rng), react()]);
+                steps.extend([self.at_leader(kind, rng), REACT]);
                 for _ in 0..2 {
                     let next = self.outages.draw(rng).unwrap_or(kind);
-                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, react()]);
+                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, REACT]);
                 }
                 steps.push(linger(rng));
-            }
-            Pattern::Dense => {
-                // Each fault lasts until the next begins, or for one more turn.
-                let (faults, mean) = DENSE;
-                let mut is_overlapping = false;
-                for _ in 0..faults {
-                    let next = self.outages.draw(rng).filter(|next| !next.is_operational()).unwrap_or(kind);
-                    let gap = Duration::from_millis(rng.random_range(mean / 2..=mean * 3 / 2));
-                    steps.extend([self.any(next, rng), Step::Sleep(gap)]);
-                    steps.extend(is_overlapping.then_some(Step::Heal));
-                    is_overlapping = rng.random_ratio(1, 3);
-                    steps.extend((!is_overlapping).then_some(Step::Heal));
-                }
             }
         }
         steps
@@ -272,13 +243,15 @@ impl Patterns {
         let fault = self.choices.fault(kind, rng);
         let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
         let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
-        [Step::Event, Step::Sleep(delay), Step::Inject(fault), pause(300, rng), Step::Heal, pause(300, rng)]
+        [
+            Step::Event(EVENT_LIMIT),
+            Step::Sleep(delay),
+            Step::Inject(fault),
+            pause(300, rng),
+            Step::Heal,
+            pause(300, rng),
+        ]
     }
-}
-
-/// A sleep of up to `millis` milliseconds.
-pub(super) fn pause(millis: u64, rng: &mut Rng) -> Step {
-    Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
 }
 
 /// Short enough for blocked requests to be answered afterwards, or long enough for leases to expire.

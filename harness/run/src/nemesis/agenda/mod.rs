@@ -1,0 +1,405 @@
+//! Decides which trial comes next, and when a run has had enough.
+//!
+//! A queue has the trials that the run must have. After those, the least tried trial comes first. One table
+//! counts the trials of all runs of a search.
+
+mod order;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rashomon_core::{Cluster, FaultKind, Rng, Roles, Time};
+
+use super::crashes::CrashSearch;
+use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
+use super::rounds::{LONG_ROUND, Round, SHORT_ROUND};
+use super::step::{Deadlines, Step};
+use super::trials::{self, BASIC, Trial, round_name};
+use crate::plan::{DEFAULT_KINDS, LoopOptions, MaxDown, Random};
+
+/// The time reserved for each fault kind that has not had its trial, if the run is long enough. The time of a
+/// checkpoint is added.
+const RESERVE: Duration = Duration::from_secs(4);
+/// How often a kind that has not taken effect gets another trial.
+const RETRIES: usize = 2;
+/// After this time, a run of a cluster leaves its other trials to the next run, which has another workload.
+const CLUSTER_RUN: Duration = Duration::from_secs(90);
+/// The trial that ends a run.
+const LAST: Trial = Trial::Round(FaultKind::Blackhole);
+
+/// A trial with all that the executor needs.
+pub(super) struct Prepared {
+    pub(super) trial: Trial,
+    pub(super) steps: Vec<Step>,
+    pub(super) round: Option<Round>,
+}
+
+#[derive(Debug)]
+pub(super) struct Agenda {
+    kinds: Vec<FaultKind>,
+    max_down: MaxDown,
+    options: LoopOptions,
+    time_limit: Duration,
+    /// When the budget of the command ends the faults. [`Time::MAX`] without a budget.
+    budget_end: Time,
+    /// Whether no other run can use the rest of that budget.
+    is_last_run: bool,
+    patterns: Patterns,
+    /// Whether this is a search of a replicated system.
+    is_cluster: bool,
+    /// Each role that needs another, with that role.
+    calls: BTreeSet<(String, String)>,
+    /// The trials of single targets, and those of rare states.
+    ordinary: Vec<Trial>,
+    rare: Vec<Trial>,
+    /// The kinds that have rounds.
+    rounds: Vec<FaultKind>,
+    /// The trials that this run must still have, and the number of others that must follow them.
+    queue: Vec<Trial>,
+    further: u32,
+    /// The kinds that have had no trial in this run.
+    pending: Vec<FaultKind>,
+    /// The extra trials that are left for kinds that take no effect.
+    retries: Vec<FaultKind>,
+    /// The latest trial, except for those of crash points.
+    last: Option<Trial>,
+    /// How often each trial took place, in this run and in the earlier runs of its search.
+    tries: BTreeMap<String, u32>,
+    /// How long each checkpoint has taken, in ascending order.
+    checkpoint_times: Vec<Duration>,
+}
+
+impl Agenda {
+    pub(super) fn new(
+        plan: &Random,
+        options: &LoopOptions,
+        roles: &Roles,
+        time_limit: Duration,
+        rng: &mut Rng,
+    ) -> Agenda {
+        let mut agenda = Agenda {
+            kinds: plan.kinds.clone(),
+            max_down: plan.max_down,
+            options: options.clone(),
+            time_limit,
+            budget_end: Time::MAX,
+            is_last_run: false,
+            patterns: Patterns::new(plan),
+            is_cluster: false,
+            calls: BTreeSet::new(),
+            ordinary: trials::ordinary(plan, roles, rng),
+            rare: Vec::new(),
+            rounds: plan.round_kinds(),
+            queue: Vec::new(),
+            further: 0,
+            pending: plan.kinds.clone(),
+            retries: plan.kinds.repeat(RETRIES),
+            last: None,
+            tries: plan.learned.trials.clone(),
+            checkpoint_times: Vec::new(),
+        };
+        if !options.only.is_empty() {
+            agenda.ordinary.retain(|trial| options.only.contains(&trial.to_string()));
+            agenda.rounds.retain(|kind| options.only.contains(&round_name(*kind)));
+            agenda.options.at_least = Some(Duration::ZERO);
+        }
+        agenda.queue_ordinary(roles.iter().map(|(_, nodes)| nodes.len()).sum());
+        agenda
+    }
+
+    pub(super) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
+        self.budget_end = deadline;
+        self.is_last_run = is_last_run;
+    }
+
+    /// The names of the trials in the queue, and of the round that ends the run.
+    pub(super) fn remaining(&self) -> Vec<String> {
+        let last = self.pending.contains(&FaultKind::Blackhole).then_some(LAST);
+        self.queue.iter().chain(&last).map(Trial::to_string).collect()
+    }
+
+    pub(super) fn observe_calls(&mut self, calls: &BTreeSet<(String, String)>) {
+        self.calls.extend(calls.iter().cloned());
+    }
+
+    pub(super) fn observe_checkpoint(&mut self, took: Duration) {
+        self.checkpoint_times.push(took);
+        self.checkpoint_times.sort();
+    }
+
+    /// Gives another trial to a kind that has not taken effect.
+    pub(super) fn retry(&mut self, kind: FaultKind, crashes: &CrashSearch) {
+        if !self.plans(kind)
+            && (!kind.is_connection() || !crashes.messages.is_empty())
+            && let Some(turn) = self.retries.iter().position(|other| *other == kind)
+        {
+            self.retries.swap_remove(turn);
+            self.queue_least_tried(kind);
+        }
+    }
+
+    /// Queues the latest trial again, for a longer wait. The other trials of a cluster need the time of a
+    /// failover, so they wait if there was none yet.
+    pub(super) fn repeat_last(&mut self, has_failed_over: bool) {
+        let trial = self.last.clone().filter(|trial| !self.queue.contains(trial));
+        if self.is_cluster && !has_failed_over {
+            self.insert_behind(Trial::is_basic, trial);
+        } else {
+            self.queue.extend(trial);
+        }
+    }
+
+    /// The limits of the trial that has just begun.
+    pub(super) fn deadlines(&self) -> Deadlines {
+        let before_end = |time| Time::ZERO + self.left(Time::ZERO).saturating_sub(time);
+        let owed = self.owed().len() as u32;
+        Deadlines {
+            hurry_at: (owed > 0).then(|| before_end(self.reserve() * (owed + 1))),
+            // A time limit must have room for every kind. A budget drops kinds, and keeps the faults long.
+            shortest_wait: if self.end() == self.budget_end { self.reserve() } else { self.reserve() / 6 },
+            budget_end: self.budget_end,
+            last_repair: before_end(self.reserve() / 2),
+        }
+    }
+
+    /// Begins the next trial. `None` if the run is over.
+    pub(super) fn next(
+        &mut self,
+        now: Time,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Option<Prepared> {
+        if self.last.is_none() && self.options.search && self.options.only.is_empty() {
+            self.queue_search(cluster);
+        }
+        let (trial, round) = loop {
+            let trial = self.choose(now, cluster, crashes, rng)?;
+            let Trial::Round(kind) = trial else { break (trial, None) };
+            if let Some(round) = self.round(kind, now, cluster.roles, crashes, rng) {
+                break (trial, Some(round));
+            }
+        };
+        self.tries.insert(trial.to_string(), self.count(&trial).saturating_add(1));
+        self.pending.retain(|kind| !gives_turn(&trial, *kind, &self.patterns));
+        let mut steps = self.patterns.steps(&trial, cluster, crashes, rng);
+        steps.extend([Step::HealAll, Step::Recover]);
+        if trial != Trial::CrashPoints {
+            self.last = Some(trial.clone());
+            if !crashes.replaces_mixed_trials(cluster.nodes.len()) {
+                steps.push(Step::Rest);
+            }
+        }
+        steps.push(Step::Checkpoint);
+        Some(Prepared { trial, steps, round })
+    }
+
+    fn choose(
+        &mut self,
+        now: Time,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Option<Trial> {
+        let left = self.left(now);
+        let owed = self.owed();
+        let spare = left.saturating_sub(self.reserve() * (owed.len() as u32 + 2));
+        // One long wait must not crowd out the other trials, or the rounds.
+        let longest = spare.min(self.left(Time::ZERO) / 3);
+        self.queue.retain(|trial| trial.least_time() <= longest);
+        if self.is_cluster
+            && !self.is_last_run
+            && self.options.at_least.is_some()
+            && now >= Time::ZERO + CLUSTER_RUN
+        {
+            self.leave_rest_to_next_run();
+        }
+        let is_enough = self.further == 0
+            && !self.is_last_run
+            && self.options.at_least.is_some_and(|time| now >= Time::ZERO + time);
+        let is_late = left < self.reserve() * 2 + self.round_length(cluster.roles);
+        let is_over = is_late || is_enough && self.queue.is_empty();
+        if self.last == Some(LAST) && owed.is_empty() && !self.queue.contains(&LAST) && is_over {
+            return None;
+        }
+        if owed == [FaultKind::Blackhole] && is_over {
+            self.queue.retain(|trial| *trial != LAST);
+            return Some(LAST);
+        }
+        let nodes = cluster.nodes.len();
+        // A cluster's queue may fill the run, so crash points do not wait for its end.
+        if self.count(&Trial::CrashPoints) < self.count(&Trial::Storm)
+            && !spare.is_zero()
+            && crashes.is_due(now, nodes)
+        {
+            return Some(Trial::CrashPoints);
+        }
+        if !self.queue.is_empty() {
+            // If time is short, the kinds without a trial come first.
+            let is_urgent = |trial: &Trial| {
+                spare.is_zero() && owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+            };
+            let position = self.queue.iter().position(is_urgent).unwrap_or(0);
+            return Some(self.queue.remove(position));
+        }
+        if is_enough {
+            return None;
+        }
+        if crashes.is_due(now, nodes) {
+            self.further = self.further.saturating_sub(crashes.replaces_mixed_trials(nodes).into());
+            return Some(Trial::CrashPoints);
+        }
+        self.further = self.further.saturating_sub(1);
+        if self.is_cluster && self.last != Some(Trial::Storm) {
+            return Some(Trial::Storm);
+        }
+        let round = self.further_round(!crashes.messages.is_empty(), rng);
+        Some(round.unwrap_or_else(|| self.further_trial(left, cluster.roles, rng)))
+    }
+
+    /// The least tried round, if it is the turn of rounds. Most bugs between services need one.
+    fn further_round(&self, has_messages: bool, rng: &mut Rng) -> Option<Trial> {
+        let is_due = self.kinds.iter().all(|kind| kind.is_connection())
+            || has_messages
+                && self.is_long()
+                && rng.random_ratio(1, if self.calls.is_empty() { 6 } else { 3 });
+        if !is_due {
+            return None;
+        }
+        let rounds = self.rounds.iter().copied().map(Trial::Round);
+        // Stalls have many lengths and outcomes, so they get twice as many rounds.
+        let rank = |trial: &Trial| {
+            self.count(trial).saturating_mul(if trial.kind() == Some(FaultKind::Stall) { 1 } else { 2 })
+        };
+        rounds.filter(|round| *round != LAST || self.kinds.len() == 1).min_by_key(rank)
+    }
+
+    /// A trial for the time that is left after the queue.
+    fn further_trial(&self, left: Duration, roles: &Roles, rng: &mut Rng) -> Trial {
+        let has_time = self.is_long() && left > LONG_OUTAGE * 3 / 2;
+        if has_time && let Some(trial) = self.long_outages().find(|trial| self.count(trial) == 0) {
+            return trial;
+        }
+        let mut pool = self.rare.clone();
+        // A storm has the moves of all mixed patterns.
+        if !self.is_cluster {
+            pool.extend(Pattern::ALL.map(Trial::Mixed));
+        }
+        let has_peers = roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1);
+        if self.is_cluster || self.options.search && has_peers && !self.patterns.storm_kinds.is_empty() {
+            pool.push(Trial::Storm);
+        }
+        if rng.random_ratio(1, 4) {
+            // A crash of all nodes and the kinds that are no outage also occur in mixed trials.
+            let mut own = self.ordinary.clone();
+            own.retain(|trial| matches!(trial, Trial::Alone(_, Some(_)) | Trial::Together(_, Some(_))));
+            if self.kinds.contains(&FaultKind::Partition) {
+                own.extend(self.calls.iter().map(|(from, to)| Trial::Link(from.clone(), to.clone())));
+            }
+            if !own.is_empty() {
+                pool = own;
+            }
+        }
+        pool.shuffle(rng);
+        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has storms or mixed trials")
+    }
+
+    /// A round that begins now. `None` if it would have no fault.
+    fn round(
+        &self,
+        kind: FaultKind,
+        now: Time,
+        roles: &Roles,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Option<Round> {
+        let length = self.round_length(roles);
+        let end = if self.owed() == [kind] { now + length } else { self.deadlines().end(now, length) };
+        let mut round = Round::new(kind, end, crashes, roles);
+        if round.is_empty() && !kind.is_connection() {
+            return None;
+        }
+        if self.options.search && self.count(&Trial::Round(kind)) > 0 {
+            round.draw_length(self.left(now) / 4, rng);
+        }
+        // Services may restart slowly, and each of their calls can have a bug of its own.
+        if self.options.search && !self.calls.is_empty() {
+            round.first_pass = end.max(self.deadlines().end(now, length * 5));
+        }
+        Some(round)
+    }
+
+    fn round_length(&self, roles: &Roles) -> Duration {
+        let is_long = self.options.search && roles.iter().count() > 1;
+        if is_long { LONG_ROUND } else { SHORT_ROUND }.min(self.time_limit / 4)
+    }
+
+    /// A long outage of each role that another one needs.
+    fn long_outages(&self) -> impl Iterator<Item = Trial> {
+        let kind = BASIC.iter().find(|kind| self.kinds.contains(kind));
+        self.calls.iter().filter_map(move |(_, callee)| Some(Trial::Long(*kind?, callee.clone())))
+    }
+
+    fn queue_least_tried(&mut self, kind: FaultKind) {
+        let own = self.ordinary.iter().filter(|trial| trial.kind() == Some(kind));
+        if let Some(trial) = own.min_by_key(|trial| self.count(trial)) {
+            self.queue.push(trial.clone());
+        } else if kind.is_connection() && !self.pending.contains(&kind) {
+            self.queue.push(Trial::Round(kind));
+        }
+    }
+
+    /// Whether a trial of this kind is in the queue.
+    fn plans(&self, kind: FaultKind) -> bool {
+        self.queue.iter().any(|trial| trial.kind() == Some(kind))
+    }
+
+    fn count(&self, trial: &Trial) -> u32 {
+        self.tries.get(&trial.to_string()).copied().unwrap_or(0)
+    }
+
+    /// The kinds for whose first trials the run keeps time. At the end of its budget, a search prefers its early
+    /// trials to the unusual kinds that the seed has drawn.
+    fn owed(&self) -> Vec<FaultKind> {
+        let mut kinds = self.pending.clone();
+        if self.options.search && self.end() == self.budget_end {
+            kinds.retain(|kind| DEFAULT_KINDS.contains(kind) || kind.is_connection());
+        }
+        kinds
+    }
+
+    /// Whether the last trial has taken place, and the budget had no room for some kinds before it.
+    pub(super) fn has_dropped_kinds(&self) -> bool {
+        self.last == Some(LAST) && self.owed().len() < self.pending.len()
+    }
+
+    /// Whether the run has time for more than the trials that it must have.
+    fn is_long(&self) -> bool {
+        self.options.search || self.options.at_least.is_none()
+    }
+
+    /// When the time limit or the budget ends the faults.
+    fn end(&self) -> Time {
+        self.budget_end.min(Time::ZERO + self.time_limit)
+    }
+
+    fn left(&self, now: Time) -> Duration {
+        self.end().since(now)
+    }
+
+    /// The time that a trial is likely to need, but at most an equal share of the run for each kind.
+    fn reserve(&self) -> Duration {
+        let median = self.checkpoint_times.get(self.checkpoint_times.len() / 2).copied().unwrap_or_default();
+        (RESERVE + median).min(self.time_limit / (self.kinds.len() as u32 + 1))
+    }
+}
+
+/// Whether a trial counts as the turn of a kind of fault.
+fn gives_turn(trial: &Trial, kind: FaultKind, patterns: &Patterns) -> bool {
+    trial.kind().or(trial.action()) == Some(kind)
+        || *trial == Trial::Storm && patterns.storm_kinds.contains(&kind)
+}

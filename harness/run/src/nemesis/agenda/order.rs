@@ -1,0 +1,159 @@
+//! The trials that a run must have, in their order.
+//!
+//! Ordinary trouble comes first: each service alone is killed, cut off, paused and stopped. Rounds at
+//! message points and power failures follow. A search adds rare states and long waits, and leaves out what
+//! its earlier runs have had.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{Cluster, FaultKind};
+
+use super::{Agenda, LAST, gives_turn};
+use crate::nemesis::states::RareState;
+use crate::nemesis::trials::{self, Trial};
+
+/// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
+/// node has few other trials, and gets twice as many.
+const POWER_FAILURES: usize = 4;
+/// The number of trials that a run of a search has after its queue. In a cluster, every other one is a storm.
+const FURTHER_TRIALS: u32 = 3;
+const FURTHER_CLUSTER_TRIALS: u32 = 5;
+
+impl Agenda {
+    /// Queues the trials that are known before the run.
+    pub(super) fn queue_ordinary(&mut self, nodes: usize) {
+        let mut wanted = self.ordinary.clone();
+        let mut power = wanted.clone();
+        power.retain(|trial| trial.kind() == Some(FaultKind::PowerOff));
+        let failures = POWER_FAILURES * if nodes == 1 { 2 } else { 1 };
+        for _ in 1..failures.div_ceil(power.len().max(1)) {
+            wanted.extend_from_slice(&power);
+        }
+        self.queue = self.untried(&wanted);
+        for kind in self.kinds.clone() {
+            if !self.plans(kind) {
+                self.queue_least_tried(kind);
+            }
+        }
+        // A later restart would repair a hang that only the final check can see, so `blackhole` ends the run.
+        // It also comes early if findings have ended the earlier runs before it.
+        let mut rounds: Vec<Trial> = self.rounds.iter().copied().map(Trial::Round).collect();
+        rounds.sort_by_key(|round| self.count(round));
+        let is_overdue = rounds.get(1).is_some_and(|round| self.count(round) > 0);
+        rounds.retain(|round| *round != LAST || is_overdue && self.count(round) == 0);
+        self.insert_behind(Trial::is_basic, rounds);
+    }
+
+    /// Adds the trials of a search. They depend on the calls and the leader that the first checkpoint has seen.
+    pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
+        let nodes = cluster.roles.fault_targets().len();
+        let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
+        self.is_cluster = nodes > 1 && is_replicated && !self.patterns.storm_kinds.is_empty();
+        self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
+        self.queue_long_outage();
+        if self.is_cluster {
+            self.queue_cluster(nodes);
+        }
+        self.queue_quiet_minute();
+        self.queue_actions(nodes);
+    }
+
+    /// Drops the storms and the trials of a cluster, unless a kind of fault needs them for its turn.
+    pub(super) fn leave_rest_to_next_run(&mut self) {
+        self.further = 0;
+        self.queue.retain(|trial| {
+            let can_wait = matches!(
+                trial,
+                Trial::Storm | Trial::Shape(_) | Trial::Minority(_) | Trial::CrashDuring(RareState::CatchUp)
+            );
+            !can_wait || self.pending.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+        });
+    }
+
+    /// Leaves out as many turns of each trial as it has had.
+    fn untried(&self, wanted: &[Trial]) -> Vec<Trial> {
+        let is_due = |(position, trial): &(usize, &Trial)| {
+            wanted[..*position].iter().filter(|other| other == trial).count() >= self.count(trial) as usize
+        };
+        wanted.iter().enumerate().filter(is_due).map(|(_, trial)| trial.clone()).collect()
+    }
+
+    /// Inserts trials behind those at the front of the queue that must come first.
+    pub(super) fn insert_behind(
+        &mut self,
+        is_first: fn(&Trial) -> bool,
+        trials: impl IntoIterator<Item = Trial>,
+    ) {
+        let position = self.queue.iter().take_while(|trial| is_first(trial)).count();
+        self.queue.splice(position..position, trials);
+    }
+
+    fn queue_long_outage(&mut self) {
+        let first: Vec<Trial> = self.long_outages().take(1).collect();
+        self.insert_behind(
+            |trial| trial.is_basic() || matches!(trial, Trial::Round(_)),
+            self.untried(&first),
+        );
+    }
+
+    /// The quiet minute follows the first trials of the services that others call. A restart repairs a
+    /// caller, so callers have their trials before the services that they call, or after the quiet minute.
+    fn queue_quiet_minute(&mut self) {
+        if self.count(&Trial::Quiet) > 0 {
+            return;
+        }
+        let callers = |trial: &Trial| match trial {
+            Trial::Alone(_, Some(role)) if trial.is_basic() => count_callers(&self.calls, role),
+            _ => 0,
+        };
+        let mut first: Vec<Trial> = self.queue.extract_if(.., |trial| callers(trial) > 0).collect();
+        if !first.is_empty() {
+            first.sort_by_key(callers);
+            first.push(Trial::Quiet);
+            self.queue.splice(..0, first);
+        }
+    }
+
+    fn queue_cluster(&mut self, nodes: usize) {
+        // Storms repeat their kinds often enough.
+        for trial in std::mem::take(&mut self.queue) {
+            let is_repeated = self.count(&trial) > 0 || self.queue.contains(&trial);
+            let is_in_storms = trial.kind().is_some_and(|kind| self.patterns.storm_kinds.contains(&kind));
+            if !(is_repeated && is_in_storms) {
+                self.queue.push(trial);
+            }
+        }
+        let own = trials::of_cluster(&self.kinds, nodes, self.max_down);
+        let mut early = self.untried(&own).chunks(2).collect::<Vec<_>>().join(&Trial::Storm);
+        early.push(Trial::Storm);
+        // The basic trials measure the times that pace a storm.
+        self.insert_behind(Trial::is_basic, early);
+        self.rare.extend(own.into_iter().filter(|trial| trial.kind().is_none()));
+    }
+
+    /// Each run has the crashes during actions, since only some workloads may show their damage.
+    fn queue_actions(&mut self, nodes: usize) {
+        let mut own = trials::of_actions(&self.kinds, nodes);
+        self.queue.retain(|trial| !own.contains(trial));
+        // Only the first upgrade of a run changes the nodes, so the runs of a search take turns with its trials.
+        let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
+        let upgrade = upgrades.min_by_key(|trial| self.count(trial));
+        self.rare.extend(own.iter().filter(|trial| trial.kind().is_none()).cloned());
+        own.retain(|trial| {
+            self.count(trial) == 0
+                || matches!(trial, Trial::Alone(..) | Trial::CrashDuring(RareState::Action(_)))
+        });
+        own.extend(upgrade);
+        self.queue.splice(..0, own);
+    }
+}
+
+/// The number of roles that need a role, directly or through others.
+fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
+    let mut found = BTreeSet::from([role]);
+    while let Some((caller, _)) = calls.iter().find(|(from, to)| found.contains(to) && !found.contains(from))
+    {
+        found.insert(caller);
+    }
+    found.len() - 1
+}

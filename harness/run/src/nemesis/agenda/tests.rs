@@ -1,0 +1,145 @@
+use rashomon_core::FaultKind::{Clock, Kill, Membership, Partition, Pause, PowerOff, RollingUpgrade};
+use rashomon_core::{NodeId, RoleInfo, Seed};
+
+use super::*;
+
+/// The runs of a test or a search, in which a short trial takes three seconds.
+struct Runs {
+    plan: Random,
+    nodes: Vec<NodeId>,
+    roles: Roles,
+    budget_end: Time,
+    calls: BTreeSet<(String, String)>,
+}
+
+impl Runs {
+    fn new(search: bool, kinds: &[FaultKind], roles: &[RoleInfo], nodes: u16) -> Runs {
+        let options = LoopOptions { search, at_least: Some(LONG_OUTAGE), ..LoopOptions::default() };
+        let nodes = NodeId::first(nodes);
+        let roles = Roles::assign(roles, &nodes).unwrap();
+        Runs {
+            plan: Random::in_closed_loop(kinds.to_vec(), options),
+            nodes,
+            roles,
+            budget_end: Time::MAX,
+            calls: BTreeSet::new(),
+        }
+    }
+
+    /// An app, two workers that call it, and a spared store.
+    fn of_services(search: bool) -> Runs {
+        let one = |name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") };
+        let roles = [one("app"), RoleInfo { faults: false, ..one("store") }, RoleInfo::new("worker", "")];
+        let calls = [("worker".into(), "app".into())].into();
+        Runs { calls, ..Runs::new(search, &[Kill, PowerOff, Pause, Clock], &roles, 4) }
+    }
+
+    /// The names of the trials of one more run, with this time limit.
+    fn run(&mut self, seconds: u64) -> Vec<String> {
+        let Runs { plan, nodes, roles, budget_end, calls } = self;
+        let rng = &mut Seed(1).rng();
+        let limit = Duration::from_secs(seconds);
+        let mut agenda = Agenda::new(plan, plan.closed_loop().unwrap(), roles, limit, rng);
+        agenda.observe_calls(calls);
+        agenda.set_deadline(*budget_end, false);
+        let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let mut now = Time::ZERO;
+        let mut names = Vec::new();
+        while now < Time::ZERO + limit
+            && let Some(next) = agenda.next(now, &cluster, &CrashSearch::new(plan), rng)
+        {
+            let length =
+                if next.trial == Trial::Storm { Duration::from_secs(20) } else { next.trial.least_time() };
+            now = now + length + Duration::from_secs(3);
+            names.push(next.trial.to_string());
+        }
+        plan.learned.trials = agenda.tries;
+        names
+    }
+}
+
+fn count(names: &[String], part: &str) -> usize {
+    names.iter().filter(|name| name.contains(part)).count()
+}
+
+#[test]
+fn a_test_has_the_ordinary_trials_of_each_service() {
+    let mut names = Runs::of_services(false).run(300);
+    names[..2].sort();
+    names[2..4].sort();
+    let expected =
+        ["kill app", "kill worker", "pause app", "pause worker", "kill all of worker", "power-off all"];
+    assert_eq!(names[..6], expected);
+    assert_eq!(["power-off", "store", "long", "quiet"].map(|part| count(&names, part)), [6, 0, 0, 0]);
+}
+
+#[test]
+fn a_search_has_one_quiet_minute_before_it_restarts_the_callers_and_one_long_outage() {
+    let mut search = Runs::of_services(true);
+    let expected = ["kill app", "pause app", "quiet minute", "kill worker", "pause worker", "long kill app"];
+    assert_eq!(search.run(300)[..6], expected);
+    let second = search.run(300);
+    assert_eq!(["long", "quiet"].map(|part| count(&second, part)), [0, 0]);
+    assert_eq!(["kill", "pause", "power-off", "clock"].map(|part| count(&second[..4], part)), [1; 4]);
+}
+
+#[test]
+fn a_long_trial_is_left_out_if_it_does_not_fit() {
+    for (seconds, expected) in [(170, [0, 1]), (40, [0, 0])] {
+        let names = Runs::of_services(true).run(seconds);
+        assert_eq!(["quiet", "long"].map(|part| count(&names, part)), expected, "{names:?}");
+    }
+}
+
+#[test]
+fn a_budget_drops_unusual_kinds_before_the_long_outage_and_the_last_round() {
+    let mut search = Runs::of_services(true);
+    search.plan.kinds.extend(FaultKind::builtin().filter(|kind| kind.changes_messages()));
+    search.plan.kinds.push(FaultKind::Blackhole);
+    search.budget_end = Duration::from_secs(90).into();
+    let names = search.run(300);
+    assert_eq!(count(&names, "long kill"), 1, "{names:?}");
+    assert!(search.plan.kinds.iter().any(|kind| count(&names, kind.name()) == 0), "{names:?}");
+    assert_eq!(names.last().unwrap(), "blackhole at messages");
+}
+
+#[test]
+fn a_short_run_has_each_kind_before_it_has_each_service() {
+    let names = Runs::of_services(false).run(12);
+    let kinds: Vec<&str> = names.iter().filter_map(|name| name.split(' ').next()).collect();
+    assert_eq!(kinds, ["kill", "pause", "power-off", "clock"]);
+}
+
+#[test]
+fn a_cluster_has_its_rare_states_in_the_first_runs_and_then_mostly_storms() {
+    let mut search = Runs::new(true, &[Partition, Kill, Pause, PowerOff], &[RoleInfo::PEER], 5);
+    let mut first = search.run(300);
+    assert_eq!(count(&first, "majority-ring"), 0, "the first run leaves time for another workload");
+    first.extend(search.run(300));
+    for part in
+        ["then kill", "power-off minority", "catch-up", "one-way", "bridge", "majority-ring", "halves"]
+    {
+        assert!(count(&first, part) > 0, "{part} in {first:?}");
+    }
+    assert_eq!(count(&first, "power-off all"), 1);
+    let third = search.run(300);
+    assert!(count(&third, "storm") * 2 >= third.len(), "{third:?}");
+}
+
+#[test]
+fn the_trials_of_an_action_come_first() {
+    let mut names = Runs::new(true, &[Partition, Kill, Membership], &[RoleInfo::PEER], 3).run(300);
+    names.dedup();
+    let expected = ["", "kill leader during ", "crash during ", "restart after ", "partition leader during "];
+    assert_eq!(names[..5], expected.map(|start| format!("{start}membership")));
+}
+
+#[test]
+fn each_run_has_another_trial_of_its_only_upgrade() {
+    let mut search = Runs::new(true, &[Kill, RollingUpgrade], &[RoleInfo::PEER], 3);
+    for start in ["", "kill leader during ", "crash during ", "restart after "] {
+        let mut names = search.run(300);
+        names.retain(|name| name.contains("upgrade"));
+        assert_eq!(names, [format!("{start}rolling-upgrade")]);
+    }
+}

@@ -1,0 +1,71 @@
+//! A storm: many outages in a row, with one recovery check at the end.
+//!
+//! Most bugs of replication need several faults, each while the system still deals with the last. A timer
+//! would be too slow for one system, and leave another no time to take writes. So the waits follow the
+//! system. `cargo xtask nemeses` measures the effect of a change here.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_core::{FaultKind, Rng, Target};
+
+use super::Patterns;
+use crate::nemesis::bag::Bag;
+use crate::nemesis::step::Step;
+use crate::plan::MaxDown;
+
+/// A storm begins no further fault after this time, once each kind has had its turn.
+const LENGTH: Duration = Duration::from_secs(20);
+const MAX_FAULTS: usize = 100;
+/// The longest wait for an event.
+const EVENT_LIMIT: Duration = Duration::from_millis(300);
+
+/// The outages that begin and end at once, or else all outages.
+pub(super) fn kinds(all: &[FaultKind]) -> Vec<FaultKind> {
+    let outages = all.iter().copied().filter(|kind| kind.is_outage());
+    let (slow, quick): (Vec<_>, Vec<_>) = outages.partition(|kind| kind.is_operational());
+    if quick.is_empty() { slow } else { quick }
+}
+
+impl Patterns {
+    pub(super) fn storm(&mut self, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if rng.random_bool(0.5)
+            && let Some(other) = self.others.draw(rng)
+            && !(other.is_operational() || other.is_disk_error() || other.is_action())
+        {
+            steps.push(Step::Background(self.choices.fault(other, rng)));
+        }
+        let mut kinds = Bag::new(self.storm_kinds.clone());
+        let may_overlap = self.max_down == MaxDown::All;
+        let mut is_overlapping = false;
+        for number in 1..=MAX_FAULTS {
+            let Some(kind) = kinds.draw(rng) else { break };
+            match rng.random_range(0..4) {
+                0 => steps.extend([Step::Event(EVENT_LIMIT), self.at(kind, Target::Source, rng)]),
+                1 => steps.push(self.at_leader(kind, rng)),
+                _ => steps.push(self.any(kind, rng)),
+            }
+            // The nodes of the last fault come back to a cluster that has just lost others.
+            if is_overlapping {
+                steps.push(Step::Heal);
+            }
+            if rng.random_ratio(1, 3) {
+                steps.push(Step::Failover);
+            }
+            steps.push(Step::PartOfFailover(rng.random_range(2..=40)));
+            is_overlapping = may_overlap && rng.random_bool(0.5);
+            if !is_overlapping {
+                steps.push(Step::Heal);
+                if !may_overlap || rng.random_ratio(1, 3) {
+                    steps.push(Step::Serve);
+                }
+                steps.push(Step::PartOfFailover(rng.random_range(0..=20)));
+            }
+            if number >= self.storm_kinds.len() {
+                steps.push(Step::EndAfter(LENGTH));
+            }
+        }
+        steps
+    }
+}

@@ -1,0 +1,95 @@
+//! Rare states, and the crash points that only they reach.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use rashomon_core::{FaultKind, Point};
+
+/// A state that a trial causes, to inject a fault inside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RareState {
+    /// An [action](FaultKind::is_action) is in progress.
+    Action(FaultKind),
+    /// A follower fetches the many writes that it has missed.
+    CatchUp,
+}
+
+impl fmt::Display for RareState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RareState::Action(kind) => write!(f, "{kind}"),
+            RareState::CatchUp => f.write_str("catch-up"),
+        }
+    }
+}
+
+/// What the points of a trial are due to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Origin {
+    #[default]
+    Ordinary,
+    Rare(RareState),
+    /// The trial has an action and other faults.
+    Unclear,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RarePoints {
+    /// By the name of each state, its points that no ordinary trial of this run has passed.
+    pub(crate) by_state: BTreeMap<String, BTreeSet<Point>>,
+    pub(super) origin: Origin,
+    ordinary: BTreeSet<Point>,
+    /// How often all nodes had passed each point before this trial.
+    counts: BTreeMap<Point, u64>,
+}
+
+impl RarePoints {
+    pub(super) fn new(by_state: BTreeMap<String, BTreeSet<Point>>) -> RarePoints {
+        RarePoints { by_state, ..RarePoints::default() }
+    }
+
+    /// Learns how often each node has passed each point, at the end of a trial.
+    pub(super) fn observe(&mut self, counts: &[(Point, u64)]) {
+        let mut sums = BTreeMap::<Point, u64>::new();
+        for (point, count) in counts.iter().filter(|(point, _)| point.file().is_some()) {
+            *sums.entry(point.clone()).or_default() += count;
+        }
+        let passed = sums.keys().filter(|point| sums.get(point) > self.counts.get(point)).cloned();
+        match self.origin {
+            Origin::Ordinary => self.ordinary.extend(passed),
+            Origin::Rare(state) => self.by_state.entry(state.to_string()).or_default().extend(passed),
+            Origin::Unclear => {}
+        }
+        self.by_state.values_mut().for_each(|points| points.retain(|point| !self.ordinary.contains(point)));
+        self.counts = sums;
+    }
+
+    pub(super) fn is_of(&self, state: RareState, point: &Point) -> bool {
+        self.by_state.get(&state.to_string()).is_some_and(|points| points.contains(point))
+    }
+
+    pub(super) fn contains(&self, point: &Point) -> bool {
+        self.by_state.values().any(|points| points.contains(point))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_point_is_rare_until_an_ordinary_trial_passes_it() {
+        let points: [Point; 3] = ["write log", "rename snapshot", "unlink log"]
+            .map(|name| serde_json::from_value(serde_json::json!({"operation": name})).unwrap());
+        let mut rare = RarePoints::default();
+        let mut trial = |origin, counts: &[u64]| {
+            rare.origin = origin;
+            rare.observe(&points.iter().cloned().zip(counts.iter().copied()).collect::<Vec<_>>());
+            points.each_ref().map(|point| rare.is_of(RareState::CatchUp, point))
+        };
+        assert_eq!(trial(Origin::Ordinary, &[10]), [false; 3]);
+        assert_eq!(trial(Origin::Rare(RareState::CatchUp), &[20, 1, 1]), [false, true, true]);
+        assert_eq!(trial(Origin::Unclear, &[30, 2, 2]), [false, true, true]);
+        assert_eq!(trial(Origin::Ordinary, &[40, 2, 3]), [false, true, false]);
+    }
+}

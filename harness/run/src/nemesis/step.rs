@@ -1,0 +1,96 @@
+//! The steps that trials consist of, and the limits of their waits.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_core::{Fault, FaultKind, Rng, Time};
+
+use super::crashes::Moment;
+
+/// A part of a trial. When a trial ends, all its faults are healed.
+#[derive(Clone, Debug)]
+pub(super) enum Step {
+    /// `source` is the node of the last event or fault.
+    Inject(Fault),
+    /// Injects a fault that lasts as long as the trial.
+    Background(Fault),
+    /// Heals the oldest fault that is not in the background.
+    Heal,
+    HealAll,
+    /// Heals the latest fault after this time, while the trial goes on.
+    HealAfter(Duration),
+    Sleep(Duration),
+    /// Sleeps for this percentage of the system's usual time to react.
+    Linger(u32),
+    /// Sleeps for this percentage of the observed time of a failover.
+    PartOfFailover(u32),
+    /// Sleeps for this percentage of the observed time of a start.
+    PartOfStart(u32),
+    /// Waits until so many writes were acknowledged.
+    Writes {
+        count: u32,
+        limit: Duration,
+    },
+    /// Skips the remaining faults if the trial has lasted this long.
+    EndAfter(Duration),
+    /// Waits until the system has reacted to the active faults.
+    React {
+        /// Whether the trial is repeated with a longer timeout if the system does not react.
+        may_repeat: bool,
+    },
+    /// Like `React`, but waits only twice as long as a quick failover takes.
+    Failover,
+    /// Waits for an event of the kind that has triggered the fewest faults, at most this long.
+    Event(Duration),
+    /// Waits until all nodes are ready and writes succeed.
+    Recover,
+    /// Like `Recover`, but waits only as long as a start and a failover usually take.
+    Serve,
+    /// Waits until the system has passed its recovery check.
+    Checkpoint,
+    /// Leaves the system alone for a moment.
+    Rest,
+    /// Restarts the nodes whose disks have failed.
+    Repair,
+    /// Chooses a crash, and the points that it waits for.
+    Arm(Moment),
+    /// Waits for one of those points as long as `Serve` would. They stay armed if none comes.
+    Watch,
+    /// Waits for one of those points, and injects the crash.
+    Point(Moment),
+    /// Injects the faults of a round at their message points, and waits until the last has ended.
+    Round,
+}
+
+impl Step {
+    /// The kind of fault that the step injects.
+    pub(super) fn kind(&self) -> Option<FaultKind> {
+        if let Step::Inject(fault) | Step::Background(fault) = self { Some(fault.kind()) } else { None }
+    }
+}
+
+/// A sleep of up to `millis` milliseconds.
+pub(super) fn pause(millis: u64, rng: &mut Rng) -> Step {
+    Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
+}
+
+/// The times that keep a trial from taking the turns of others.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Deadlines {
+    /// Waits end at this time, if some kind of fault still needs its first trial.
+    pub(super) hurry_at: Option<Time>,
+    /// No wait is cut to less than this.
+    pub(super) shortest_wait: Duration,
+    /// The latest time to restart the nodes whose disks have failed.
+    pub(super) last_repair: Time,
+    /// No fault begins after this time, and all waits end.
+    pub(super) budget_end: Time,
+}
+
+impl Deadlines {
+    /// When a wait of this length ends.
+    pub(super) fn end(&self, start: Time, length: Duration) -> Time {
+        let latest = self.hurry_at.map_or(Time::MAX, |time| time.max(start + self.shortest_wait));
+        (start + length).min(latest).min(self.budget_end)
+    }
+}
