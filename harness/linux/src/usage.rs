@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use procfs_core::FromRead;
 use procfs_core::process::{Io, Schedstat, Stat, Status};
+use procfs_core::{FromRead, Meminfo};
 
 use crate::tree;
 
@@ -36,6 +36,23 @@ pub fn cpu_time(pid: i32) -> Option<u64> {
 /// The bytes that a process and its children that have ended have written.
 pub fn written_bytes(pid: i32) -> Option<u64> {
     Some(Io::from_file(format!("/proc/{pid}/io")).ok()?.wchar)
+}
+
+/// The time for which the CPUs of the machine have been idle, added up.
+pub fn idle_time() -> Option<Duration> {
+    let text = std::fs::read_to_string("/proc/stat").ok()?;
+    // The first line has the name `cpu`, and then the ticks of user, nice, system, idle and more.
+    let ticks: u64 = text.split_whitespace().nth(4)?.parse().ok()?;
+    Some(Duration::from_millis(ticks * (TICK / 1_000_000)))
+}
+
+/// The memory that new processes can get, in bytes. In a container, its limit counts too.
+pub fn available_memory() -> Option<u64> {
+    let read = |name| {
+        std::fs::read_to_string(format!("/sys/fs/cgroup/memory.{name}")).ok()?.trim().parse::<u64>().ok()
+    };
+    let of_container = read("max").zip(read("current")).map(|(max, current)| max.saturating_sub(current));
+    Some(Meminfo::from_file("/proc/meminfo").ok()?.mem_available?.min(of_container.unwrap_or(u64::MAX)))
 }
 
 /// The peak of the resident memory of a process, in bytes.

@@ -91,12 +91,12 @@ fn check_order(calls: &[Call<'_>], names: &[&str], anomalies: &mut Anomalies) {
         report(two[0], two[1]);
     }
     let sequential = writes.iter().filter(|(_, call)| call.asked.mode == "sequential");
-    let mut named: Vec<(&str, &Call<'_>)> =
+    let mut sequence: Vec<(&str, &Call<'_>)> =
         sequential.filter_map(|(_, call)| Some((call.answer.as_ref()?.path.as_deref()?, *call))).collect();
     // Only names with the same prefix can be compared. The sort is stable, so they stay in order.
-    named.sort_by_key(|(_, call)| &call.asked.path);
+    sequence.sort_by_key(|(_, call)| &call.asked.path);
     for two in
-        named.windows(2).filter(|two| two[0].1.asked.path == two[1].1.asked.path && two[0].0 >= two[1].0)
+        sequence.windows(2).filter(|two| two[0].1.asked.path == two[1].1.asked.path && two[0].0 >= two[1].0)
     {
         let [(one, before), (two, after)] = [two[0], two[1]];
         anomalies.report("repeated-name", [before.pair, after.pair], || {

@@ -1,15 +1,16 @@
 //! `rashomon explore`: a sweep of real processes, for as long as a budget lasts.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
-use rashomon_core::FaultKind;
-use rashomon_results::{Case, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
+use rashomon_core::{Cause, FaultKind};
+use rashomon_results::{Case, Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::plan::Environment;
-use rashomon_run::search::sweep::{Experience, describe, not_run};
-use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, TimeBudget};
+use rashomon_run::search::sweep::{Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run};
+use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, TimeBudget};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
@@ -18,6 +19,9 @@ use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{Highlights, conclude_suite, print, print_paragraph, seed_name, swept_case};
+
+/// How often a search asks whether the machine has room for another cluster.
+const POLL: Duration = Duration::from_millis(50);
 
 /// Search for bugs in real processes: each seed draws its workload, load and faults.
 ///
@@ -45,9 +49,9 @@ pub(crate) struct ExploreArguments {
     /// Ignore the `[[known]]` entries of the system file.
     #[arg(long)]
     pub(crate) no_known: bool,
-    /// Runs at a time. Each has processes of its own, and they compete for the cores.
-    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) jobs: u16,
+    /// Clusters at a time [default: as many as the CPUs and the memory allow].
+    #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: Option<u16>,
     /// Run one of N equal parts of the seeds, such as 2/4.
     #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
@@ -59,7 +63,11 @@ struct Exploration<'a> {
     arguments: &'a ExploreArguments,
     driver: Driver,
     bar: ProgressBar,
-    experience: Mutex<Experience>,
+    experience: Experience,
+    /// `None` if the number of clusters is fixed.
+    capacity: Option<Mutex<Capacity>>,
+    /// Whether the search has its result, and has interrupted its other runs.
+    is_over: AtomicBool,
 }
 
 #[derive(Default)]
@@ -80,35 +88,58 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
     let first = request.drawn_with_default_workload(start)?;
-    let mut driver =
-        Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(arguments.jobs.into());
+    let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
+    let is_adaptive = arguments.jobs.is_none() && !is_limited && can_overlap(&first);
+    let jobs = if is_adaptive { MAX_CLUSTERS } else { arguments.jobs.unwrap_or(1).into() };
+    let mut driver = Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(jobs);
     driver.shared.use_known = !arguments.no_known;
     driver.shared.budget = time;
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
-    let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let limits = if is_limited { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
     progress::list_roles(&first);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
-    let search = Exploration { arguments, driver, bar, experience: Mutex::default() };
+    let search = Exploration {
+        arguments,
+        driver,
+        bar,
+        experience: Experience::default(),
+        capacity: is_adaptive.then(Mutex::default),
+        is_over: AtomicBool::new(false),
+    };
     let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();
     let plans = positions.map_while(|(count, position)| {
         let seed = start.wrapping_add(position);
-        let mut plan = if position == 0 { Ok(first.clone()) } else { request.drawn(seed) };
-        let fits = plan.as_mut().map_or(true, |plan| search.experience().prepare(plan, time));
-        (fits || count == 0).then_some((seed, plan))
+        let plan = if position == 0 { Ok(first.clone()) } else { request.drawn(seed) };
+        if count > 0 && !search.await_turn(plan.as_ref().unwrap_or(&first)) {
+            return None;
+        }
+        let begun = plan.map(|mut plan| (search.experience.begin(&mut plan), plan));
+        Some(begun.map_err(|error| format!("seed {seed}: {error}")))
     });
     let mut results = Results::default();
-    let execute = |(seed, plan): (u64, Result<Plan, _>)| (seed, plan.map(|plan| search.run(plan)));
-    search.driver.for_each(plans.fuse(), execute, |(seed, run)| {
+    let execute = |begun: Result<(SearchRun, Plan), String>| {
+        begun.map(|(link, plan)| (search.run(&plan, &link), link, plan))
+    };
+    search.driver.for_each(plans.fuse(), execute, |run| {
         match run {
-            Ok((plan, outcome)) => search.record(&plan, outcome, &mut results),
-            Err(error) => results.error = Some((Exit::Usage, format!("seed {seed}: {error}"))),
+            Ok((outcome, link, plan)) => search.record(&plan, link, outcome, &mut results),
+            Err(text) => {
+                results.error = Some((Exit::Usage, text));
+                search.stop();
+            }
         }
-        stop_if(results.error.is_some() || results.highlights.example.is_some() && !arguments.keep_going)
+        stop_if(search.is_over.load(Ordering::Relaxed))
     });
     search.bar.finish_and_clear();
     Ok(search.conclude(results, space(&request, &first), &first, &budget))
+}
+
+/// Whether several clusters of this plan may run at once without `--jobs`. Limits on time need a quiet
+/// machine, and a test suite on the host usually writes files of its project.
+fn can_overlap(plan: &Plan) -> bool {
+    let tests = plan.system.kind.program().and_then(|program| program.tests.as_ref());
+    plan.measure.is_none() && tests.is_none_or(|suite| suite.role.is_some())
 }
 
 /// The workloads and faults that a long search would draw.
@@ -123,31 +154,64 @@ fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
 }
 
 impl Exploration<'_> {
-    fn experience(&self) -> MutexGuard<'_, Experience> {
-        self.experience.lock().expect("no thread panics while it holds the lock")
+    fn capacity(&self) -> Option<MutexGuard<'_, Capacity>> {
+        Some(self.capacity.as_ref()?.lock().expect("no thread panics while it holds the lock"))
+    }
+
+    /// Waits until the machine has room for a run. Returns false if the search ends first.
+    fn await_turn(&self, plan: &Plan) -> bool {
+        loop {
+            let running = self.experience.running();
+            let fits = self.experience.fits(plan, self.driver.shared.budget);
+            if self.driver.is_interrupted() || !fits && running == 0 {
+                return false;
+            }
+            let has_room = self.capacity().is_none_or(|mut capacity| {
+                capacity.measure(self.experience.testing());
+                running < capacity.limit()
+            });
+            if fits && has_room {
+                return true;
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+
+    fn stop(&self) {
+        self.is_over.store(true, Ordering::Relaxed);
+        self.driver.interrupted.store(true, Ordering::Relaxed);
     }
 
     fn log(&self, plan: &Plan, text: &str) {
         self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.driver.elapsed().as_secs(), plan.seed));
     }
 
-    /// Runs a plan, and learns from the run.
-    fn run(&self, plan: Plan) -> (Plan, Result<FinishedRun, RunError>) {
+    fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
         // The workload depends on the position of the run in its search.
         let mut flags = self.arguments.plan.clone();
         flags.fields.workload = Some(plan.workload.clone());
-        self.log(&plan, &describe(&plan));
-        let command = plan::command("explore", &plan, &flags) + " --seeds 1";
-        let name = (self.driver.jobs() > 1).then(|| seed_name(plan.seed.0));
-        let outcome =
-            self.driver.run(&plan, &command, &mut progress::TrialLines::new(&self.bar, name.as_deref()));
-        if let Ok(run) = &outcome {
-            self.experience().add(run, self.driver.shared.budget);
-        }
-        (plan, outcome)
+        self.log(plan, &describe(plan));
+        let command = plan::command("explore", plan, &flags) + " --seeds 1";
+        let name = link.has_overlapped().then(|| seed_name(plan.seed.0));
+        let observer = &mut progress::TrialLines::new(&self.bar, name.as_deref());
+        let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
+        rashomon_run::live(plan, &settings, observer, &self.driver.interrupted)
     }
 
-    fn record(&self, plan: &Plan, outcome: Result<FinishedRun, RunError>, results: &mut Results) {
+    /// Adds a run to the results. The next run may begin as soon as `link` has ended.
+    fn record(
+        &self,
+        plan: &Plan,
+        link: SearchRun,
+        outcome: Result<FinishedRun, RunError>,
+        results: &mut Results,
+    ) {
+        let budget = self.driver.shared.budget;
+        let has_overlapped = link.has_overlapped() && self.capacity.is_some();
+        if self.is_left_out(plan, outcome.as_ref(), has_overlapped) {
+            link.end(None, budget);
+            return;
+        }
         let verdict = results.add(plan, outcome.as_ref(), self.driver.is_interrupted());
         let text = match verdict.status {
             // The summary at the end may leave this run out.
@@ -155,13 +219,59 @@ impl Exploration<'_> {
             other => other.to_string(),
         };
         self.log(plan, &text);
-        if let Ok(run) = outcome {
+        if verdict.problems.iter().any(|problem| problem.cause == Cause::Starved)
+            && let Some(mut capacity) = self.capacity()
+        {
+            let half = capacity.limit() / 2;
+            capacity.restrict(half);
+        }
+        let is_invalid = verdict.status == Status::Invalid;
+        if results.error.is_some() || is_invalid && !self.arguments.keep_going {
+            self.stop();
+        }
+        link.end(outcome.as_ref().ok(), budget);
+        if let Ok(mut run) = outcome {
+            let program = plan.system.kind.program();
+            if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {
+                let text = "several clusters ran at once; if they share files outside {dir}, use --jobs 1";
+                run.verdict.notes.push(Note::new(NoteKind::Overlap, text.to_owned()));
+            }
             if self.arguments.output.prints_each_run() {
                 print(&run);
             }
             results.highlights.add(run);
         }
         self.bar.inc(1);
+    }
+
+    /// Whether a run has no result only because the search has run others beside it.
+    fn is_left_out(
+        &self,
+        plan: &Plan,
+        outcome: Result<&FinishedRun, &RunError>,
+        has_overlapped: bool,
+    ) -> bool {
+        let is_over = self.is_over.load(Ordering::Relaxed);
+        match outcome {
+            Ok(FinishedRun { verdict, .. }) => {
+                is_over && verdict.ended == Ended::Interrupted && verdict.status != Status::Invalid
+            }
+            Err(_) if is_over => true,
+            // Two clusters may need the same socket or lock file.
+            Err(error)
+                if has_overlapped
+                    && error.is_usage()
+                    && let Some(mut capacity) = self.capacity() =>
+            {
+                capacity.restrict(1);
+                self.log(
+                    plan,
+                    &format!("it fails beside another cluster, so one runs at a time from now on: {error}"),
+                );
+                true
+            }
+            Err(_) => false,
+        }
     }
 
     fn conclude(&self, results: Results, space: SearchSpace, first: &Plan, budget: &str) -> Exit {
@@ -173,9 +283,14 @@ impl Exploration<'_> {
         }
         cases.sort_by_key(|case| case.info.seed);
         let mut problems: Vec<String> = error.into_iter().map(|(_, text)| text).collect();
-        problems.extend(
-            self.driver.is_interrupted().then(|| "interrupted before the end of the budget".to_owned()),
-        );
+        if self.driver.is_interrupted() && !self.is_over.load(Ordering::Relaxed) {
+            problems.push("interrupted before the end of the budget".to_owned());
+        }
+        if let Some(run) = &highlights.example
+            && let Err(error) = run.folder.make_latest()
+        {
+            problems.push(error.to_string());
+        }
         let seeds = seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
         // Shards are merged by their command, and each may have chosen another first seed.
         let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
@@ -185,7 +300,7 @@ impl Exploration<'_> {
         let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
         let mut suite = Suite::new(name, info, count, cases, problems).with_spaces(vec![space]);
         suite.shard = shard.part();
-        suite.notes = self.experience().overrun().into_iter().chain(highlights.notes).collect();
+        suite.notes = self.experience.overrun().into_iter().chain(highlights.notes).collect();
         let exit = conclude_suite(&suite, highlights.example.as_ref(), output);
         if output.json {
             return exit.max(failed);

@@ -310,7 +310,10 @@ fn perform(
     );
     let entries = settings.known(source.plan());
     let interpreter = source.with_clients(interpreter).with_monitor(monitor).with_known(entries);
-    let (mut record, failure) = interpreter.with_budget(settings.budget).run_with(shell.as_mut());
+    let (mut record, failure) = interpreter
+        .with_budget(settings.budget)
+        .with_search(settings.search.clone())
+        .run_with(shell.as_mut());
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if let Some(Shell { script, .. }) = shell {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use rashomon_results::RunFolder;
 use rashomon_system_file::KnownEntry;
 
+use crate::search::sweep::SearchRun;
 use crate::verdict::MAX_MATCHED;
 use crate::verdict::check::Limits;
 use crate::{Plan, TimeBudget};
@@ -37,6 +38,8 @@ pub struct Settings {
     pub selects_trials: bool,
     /// The time that the whole command may take.
     pub budget: TimeBudget,
+    /// The search that the run belongs to, if any.
+    pub search: Option<SearchRun>,
 }
 
 impl Settings {

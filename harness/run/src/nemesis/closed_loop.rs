@@ -13,7 +13,7 @@ use rashomon_core::{Breakpoint, Cluster, FaultId, Rng, Roles, Time};
 use super::agenda::{Agenda, Prepared};
 use super::executor::Executor;
 use super::trials::Trial;
-use super::{CrashSearch, FaultCommand, Observation, Reached, Strategy};
+use super::{CrashSearch, FaultCommand, Learned, Observation, Reached, Strategy};
 use crate::plan::{LoopOptions, Random};
 
 /// The initial timeouts of a closed loop.
@@ -86,6 +86,16 @@ impl ClosedLoop {
         &self.executor.reached
     }
 
+    /// The observations of this run so far. Of its points, only the misses are counted.
+    pub(crate) fn learned(&self) -> Learned {
+        let crashes = &self.executor.crashes;
+        Learned {
+            points: crashes.misses.clone(),
+            rare_points: crashes.rare.by_state.clone(),
+            ..self.reached().learned.clone()
+        }
+    }
+
     pub(super) fn crash_search(&mut self) -> &mut CrashSearch {
         &mut self.executor.crashes
     }
@@ -123,6 +133,10 @@ impl Strategy for ClosedLoop {
                 if executor.needs_longer_wait() {
                     agenda.repeat_last(executor.has_failed_over());
                 }
+            }
+            Observation::Search(all) => {
+                agenda.observe_tries(&all.trials);
+                executor.crashes.known.clone_from(&all.points);
             }
             Observation::Sync(..) => {}
         }

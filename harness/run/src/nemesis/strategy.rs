@@ -9,7 +9,7 @@ use rashomon_core::{
     AnyProbe, Breakpoint, Cluster, FaultId, FaultKind, NodeId, Point, Rng, SyncBegins, Time,
 };
 
-use super::{FaultCommand, Write};
+use super::{FaultCommand, Learned, Write};
 use crate::plan::ProbeMatch;
 
 /// Something that has happened in a run. A nemesis ignores what it does not need.
@@ -35,6 +35,8 @@ pub enum Observation<'a> {
     Progress(Time),
     /// The system has passed the recovery check at a checkpoint.
     Recovered,
+    /// All runs of the search, including this one, have observed this so far.
+    Search(&'a Learned),
 }
 
 /// What a run had instead of the triggers that its plan waited for.

@@ -67,6 +67,8 @@ pub enum NoteKind {
     Repeated,
     /// A search took longer than its budget.
     Budget,
+    /// A search ran other clusters beside one with a violation.
+    Overlap,
 }
 
 impl NoteKind {
@@ -79,6 +81,7 @@ impl NoteKind {
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog
             | NoteKind::SkippedLines
+            | NoteKind::Overlap
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.
             NoteKind::Scope

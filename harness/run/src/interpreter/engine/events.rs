@@ -73,6 +73,7 @@ impl Interpreter<'_> {
         }
         if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
             self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+            self.share_coverage();
         }
         if self.faults.scheduler.closed_loop().is_some() {
             self.inform_closed_loop(now);

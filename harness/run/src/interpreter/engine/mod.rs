@@ -37,6 +37,7 @@ use crate::TimeBudget;
 use crate::nemesis::{FaultScheduler, Timeouts};
 use crate::plan::Plan;
 use crate::progress::Observer;
+use crate::search::sweep::SearchRun;
 
 /// Runs one plan.
 pub struct Interpreter<'a> {
@@ -59,6 +60,7 @@ pub struct Interpreter<'a> {
     outages: Outages,
     absence: absence::Absence,
     pacing: pacing::Pacing,
+    search: Option<SearchRun>,
     suite: suite::Suite,
     observation: ExternalView,
     events: SeenEvents,
@@ -121,6 +123,7 @@ impl<'a> Interpreter<'a> {
             outages: Outages::default(),
             absence: absence::Absence::default(),
             pacing: pacing::Pacing::default(),
+            search: None,
             suite: suite::Suite::default(),
             observation: ExternalView::new(plan),
             events: SeenEvents::default(),
@@ -149,6 +152,12 @@ impl<'a> Interpreter<'a> {
     pub(crate) fn with_budget(mut self, budget: TimeBudget) -> Interpreter<'a> {
         self.pacing.budget = budget;
         self.pacing.first_start = self.world.now().since(Time::ZERO);
+        self
+    }
+
+    /// Shares the coverage of this run with the other runs of its search.
+    pub(crate) fn with_search(mut self, search: Option<SearchRun>) -> Interpreter<'a> {
+        self.search = search;
         self
     }
 

@@ -28,6 +28,8 @@ pub(super) struct Pacing {
     checks: Vec<Duration>,
     /// The time that was reserved after the latest trial.
     reserved: Duration,
+    /// The part of it that even the shortest run needs.
+    pub(super) shortest_end: Duration,
     /// The requests that were answered without a fault, and the reads among them.
     requests: BusyTime,
     reads: BusyTime,
@@ -110,6 +112,7 @@ impl Interpreter<'_> {
         let elapsed = now.since(self.record().totals.first_ok.unwrap_or_default());
         let reserve = self.reserve(elapsed);
         self.pacing.reserved = reserve.after(elapsed);
+        self.pacing.shortest_end = reserve.fixed;
         let time = reserve.time_for_trials(elapsed, left);
         let start = self.record().totals.start;
         let has_effect = self.record().faults.iter().any(|fault| fault.took_effect && fault.from >= start);

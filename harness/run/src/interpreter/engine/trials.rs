@@ -3,6 +3,7 @@
 use rashomon_core::Time;
 
 use super::Interpreter;
+use crate::nemesis::Observation;
 use crate::progress::Event;
 use crate::verdict::trials::TrialSpan;
 
@@ -10,6 +11,7 @@ impl Interpreter<'_> {
     /// Records the trial that a closed loop has just begun, if any.
     pub(super) fn record_new_trial(&mut self, now: Time) {
         let Some(trial) = self.faults.scheduler.take_new_trial() else { return };
+        self.share_coverage();
         if self.plan.system.kind.is_program() {
             self.end_trial(false);
             let span = TrialSpan {
@@ -20,6 +22,21 @@ impl Interpreter<'_> {
                 has_passed: false,
             };
             self.reporter.record.trials.push(span);
+        }
+    }
+
+    /// Exchanges the counts of trials and points with the other runs of a search. A run does that before it
+    /// chooses a trial and right afterwards, so that no other run chooses the same.
+    pub(super) fn share_coverage(&mut self) {
+        let (Some(search), Some(closed)) = (&self.search, self.faults.scheduler.closed_loop()) else {
+            return;
+        };
+        let record = &self.reporter.record;
+        let mut own = closed.learned();
+        own.points.add(&record.points);
+        let overhead = record.totals.start.since(Time::ZERO) + self.pacing.shortest_end;
+        if let Some(all) = search.exchange(own, overhead) {
+            self.faults.scheduler.observe(self.world.now(), Observation::Search(&all));
         }
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use rashomon_core::{Cluster, FaultKind, Rng, Roles, Time};
+use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
 
 use super::crashes::CrashSearch;
 use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
@@ -126,6 +126,29 @@ impl Agenda {
         self.calls.extend(calls.iter().cloned());
     }
 
+    /// Takes the counts of the whole search, and drops the trials of single services that another run has
+    /// begun meanwhile. Each kind keeps a turn, and the quiet minute keeps the trials whose damage it waits
+    /// for.
+    pub(super) fn observe_tries(&mut self, tries: &BTreeMap<String, u32>) {
+        let first = self.queue.iter().position(|trial| *trial == Trial::Quiet).unwrap_or(0);
+        for position in (first..self.queue.len()).rev() {
+            let trial = &self.queue[position];
+            let (Trial::Alone(kind, Some(_)) | Trial::Together(kind, Some(_)) | Trial::Long(kind, _)) = trial
+            else {
+                continue;
+            };
+            let turns = self.queue.iter().filter(|other| other.kind() == Some(*kind)).count();
+            let is_taken = tries.get(&trial.to_string()).is_some_and(|count| *count > self.count(trial));
+            if is_taken && (turns > 1 || !self.pending.contains(kind)) {
+                self.queue.remove(position);
+            }
+        }
+        for (name, count) in tries {
+            let own = self.tries.entry(name.clone()).or_default();
+            *own = (*own).max(*count);
+        }
+    }
+
     pub(super) fn observe_checkpoint(&mut self, took: Duration) {
         self.checkpoint_times.push(took);
         self.checkpoint_times.sort();
@@ -237,6 +260,17 @@ impl Agenda {
             && crashes.is_due(now, nodes)
         {
             return Some(Trial::CrashPoints);
+        }
+        // If this may be the only trial, it must hit a service that clients use.
+        let serves = |trial: &Trial| {
+            let Trial::Alone(_, Some(name)) = trial else { return false };
+            cluster.roles.iter().any(|(role, _)| role.name == *name && role.serves != Serves::Nothing)
+        };
+        if self.last.is_none()
+            && spare.is_zero()
+            && let Some(position) = self.queue.iter().position(serves)
+        {
+            return Some(self.queue.remove(position));
         }
         if !self.queue.is_empty() {
             // If time is short, the kinds without a trial come first.

@@ -44,7 +44,8 @@ impl Agenda {
         self.insert_behind(Trial::is_basic, rounds);
     }
 
-    /// Adds the trials of a search. They depend on the calls and the leader that the first checkpoint has seen.
+    /// Adds the trials of a search. They depend on the calls and the leader that the first checkpoint has
+    /// seen.
     pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
@@ -135,7 +136,8 @@ impl Agenda {
     fn queue_actions(&mut self, nodes: usize) {
         let mut own = trials::of_actions(&self.kinds, nodes);
         self.queue.retain(|trial| !own.contains(trial));
-        // Only the first upgrade of a run changes the nodes, so the runs of a search take turns with its trials.
+        // Only the first upgrade of a run changes the nodes, so the runs of a search take turns with its
+        // trials.
         let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
         let upgrade = upgrades.min_by_key(|trial| self.count(trial));
         self.rare.extend(own.iter().filter(|trial| trial.kind().is_none()).cloned());

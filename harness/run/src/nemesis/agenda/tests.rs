@@ -143,3 +143,11 @@ fn each_run_has_another_trial_of_its_only_upgrade() {
         assert_eq!(names, [format!("{start}rolling-upgrade")]);
     }
 }
+
+#[test]
+fn a_trial_that_another_run_has_begun_is_dropped_unless_its_kind_needs_it() {
+    let Runs { plan, roles, .. } = Runs::of_services(true);
+    let mut agenda = Agenda::new(&plan, plan.closed_loop().unwrap(), &roles, LONG_OUTAGE, &mut Seed(1).rng());
+    agenda.observe_tries(&["kill app", "pause app", "pause worker"].map(|name| (name.to_owned(), 1)).into());
+    assert_eq!(["kill app", "kill worker", "pause"].map(|part| count(&agenda.remaining(), part)), [0, 1, 1]);
+}

@@ -4,6 +4,7 @@
 //! (Groce et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden
 //! as long as there are always both.
 
+mod capacity;
 mod draw;
 mod extremes;
 mod observed;
@@ -25,11 +26,12 @@ use crate::execute::{in_memory, info};
 use crate::plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use crate::side_by_side;
 use crate::verdict::check::Limits;
+pub use capacity::{Capacity, MAX_CLUSTERS};
 pub use draw::{describe, draw};
 pub(crate) use extremes::with_extremes;
 pub(crate) use observed::draw_kinds;
 pub(crate) use profile::{Feature, Profile};
-pub use search::Experience;
+pub use search::{Experience, SearchRun};
 
 /// A seed whose run is not valid, although its faults took effect.
 #[derive(Clone, Debug)]

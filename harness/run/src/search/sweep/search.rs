@@ -1,5 +1,7 @@
-//! The state that a search of real processes carries from one run to the next.
+//! The state that the runs of a search of real processes share.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rashomon_core::Time;
@@ -9,44 +11,120 @@ use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
 use crate::nemesis::Learned;
 use crate::{FinishedRun, Nemesis, Plan, TimeBudget};
 
-/// What the finished runs of a search have shown.
+/// What the runs of a search have shown. Its clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct Experience(Arc<Mutex<State>>);
+
 #[derive(Debug, Default)]
-pub struct Experience {
+struct State {
+    /// The observations of the finished runs.
     learned: Learned,
+    /// The runs that are under way, by their seeds.
+    running: BTreeMap<u64, Running>,
     /// The time that the latest run has needed to start, and for its slowest recovery.
     overhead: Duration,
     /// Why that run has ended long after the deadline, if it has.
     overrun: Option<Note>,
 }
 
+#[derive(Debug, Default)]
+struct Running {
+    /// Its observations so far. `None` before its first trial.
+    learned: Option<Learned>,
+    /// Whether another run has been under way at the same time.
+    has_overlapped: bool,
+}
+
+impl State {
+    fn total(&self) -> Learned {
+        let mut total = self.learned.clone();
+        self.running.values().flat_map(|run| &run.learned).for_each(|learned| total.add(learned));
+        total
+    }
+}
+
 impl Experience {
-    /// Adds a run that has just ended.
-    pub fn add(&mut self, run: &FinishedRun, budget: TimeBudget) {
-        let verdict = &run.verdict;
-        self.learned.add(&run.learned);
-        let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
-        self.overhead = run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO);
-        self.overrun = budget.excess().map(|excess| {
-            let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
-            Note::new(NoteKind::Budget, text)
-        });
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds what was learned to a plan. Returns whether the budget has time for its run.
-    pub fn prepare(&self, plan: &mut Plan, budget: TimeBudget) -> bool {
-        match &mut plan.nemesis {
-            Nemesis::Random(random) if random.closed_loop().is_some() => {
-                random.learned.add(&self.learned);
-                budget.fits_run(self.overhead)
-            }
+    /// Whether the budget has time for a run of this plan.
+    pub fn fits(&self, plan: &Plan, budget: TimeBudget) -> bool {
+        let overhead = self.state().overhead;
+        match plan.nemesis.closed_loop() {
+            Some(_) => budget.fits_run(overhead),
             // Timed faults have no trials that could be left out.
-            _ => budget.fits(self.overhead + plan.time_limit),
+            None => budget.fits(overhead + plan.time_limit),
         }
+    }
+
+    /// Adds what was learned to a plan whose run is about to begin.
+    pub fn begin(&self, plan: &mut Plan) -> SearchRun {
+        let mut state = self.state();
+        if let Nemesis::Random(random) = &mut plan.nemesis
+            && random.closed_loop().is_some()
+        {
+            random.learned.add(&state.total());
+        }
+        state.running.insert(plan.seed.0, Running::default());
+        if state.running.len() > 1 {
+            state.running.values_mut().for_each(|run| run.has_overlapped = true);
+        }
+        SearchRun { search: self.clone(), seed: plan.seed.0 }
+    }
+
+    /// The number of runs that are under way.
+    pub fn running(&self) -> usize {
+        self.state().running.len()
+    }
+
+    /// The number of those that have begun their trials.
+    pub fn testing(&self) -> usize {
+        self.state().running.values().filter(|run| run.learned.is_some()).count()
     }
 
     /// Says by how much and why the search has exceeded its budget, if it has.
     pub fn overrun(&self) -> Option<Note> {
-        self.overrun.clone()
+        self.state().overrun.clone()
+    }
+}
+
+/// The connection of one run to its search.
+#[derive(Clone, Debug)]
+pub struct SearchRun {
+    search: Experience,
+    seed: u64,
+}
+
+impl SearchRun {
+    /// Whether another run has been under way at the same time.
+    pub fn has_overlapped(&self) -> bool {
+        self.search.state().running.get(&self.seed).is_some_and(|run| run.has_overlapped)
+    }
+
+    /// Publishes the observations of this run, which needs `overhead` for its start and its end. Returns
+    /// those of all runs, unless no other one can have added any.
+    pub(crate) fn exchange(&self, own: Learned, overhead: Duration) -> Option<Learned> {
+        let mut state = self.search.state();
+        state.overhead = state.overhead.max(overhead);
+        let run = state.running.get_mut(&self.seed)?;
+        run.learned = Some(own);
+        run.has_overlapped.then(|| state.total())
+    }
+
+    /// Records that the run has ended, with its result if it has one.
+    pub fn end(self, run: Option<&FinishedRun>, budget: TimeBudget) {
+        let mut state = self.search.state();
+        state.running.remove(&self.seed);
+        let Some(run) = run else { return };
+        let verdict = &run.verdict;
+        state.learned.add(&run.learned);
+        let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
+        state.overhead = run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO);
+        state.overrun = budget.excess().map(|excess| {
+            let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
+            Note::new(NoteKind::Budget, text)
+        });
     }
 }
 
@@ -77,16 +155,21 @@ mod tests {
     use crate::plan::{Faults, parse};
 
     #[test]
-    fn a_run_needs_time_for_its_overhead_and_stores_what_was_learned() {
+    fn a_run_needs_time_for_its_overhead_and_gets_what_others_have_learned() {
         let assemble = |text: &str| {
             Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
         };
         let learned: Learned = serde_json::from_str(r#"{"reactions": {"kill": {"after": "7s"}}}"#).unwrap();
         let overhead = Duration::from_hours(1);
-        let experience = Experience { learned: learned.clone(), overhead, overrun: None };
+        let experience = Experience::default();
         let mut plan = assemble(r#"{"version": 1, "system": "raft", "black-box": true}"#);
-        assert!(!experience.prepare(&mut plan.clone(), TimeBudget::start(overhead)));
-        assert!(experience.prepare(&mut plan, TimeBudget::start(overhead * 2)));
+        let first = experience.begin(&mut plan);
+        assert_eq!(first.exchange(learned.clone(), overhead), None);
+        assert!(!experience.fits(&plan, TimeBudget::start(overhead)));
+        assert!(experience.fits(&plan, TimeBudget::start(overhead * 2)));
+        plan.seed.0 += 1;
+        let second = experience.begin(&mut plan);
+        assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
         assert_eq!(stored.nemesis.random().unwrap().learned, learned);
     }
