@@ -140,7 +140,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
                     print(&outcome);
                 } else {
                     bar.suspend(|| {
-                        errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display())
+                        errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display());
                     });
                 }
                 cases.push(Case::new(&name, &outcome.verdict));

@@ -188,7 +188,7 @@ impl Observer for Log {
         match event {
             // The other phases are brief.
             Event::Phase(phase @ (Phase::Starting | Phase::Scenario(_) | Phase::Repeating)) => {
-                errln!("{}", phase.title())
+                errln!("{}", phase.title());
             }
             Event::Phase(_) | Event::Op(_) | Event::Healed(_) => {}
             Event::FreshCluster => errln!("{FRESH_CLUSTER}"),

@@ -122,7 +122,7 @@ pub(crate) fn print_suite(suite: &Suite, example: Option<&FinishedRun>) {
     match example {
         // With `--verbose`, each run has printed its own evidence.
         Some(run) if !style.verbose => {
-            out!("{}", with_shown(run, |shown| render_suite(suite, Some(shown), style)))
+            out!("{}", with_shown(run, |shown| render_suite(suite, Some(shown), style)));
         }
         _ => out!("{}", render_suite(suite, None, style)),
     }

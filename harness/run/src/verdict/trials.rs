@@ -51,13 +51,13 @@ impl TrialSpan {
             let services = fault.services.iter().filter_map(|service| observed.get(service));
             services.min().copied().unwrap_or(Observed::ByOthers)
         };
-        let observer = own.iter().filter(|fault| fault.kind.is_outage()).map(observer_of).max();
+        let coverage = own.iter().filter(|fault| fault.kind.is_outage()).map(observer_of).max();
         let recovery = recoveries.into_iter().filter_map(Recovery::length).max();
         let (status, summary) = if !self.has_passed {
             (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
-        } else if observer == Some(Observed::No) {
+        } else if coverage == Some(Observed::No) {
             (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
-        } else if has_effect && observer == Some(Observed::ByOwnHealthCheck) {
+        } else if has_effect && coverage == Some(Observed::ByOwnHealthCheck) {
             (TrialStatus::Passed, describe(None, recovery) + ", but only its own health check depends on it")
         } else if has_effect || self.is_quiet {
             (TrialStatus::Passed, describe(outage, recovery))

@@ -109,7 +109,7 @@ impl Page {
             self.banner(verdict.status, &subject(shown));
             match verdict.class {
                 Some(class) if verdict.status == Status::Invalid => {
-                    said = format!("{class}: {}", verdict.summary)
+                    said = format!("{class}: {}", verdict.summary);
                 }
                 _ if !problems.is_empty() => said = problems.remove(0),
                 // The rows of the checkers say the rest.

@@ -40,7 +40,9 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     }
     if !suite.never_held.is_empty() {
         page.line("  assertions that held in no run:".to_owned());
-        assertions::listed(&suite.never_held).iter().for_each(|line| page.bullet("- ", line));
+        for line in assertions::listed(&suite.never_held) {
+            page.bullet("- ", &line);
+        }
     }
     let of_example = example.into_iter().flat_map(|shown| &shown.verdict.findings);
     page.entries(of_example.chain(findings.iter().map(|group| group.finding)));
