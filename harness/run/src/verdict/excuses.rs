@@ -121,10 +121,11 @@ fn covered_until(
             exit.is_some_and(|exit| exit.has_damage)
                 || timeout.is_some_and(|late| late.damaged.iter().any(|node| fault.nodes.contains(node)))
         }
-        // The clock must have been behind its earlier readings for long enough to explain the missed
-        // deadline.
+        // A node must have read the wrong clock, which must then have been behind those readings for long
+        // enough to explain the missed deadline.
         Excuse::ClockSetBack => {
             guarantees.is_black_box
+                && fault.took_effect
                 && (fault.until + fault.sets_back).since(timeout?.from.max(fault.until))
                     > timeout?.deadline.margin()
         }

@@ -189,6 +189,9 @@ fn missed_deadlines() {
     }
     let reference = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
     assert_eq!(decide(Vec::new(), reference, Guarantees::default(), None).valid, Invalid);
+    let mut unread = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
+    unread.faults[0].took_effect = false;
+    assert_eq!(verdict(unread, None).valid, Invalid);
 }
 
 #[test]
