@@ -231,9 +231,7 @@ impl Agenda {
         let left = self.left(now);
         let owed = self.owed();
         let spare = left.saturating_sub(self.reserve() * (owed.len() as u32 + 2));
-        // One long wait must not crowd out the other trials, or the rounds.
-        let longest = spare.min(self.left(Time::ZERO) / 3);
-        self.queue.retain(|trial| trial.least_time() <= longest);
+        self.queue.retain(|trial| trial.least_time() <= spare);
         if self.is_cluster
             && !self.is_last_run
             && self.options.at_least.is_some()
@@ -273,11 +271,13 @@ impl Agenda {
             return Some(self.queue.remove(position));
         }
         if !self.queue.is_empty() {
-            // If time is short, the kinds without a trial come first.
+            // If time is short, the kinds without a trial come first, and so do the actions of a search.
             let is_urgent = |trial: &Trial| {
-                spare.is_zero() && owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+                owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+                    || self.is_end_of_search() && trial.action().is_some()
             };
-            let position = self.queue.iter().position(is_urgent).unwrap_or(0);
+            let position =
+                if spare.is_zero() { self.queue.iter().position(is_urgent).unwrap_or(0) } else { 0 };
             return Some(self.queue.remove(position));
         }
         if is_enough {
@@ -396,14 +396,18 @@ impl Agenda {
         self.tries.get(&trial.to_string()).copied().unwrap_or(0)
     }
 
-    /// The kinds for whose first trials the run keeps time. At the end of its budget, a search prefers its early
+    /// The pending kinds for which the run keeps time. At the end of its budget, a search prefers its early
     /// trials to the unusual kinds that the seed has drawn.
     fn owed(&self) -> Vec<FaultKind> {
         let mut kinds = self.pending.clone();
-        if self.options.search && self.end() == self.budget_end {
+        if self.is_end_of_search() {
             kinds.retain(|kind| DEFAULT_KINDS.contains(kind) || kind.is_connection());
         }
         kinds
+    }
+
+    fn is_end_of_search(&self) -> bool {
+        self.options.search && self.end() == self.budget_end
     }
 
     /// Whether the last trial has taken place, and the budget had no room for some kinds before it.

@@ -5,8 +5,9 @@
 //! its earlier runs have had.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use rashomon_core::{Cluster, FaultKind};
+use rashomon_core::{Cluster, FaultKind, Time};
 
 use super::{Agenda, LAST, gives_turn};
 use crate::nemesis::states::RareState;
@@ -15,6 +16,8 @@ use crate::nemesis::trials::{self, Trial};
 /// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
 /// node has few other trials, and gets twice as many.
 const POWER_FAILURES: usize = 4;
+/// In a shorter run, the long outage and the quiet minute would crowd out the rounds.
+const RUN_WITH_LONG_WAITS: Duration = Duration::from_mins(3);
 /// The number of trials that a run of a search has after its queue. In a cluster, every other one is a storm.
 const FURTHER_TRIALS: u32 = 3;
 const FURTHER_CLUSTER_TRIALS: u32 = 5;
@@ -44,18 +47,18 @@ impl Agenda {
         self.insert_behind(Trial::is_basic, rounds);
     }
 
-    /// Adds the trials of a search. They depend on the calls and the leader that the first checkpoint has
-    /// seen.
+    /// Adds the trials of a search. They depend on the calls and the leader at the first checkpoint.
     pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
         self.is_cluster = nodes > 1 && is_replicated && !self.patterns.storm_kinds.is_empty();
         self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
-        self.queue_long_outage();
         if self.is_cluster {
             self.queue_cluster(nodes);
         }
-        self.queue_quiet_minute();
+        if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS {
+            self.queue_long_waits();
+        }
         self.queue_actions(nodes);
     }
 
@@ -89,27 +92,21 @@ impl Agenda {
         self.queue.splice(position..position, trials);
     }
 
-    fn queue_long_outage(&mut self) {
-        let first: Vec<Trial> = self.long_outages().take(1).collect();
-        self.insert_behind(
-            |trial| trial.is_basic() || matches!(trial, Trial::Round(_)),
-            self.untried(&first),
-        );
-    }
-
-    /// The quiet minute follows the first trials of the services that others call. A restart repairs a
-    /// caller, so callers have their trials before the services that they call, or after the quiet minute.
-    fn queue_quiet_minute(&mut self) {
+    /// A long outage and the quiet minute follow the first trials of the services that others call. A restart
+    /// repairs a caller, so callers have their trials before the services that they call, or afterwards.
+    fn queue_long_waits(&mut self) {
         if self.count(&Trial::Quiet) > 0 {
             return;
         }
         let callers = |trial: &Trial| match trial {
             Trial::Alone(_, Some(role)) if trial.is_basic() => count_callers(&self.calls, role),
+            Trial::Long(_, role) => count_callers(&self.calls, role),
             _ => 0,
         };
         let mut first: Vec<Trial> = self.queue.extract_if(.., |trial| callers(trial) > 0).collect();
         if !first.is_empty() {
             first.sort_by_key(callers);
+            first.extend(self.long_outages().max_by_key(callers));
             first.push(Trial::Quiet);
             self.queue.splice(..0, first);
         }
@@ -136,8 +133,7 @@ impl Agenda {
     fn queue_actions(&mut self, nodes: usize) {
         let mut own = trials::of_actions(&self.kinds, nodes);
         self.queue.retain(|trial| !own.contains(trial));
-        // Only the first upgrade of a run changes the nodes, so the runs of a search take turns with its
-        // trials.
+        // Only the first upgrade of a run changes the nodes, so the runs take turns with its trials.
         let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
         let upgrade = upgrades.min_by_key(|trial| self.count(trial));
         self.rare.extend(own.iter().filter(|trial| trial.kind().is_none()).cloned());

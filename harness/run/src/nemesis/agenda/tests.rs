@@ -74,9 +74,9 @@ fn a_test_has_the_ordinary_trials_of_each_service() {
 }
 
 #[test]
-fn a_search_has_one_quiet_minute_before_it_restarts_the_callers_and_one_long_outage() {
+fn a_search_has_one_long_outage_and_quiet_minute_before_it_restarts_the_callers() {
     let mut search = Runs::of_services(true);
-    let expected = ["kill app", "pause app", "quiet minute", "kill worker", "pause worker", "long kill app"];
+    let expected = ["kill app", "pause app", "long kill app", "quiet minute", "kill worker", "pause worker"];
     assert_eq!(search.run(300)[..6], expected);
     let second = search.run(300);
     assert_eq!(["long", "quiet"].map(|part| count(&second, part)), [0, 0]);
@@ -92,13 +92,13 @@ fn a_long_trial_is_left_out_if_it_does_not_fit() {
 }
 
 #[test]
-fn a_budget_drops_unusual_kinds_before_the_long_outage_and_the_last_round() {
+fn a_budget_drops_unusual_kinds_before_the_trials_of_services_and_the_last_round() {
     let mut search = Runs::of_services(true);
     search.plan.kinds.extend(FaultKind::builtin().filter(|kind| kind.changes_messages()));
     search.plan.kinds.push(FaultKind::Blackhole);
-    search.budget_end = Duration::from_secs(90).into();
+    search.budget_end = Duration::from_secs(50).into();
     let names = search.run(300);
-    assert_eq!(count(&names, "long kill"), 1, "{names:?}");
+    assert_eq!(count(&names, "pause"), 2, "{names:?}");
     assert!(search.plan.kinds.iter().any(|kind| count(&names, kind.name()) == 0), "{names:?}");
     assert_eq!(names.last().unwrap(), "blackhole at messages");
 }
