@@ -192,8 +192,8 @@ impl Exploration<'_> {
         flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
         let command = plan::command("explore", plan, &flags) + " --seeds 1";
-        let name = link.has_overlapped().then(|| seed_name(plan.seed.0));
-        let observer = &mut progress::TrialLines::new(&self.bar, name.as_deref());
+        let name = || link.has_overlapped().then(|| seed_name(plan.seed.0));
+        let observer = &mut progress::TrialLines::new(&self.bar, name);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
         rashomon_run::live(plan, &settings, observer, &self.driver.interrupted)
     }

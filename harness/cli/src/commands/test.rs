@@ -128,7 +128,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
             progress::observer(&run.plan)
         } else {
-            Box::new(progress::TrialLines::new(&bar, Some(&run.name)))
+            Box::new(progress::TrialLines::new(&bar, || Some(run.name.clone())))
         };
         (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
     };

@@ -218,16 +218,15 @@ impl Observer for Log {
 /// Only the lines of the trials, for one of many runs.
 pub(crate) struct TrialLines<'a> {
     bar: &'a ProgressBar,
-    prefix: String,
+    run: Box<dyn Fn() -> Option<String> + 'a>,
     /// The name of the previous trial.
     previous: String,
 }
 
 impl<'a> TrialLines<'a> {
     /// `run` names the run in each line, if others print at the same time.
-    pub(crate) fn new(bar: &'a ProgressBar, run: Option<&str>) -> TrialLines<'a> {
-        let prefix = run.map(|name| format!("{name}:")).unwrap_or_default();
-        TrialLines { bar, prefix, previous: String::new() }
+    pub(crate) fn new(bar: &'a ProgressBar, run: impl Fn() -> Option<String> + 'a) -> TrialLines<'a> {
+        TrialLines { bar, run: Box::new(run), previous: String::new() }
     }
 }
 
@@ -246,7 +245,8 @@ impl Observer for TrialLines<'_> {
             Event::Phase(Phase::Repeating) => Phase::Repeating.title().to_owned(),
             _ => return,
         };
-        self.bar.suspend(|| errln!("{}  {line}", self.prefix));
+        let prefix = (self.run)().map(|name| format!("{name}:")).unwrap_or_default();
+        self.bar.suspend(|| errln!("{prefix}  {line}"));
     }
 }
 

@@ -100,7 +100,7 @@ impl Excuse {
             },
             Excuse::ClockSetBack => ExcuseSpec {
                 allows: false,
-                covers: "a failed recovery of a program",
+                covers: "a failed recovery of a program that has read the wrong clock",
                 span: "until the clock has caught up",
                 reason: "a timer may be waiting for a clock that was set back",
             },

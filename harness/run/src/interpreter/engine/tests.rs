@@ -37,6 +37,8 @@ struct FakeWorld {
     /// The number of faults so far.
     injected: Rc<Cell<u32>>,
     healable: bool,
+    /// Whether all faults take effect, and not only the first.
+    has_effects: bool,
     /// n2 has an unanswered request until this time.
     answered_at: Time,
 }
@@ -52,6 +54,7 @@ impl FakeWorld {
             log: Vec::new(),
             injected: Rc::default(),
             healable: true,
+            has_effects: false,
             answered_at: Time::ZERO,
         }
     }
@@ -83,7 +86,7 @@ impl World for FakeWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         self.log.push(format!("heal {}", id.0));
         Ok(Impact {
-            took_effect: id.0 == 0,
+            took_effect: id.0 == 0 || self.has_effects,
             ..Impact::new(rashomon_core::FaultKind::Partition, [(Counter::Messages, 3)])
         })
     }
@@ -407,6 +410,7 @@ fn a_failed_recovery_is_inconclusive_after_clocks_were_set_back() {
             let works = now < Time::ZERO + MS * 19_000;
             Some((MS * 50, if works { reply(call) } else { Outcome::Fail("refused".into()) }))
         });
+        world.has_effects = true;
         interpret(&plan, &mut world, vec![]).0
     };
     assert_eq!(anomalies(&after("pause"))[0], "slow-recovery");

@@ -12,7 +12,7 @@ pub const MAX_CLUSTERS: usize = 16;
 /// The length of one measurement. It should include a restart, which needs the most CPU time.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The share of the CPUs that stays free, since clusters may restart nodes at the same moment.
-const HEADROOM: f64 = 0.25;
+const HEADROOM: f64 = 1.0 / 3.0;
 /// With less than this share free, the machine is overloaded.
 const OVERLOADED: f64 = 0.05;
 /// A cluster may grow to this multiple of its measured memory.
@@ -131,7 +131,7 @@ mod tests {
             memory_used,
             memory_free: 8.0,
         };
-        assert_eq!([0.1, 1.9, 2.5, 3.9].map(|cpu| load(cpu, 1.0).clusters(2)), [4, 3, 2, 1]);
+        assert_eq!([0.1, 1.7, 2.5, 3.9].map(|cpu| load(cpu, 1.0).clusters(2)), [4, 3, 2, 1]);
         assert_eq!([0.0, 5.0, 6.0].map(|memory| load(0.1, memory).clusters(2)), [4, 3, 2]);
         assert_eq!(load(4.0, 1.0).clusters(1), 1);
     }
