@@ -28,8 +28,10 @@ pub(super) struct Pacing {
     checks: Vec<Duration>,
     /// The time that was reserved after the latest trial.
     reserved: Duration,
-    /// The part of it that even the shortest run needs.
-    pub(super) shortest_end: Duration,
+    /// The time from the start of the nodes to the first trial.
+    baseline: Option<Duration>,
+    /// The time that another run would need apart from its faults.
+    pub(super) overhead: Duration,
     /// The requests that were answered without a fault, and the reads among them.
     requests: BusyTime,
     reads: BusyTime,
@@ -99,9 +101,9 @@ impl Reserve {
 }
 
 impl Interpreter<'_> {
-    /// Gives the next trial its deadline, or ends the trials if it does not fit. A run always has one trial
-    /// with an effect, since it proves nothing otherwise. `check` is the time that the last recovery check
-    /// has taken.
+    /// Gives the next trial its deadline, or ends the trials if it does not fit. A search always has one
+    /// trial with an effect, since it proves nothing otherwise. `check` is the time that the last recovery
+    /// check has taken.
     pub(super) fn pace_trials(&mut self, check: Duration) {
         let Some(left) = self.pacing.budget.for_estimates().left() else { return };
         if self.is_after_first_fault() {
@@ -112,17 +114,24 @@ impl Interpreter<'_> {
         let elapsed = now.since(self.record().totals.first_ok.unwrap_or_default());
         let reserve = self.reserve(elapsed);
         self.pacing.reserved = reserve.after(elapsed);
-        self.pacing.shortest_end = reserve.fixed;
         let time = reserve.time_for_trials(elapsed, left);
         let start = self.record().totals.start;
-        let has_effect = self.record().faults.iter().any(|fault| fault.took_effect && fault.from >= start);
-        if time < SHORTEST_TRIAL && (has_effect || self.pacing.checks.len() >= self.nodes.len()) {
+        let baseline = *self.pacing.baseline.get_or_insert(now.since(start));
+        let trials = self.pacing.checks.len();
+        // Until a recovery check has been measured, it counts as another baseline.
+        let requests = if trials == 0 { baseline * 2 } else { baseline };
+        self.pacing.overhead = self.pacing.first_start + requests + reserve.after(requests + SHORTEST_TRIAL);
+        let mut has_effect =
+            self.record().faults.iter().any(|fault| fault.took_effect && fault.from >= start);
+        if let Some(search) = &self.search {
+            has_effect = search.share_effect(has_effect);
+        }
+        if time < SHORTEST_TRIAL && (has_effect && trials > 0 || trials >= self.nodes.len()) {
             self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials();
             return;
         }
-        // Another run would need the end of this one, its own start and its own end.
-        let overhead = self.pacing.reserved * 2 + start.since(Time::ZERO);
-        let is_last_run = !self.pacing.budget.fits_run(overhead);
+        // The next run would begin after the end of this one.
+        let is_last_run = !self.pacing.budget.fits_run(self.pacing.reserved + self.pacing.overhead);
         self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
     }
 

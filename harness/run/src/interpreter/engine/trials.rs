@@ -34,8 +34,7 @@ impl Interpreter<'_> {
         let record = &self.reporter.record;
         let mut own = closed.learned();
         own.points.add(&record.points);
-        let overhead = record.totals.start.since(Time::ZERO) + self.pacing.shortest_end;
-        if let Some(all) = search.exchange(own, overhead) {
+        if let Some(all) = search.exchange(own, self.pacing.overhead) {
             self.faults.scheduler.observe(self.world.now(), Observation::Search(&all));
         }
     }

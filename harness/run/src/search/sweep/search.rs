@@ -21,10 +21,12 @@ struct State {
     learned: Learned,
     /// The runs that are under way, by their seeds.
     running: BTreeMap<u64, Running>,
-    /// The time that the latest run has needed to start, and for its slowest recovery.
+    /// The time that the latest run has needed apart from its faults.
     overhead: Duration,
     /// Why that run has ended long after the deadline, if it has.
     overrun: Option<Note>,
+    /// Whether a trial of any run has had an effect.
+    has_effect: bool,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +35,8 @@ struct Running {
     learned: Option<Learned>,
     /// Whether another run has been under way at the same time.
     has_overlapped: bool,
+    /// Its latest estimate of the time that a run needs apart from its faults.
+    overhead: Duration,
 }
 
 impl State {
@@ -50,7 +54,8 @@ impl Experience {
 
     /// Whether the budget has time for a run of this plan.
     pub fn fits(&self, plan: &Plan, budget: TimeBudget) -> bool {
-        let overhead = self.state().overhead;
+        let state = self.state();
+        let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
         match plan.nemesis.closed_loop() {
             Some(_) => budget.fits_run(overhead),
             // Timed faults have no trials that could be left out.
@@ -106,21 +111,29 @@ impl SearchRun {
     /// those of all runs, unless no other one can have added any.
     pub(crate) fn exchange(&self, own: Learned, overhead: Duration) -> Option<Learned> {
         let mut state = self.search.state();
-        state.overhead = state.overhead.max(overhead);
         let run = state.running.get_mut(&self.seed)?;
         run.learned = Some(own);
+        run.overhead = overhead;
         run.has_overlapped.then(|| state.total())
+    }
+
+    /// Publishes whether a trial of this run has had an effect. Returns whether that is true of any run.
+    pub(crate) fn share_effect(&self, has_effect: bool) -> bool {
+        let mut state = self.search.state();
+        state.has_effect |= has_effect;
+        state.has_effect
     }
 
     /// Records that the run has ended, with its result if it has one.
     pub fn end(self, run: Option<&FinishedRun>, budget: TimeBudget) {
         let mut state = self.search.state();
-        state.running.remove(&self.seed);
+        let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
         let Some(run) = run else { return };
         let verdict = &run.verdict;
         state.learned.add(&run.learned);
         let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
-        state.overhead = run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO);
+        // A run without trials has made no estimate.
+        state.overhead = estimate.max(run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO));
         state.overrun = budget.excess().map(|excess| {
             let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
             Note::new(NoteKind::Budget, text)
@@ -170,6 +183,9 @@ mod tests {
         plan.seed.0 += 1;
         let second = experience.begin(&mut plan);
         assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
+        assert!(!second.share_effect(false));
+        assert!(first.share_effect(true));
+        assert!(second.share_effect(false));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
         assert_eq!(stored.nemesis.random().unwrap().learned, learned);
     }
