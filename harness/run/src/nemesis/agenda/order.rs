@@ -56,7 +56,9 @@ impl Agenda {
         if self.is_cluster {
             self.queue_cluster(nodes);
         }
-        if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS {
+        // Failovers show most bugs of a cluster, so its first run does not begin with minutes of waiting.
+        let has_better_trials = self.is_cluster && self.count(&Trial::Storm) == 0;
+        if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS && !has_better_trials {
             self.queue_long_waits();
         }
         self.queue_actions(nodes);
