@@ -24,6 +24,7 @@ const SHORT: &[&str] = &[
     "correct/stop/read-write/explore",
     "correct/kill-child/read-write/test",
     "correct/wipe/read-write/test",
+    "correct/wipe/read-write/explore",
     "correct/truncate/custom/test",
     "correct/fsync-error/read-write/test",
     "correct/drain/custom/test",

@@ -388,10 +388,17 @@ impl Executor {
             FaultKind::Partition => [Shape::Leader, Shape::One].map(|shape| Fault::Partition { shape }),
             _ => [Target::Leader, Target::One].map(|target| fault.clone().at(target)),
         };
+        let mut running = cluster.running.to_vec();
+        if kind == FaultKind::Wipe {
+            // The leader may be a fixed primary, which only a script may wipe.
+            let wipeable = cluster.roles.wipeable();
+            running.retain(|node| wipeable.contains(node));
+        }
+        let candidates = Cluster { running: &running, ..cluster.clone() };
         let resolved = [fault.clone()]
             .into_iter()
             .chain(others)
-            .find_map(|fault| Some((fault.resolve(&cluster, rng)?, fault)));
+            .find_map(|fault| Some((fault.resolve(&candidates, rng)?, fault)));
         let hit = match &resolved {
             Some((disruption, _)) if !is_background => hit(disruption, &cluster),
             _ => Vec::new(),

@@ -276,8 +276,10 @@ impl Agenda {
                 owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
                     || self.is_end_of_search() && trial.action().is_some()
             };
-            let position =
-                if spare.is_zero() { self.queue.iter().position(is_urgent).unwrap_or(0) } else { 0 };
+            let urgent = (0..self.queue.len()).filter(|position| is_urgent(&self.queue[*position]));
+            // A storm takes longer than a single fault.
+            let quickest = urgent.min_by_key(|position| self.queue[*position] == Trial::Storm);
+            let position = if spare.is_zero() { quickest.unwrap_or(0) } else { 0 };
             return Some(self.queue.remove(position));
         }
         if is_enough {
