@@ -9,7 +9,9 @@ use indicatif::ProgressBar;
 use rashomon_core::{Cause, FaultKind};
 use rashomon_results::{Case, Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::plan::Environment;
-use rashomon_run::search::sweep::{Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run};
+use rashomon_run::search::sweep::{
+    Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run, workload_order,
+};
 use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, TimeBudget};
 
 use crate::driver::{Driver, stop_if};
@@ -87,7 +89,9 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let time = TimeBudget::start(arguments.budget);
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
-    let first = request.drawn_with_default_workload(start)?;
+    let asked = request.plan(None, start)?;
+    let first = request.drawn_with_workload(start, &asked.workload)?;
+    let workloads = workload_order(&asked.system.workloads, asked.seed);
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let is_adaptive = arguments.jobs.is_none() && !is_limited && can_overlap(&first);
     let jobs = if is_adaptive { MAX_CLUSTERS } else { arguments.jobs.unwrap_or(1).into() };
@@ -110,7 +114,9 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();
     let plans = positions.map_while(|(count, position)| {
         let seed = start.wrapping_add(position);
-        let plan = if position == 0 { Ok(first.clone()) } else { request.drawn(seed) };
+        let workload = &workloads[position as usize % workloads.len()];
+        let plan =
+            if position == 0 { Ok(first.clone()) } else { request.drawn_with_workload(seed, workload) };
         if count > 0 && !search.await_turn(plan.as_ref().unwrap_or(&first)) {
             return None;
         }

@@ -19,6 +19,8 @@ pub(crate) struct PlanRequest {
     program: Option<Arc<System>>,
     /// The seed in the `[defaults]` of a system file.
     default_seed: Option<u64>,
+    /// The workload that takes the place of a drawn one.
+    preferred_workload: Option<String>,
 }
 
 impl PlanRequest {
@@ -71,7 +73,7 @@ impl PlanRequest {
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
         let faults = plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
-        Ok(PlanRequest { flags, file, faults, program: system, default_seed })
+        Ok(PlanRequest { flags, file, faults, program: system, default_seed, preferred_workload: None })
     }
 
     /// The same request with this nemesis, whatever flags and file say.
@@ -112,18 +114,22 @@ impl PlanRequest {
 
     /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
     pub(crate) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
-        let drawn = rashomon_run::search::sweep::draw_for(
+        let mut drawn = rashomon_run::search::sweep::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,
             self.time_limit(),
         );
+        if let Some(workload) = &mut drawn.workload
+            && let Some(preferred) = &self.preferred_workload
+        {
+            workload.clone_from(preferred);
+        }
         self.plan(Some(drawn), seed)
     }
 
-    /// Like [`PlanRequest::drawn`], but draws no workload.
-    pub(crate) fn drawn_with_default_workload(&self, seed: u64) -> Result<Plan, PlanError> {
-        let flags = PlanFile { workload: Some(self.plan(None, seed)?.workload), ..self.flags.clone() };
-        PlanRequest { flags, ..self.clone() }.drawn(seed)
+    /// Like [`PlanRequest::drawn`], but with this workload if the seed would draw one.
+    pub(crate) fn drawn_with_workload(&self, seed: u64, workload: &str) -> Result<Plan, PlanError> {
+        PlanRequest { preferred_workload: Some(workload.to_owned()), ..self.clone() }.drawn(seed)
     }
 
     /// The seed that the flags or the file give.

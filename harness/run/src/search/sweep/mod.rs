@@ -10,6 +10,7 @@ mod extremes;
 mod observed;
 mod profile;
 mod search;
+mod workloads;
 #[cfg(test)]
 mod regressions;
 
@@ -32,6 +33,7 @@ pub(crate) use extremes::with_extremes;
 pub(crate) use observed::draw_kinds;
 pub(crate) use profile::{Feature, Profile};
 pub use search::{Experience, SearchRun};
+pub use workloads::workload_order;
 
 /// A seed whose run is not valid, although its faults took effect.
 #[derive(Clone, Debug)]
