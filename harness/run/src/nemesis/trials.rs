@@ -23,7 +23,7 @@ const OF_EACH_SERVICE: [FaultKind; 7] = [
     FaultKind::Isolate,
     FaultKind::KillChild,
 ];
-/// The number of early crashes during each action.
+/// The number of early crashes during actions. Each action has at least one.
 const ACTION_CRASHES: usize = 4;
 
 /// What one trial does. Without a role, it aims at the system as a whole.
@@ -197,21 +197,24 @@ pub(super) fn ordinary(plan: &Random, roles: &Roles, rng: &mut Rng) -> Vec<Trial
     trials
 }
 
-/// The trials of each action. It runs alone first, which shows its crash points.
+/// The trials of all actions. Each runs alone first, which shows its crash points. The actions take turns, so
+/// that a short search has them all.
 pub(super) fn of_actions(kinds: &[FaultKind], nodes: usize) -> Vec<Trial> {
-    let mut trials = Vec::new();
-    for action in kinds.iter().copied().filter(|kind| kind.is_action()) {
-        trials.push(Trial::Alone(action, None));
-        let failover =
-            |fault| (nodes > 1 && kinds.contains(&fault)).then_some(Trial::FailoverDuring { fault, action });
-        trials.extend(failover(FaultKind::Kill));
-        if kinds.iter().any(|kind| kind.is_crash()) {
-            trials.extend(vec![Trial::CrashDuring(RareState::Action(action)); ACTION_CRASHES]);
-        }
-        if kinds.contains(&FaultKind::Kill) {
-            trials.push(Trial::RestartAfter(action));
-        }
-        trials.extend(failover(FaultKind::Partition));
+    let actions = || kinds.iter().copied().filter(|kind| kind.is_action());
+    let failovers = |fault| actions().map(move |action| Trial::FailoverDuring { fault, action });
+    let mut trials: Vec<Trial> = actions().map(|action| Trial::Alone(action, None)).collect();
+    if nodes > 1 && kinds.contains(&FaultKind::Kill) {
+        trials.extend(failovers(FaultKind::Kill));
+    }
+    if kinds.iter().any(|kind| kind.is_crash()) {
+        let crashes = actions().cycle().take(ACTION_CRASHES.max(actions().count()));
+        trials.extend(crashes.map(|action| Trial::CrashDuring(RareState::Action(action))));
+    }
+    if kinds.contains(&FaultKind::Kill) {
+        trials.extend(actions().map(Trial::RestartAfter));
+    }
+    if nodes > 1 && kinds.contains(&FaultKind::Partition) {
+        trials.extend(failovers(FaultKind::Partition));
     }
     trials
 }

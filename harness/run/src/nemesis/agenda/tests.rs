@@ -135,6 +135,13 @@ fn the_trials_of_an_action_come_first() {
 }
 
 #[test]
+fn every_action_runs_before_any_has_its_second_trial() {
+    let [backup, compact] = ["backup", "compact"].map(|name| FaultKind::custom(name).unwrap());
+    let names = Runs::new(true, &[Kill, backup, compact], &[RoleInfo::PEER], 3).run(300);
+    assert_eq!(names[..4], ["backup", "compact", "kill leader during backup", "kill leader during compact"]);
+}
+
+#[test]
 fn each_run_has_another_trial_of_its_only_upgrade() {
     let mut search = Runs::new(true, &[Kill, RollingUpgrade], &[RoleInfo::PEER], 3);
     for start in ["", "kill leader during ", "crash during ", "restart after "] {
