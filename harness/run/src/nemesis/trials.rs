@@ -133,9 +133,6 @@ impl fmt::Display for Trial {
             Trial::Mixed(pattern) => f.write_str(match pattern {
                 Pattern::Hold => "mixed: hold",
                 Pattern::Burst => "mixed: burst",
-                Pattern::DuringRecovery => "mixed: during recovery",
-                Pattern::Escalation => "mixed: escalation",
-                Pattern::Chase => "mixed: chase",
             }),
         }
     }

@@ -321,12 +321,9 @@ impl Agenda {
             return trial;
         }
         let mut pool = self.rare.clone();
-        // A storm has the moves of all mixed patterns.
-        if !self.is_cluster {
-            pool.extend(Pattern::ALL.map(Trial::Mixed));
-        }
+        pool.extend(Pattern::ALL.map(Trial::Mixed));
         let has_peers = roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1);
-        if self.is_cluster || self.options.search && has_peers && !self.patterns.storm_kinds.is_empty() {
+        if self.is_long() && has_peers && !self.patterns.storm_kinds.is_empty() {
             pool.push(Trial::Storm);
         }
         if rng.random_ratio(1, 4) {
@@ -341,7 +338,7 @@ impl Agenda {
             }
         }
         pool.shuffle(rng);
-        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has storms or mixed trials")
+        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has the mixed trials")
     }
 
     /// A round that begins now. `None` if it would have no fault.

@@ -31,17 +31,10 @@ pub(super) enum Pattern {
     Hold,
     /// Short faults right after events.
     Burst,
-    /// A second fault while the system recovers from the first.
-    DuringRecovery,
-    /// A node that is cut off or paused fails for good before it is back.
-    Escalation,
-    /// Each new leader fails while its predecessor recovers.
-    Chase,
 }
 
 impl Pattern {
-    pub(super) const ALL: [Pattern; 5] =
-        [Pattern::Hold, Pattern::Burst, Pattern::DuringRecovery, Pattern::Escalation, Pattern::Chase];
+    pub(super) const ALL: [Pattern; 2] = [Pattern::Hold, Pattern::Burst];
 }
 
 #[derive(Debug)]
@@ -49,9 +42,8 @@ pub(super) struct Patterns {
     choices: Choices,
     /// The fault kinds that make nodes unavailable.
     outages: Bag<FaultKind>,
-    /// The outage kinds that end processes, and the remaining outage kinds.
+    /// The outage kinds that end processes.
     crashes: Bag<FaultKind>,
-    cuts: Bag<FaultKind>,
     /// The kinds under which nodes go on working.
     others: Bag<FaultKind>,
     /// The outage kinds of a storm.
@@ -69,7 +61,6 @@ impl Patterns {
             choices: Choices::new(plan),
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
-            cuts: bag(|kind| kind.is_outage() && !kind.is_crash()),
             storm_kinds: storm::kinds(&plan.kinds),
             max_down: plan.max_down,
             no_slow_disk: plan.no_slow_disk,
@@ -121,7 +112,7 @@ impl Patterns {
             Trial::CrashDuring(state) => return self.crash_during(*state, cluster, crashes, rng),
             Trial::FailoverDuring { fault, action } => self.failover_during(*fault, *action, cluster, rng),
             Trial::RestartAfter(action) => self.restart_after(*action, cluster, rng),
-            Trial::Storm => self.storm(rng),
+            Trial::Storm => return self.storm(rng),
             Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
             Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
             Trial::Round(_) => vec![Step::Round],
@@ -172,30 +163,6 @@ impl Patterns {
                 for _ in 0..3 {
                     steps.extend(self.after_event(kind, rng));
                 }
-            }
-            Pattern::DuringRecovery => {
-                steps.extend([self.any(kind, rng), REACT, linger(rng), Step::Heal]);
-                steps.push(if rng.random_bool(0.5) { Step::Event(EVENT_LIMIT) } else { pause(200, rng) });
-                let second = self.outages.draw(rng).unwrap_or(kind);
-                steps.extend([self.at_leader(second, rng), REACT, linger(rng)]);
-            }
-            Pattern::Escalation => {
-                let (cut, crash) =
-                    (self.cuts.draw(rng).unwrap_or(kind), self.crashes.draw(rng).unwrap_or(kind));
-                steps.extend([self.at_leader(cut, rng), linger(rng)]);
-                // A paused process cannot be targeted again.
-                steps.extend((cut == FaultKind::Pause).then_some(Step::Heal));
-                steps.extend([Step::Inject(self.choices.fault(crash, rng).at(Target::Source)), linger(rng)]);
-                steps.extend((cut != FaultKind::Pause).then_some(Step::Heal));
-                steps.extend([REACT, linger(rng)]);
-            }
-            Pattern::Chase => {
-                steps.extend([self.at_leader(kind, rng), REACT]);
-                for _ in 0..2 {
-                    let next = self.outages.draw(rng).unwrap_or(kind);
-                    steps.extend([pause(100, rng), self.at_leader(next, rng), Step::Heal, REACT]);
-                }
-                steps.push(linger(rng));
             }
         }
         steps

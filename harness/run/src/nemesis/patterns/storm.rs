@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::{FaultKind, Rng, Target};
+use rashomon_core::{FaultKind, Rng};
 
 use super::Patterns;
 use crate::nemesis::bag::Bag;
@@ -17,8 +17,6 @@ use crate::plan::MaxDown;
 /// A storm begins no further fault after this time, once each kind has had its turn.
 const LENGTH: Duration = Duration::from_secs(20);
 const MAX_FAULTS: usize = 100;
-/// The longest wait for an event.
-const EVENT_LIMIT: Duration = Duration::from_millis(300);
 
 /// The outages that begin and end at once, or else all outages.
 pub(super) fn kinds(all: &[FaultKind]) -> Vec<FaultKind> {
@@ -41,23 +39,18 @@ impl Patterns {
         let mut is_overlapping = false;
         for number in 1..=MAX_FAULTS {
             let Some(kind) = kinds.draw(rng) else { break };
-            match rng.random_range(0..4) {
-                0 => steps.extend([Step::Event(EVENT_LIMIT), self.at(kind, Target::Source, rng)]),
-                1 => steps.push(self.at_leader(kind, rng)),
-                _ => steps.push(self.any(kind, rng)),
-            }
+            steps.push(if rng.random_bool(0.5) { self.at_leader(kind, rng) } else { self.any(kind, rng) });
             // The nodes of the last fault come back to a cluster that has just lost others.
             if is_overlapping {
                 steps.push(Step::Heal);
             }
-            if rng.random_ratio(1, 3) {
-                steps.push(Step::Failover);
-            }
+            steps.push(Step::Failover);
             steps.push(Step::PartOfFailover(rng.random_range(2..=40)));
             is_overlapping = may_overlap && rng.random_bool(0.5);
             if !is_overlapping {
                 steps.push(Step::Heal);
-                if !may_overlap || rng.random_ratio(1, 3) {
+                // A node that is still starting counts as down.
+                if !may_overlap {
                     steps.push(Step::Serve);
                 }
                 steps.push(Step::PartOfFailover(rng.random_range(0..=20)));
