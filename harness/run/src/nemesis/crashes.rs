@@ -223,7 +223,11 @@ impl CrashSearch {
             nodes = skip_one(nodes, cluster.leader);
         }
         let due = candidates(moment).filter(|(_, tries)| score(*tries) == level);
-        let expected = break_tie(due.map(|(point, _)| point.clone()).collect(), moment, rng);
+        let mut due: Vec<Point> = due.map(|(point, _)| point.clone()).collect();
+        if matches!(moment, Moment::During(_)) && due.iter().any(|point| self.rare.has_new_operation(point)) {
+            due.retain(|point| self.rare.has_new_operation(point));
+        }
+        let expected = break_tie(due, moment, rng);
         let missed =
             candidates(moment).filter(|(_, tries)| score(*tries) > level && crashes(*tries) <= level);
         let points = expected.iter().chain(missed.map(|(point, _)| point));

@@ -68,6 +68,17 @@ impl RarePoints {
         self.by_state.get(&state.to_string()).is_some_and(|points| points.contains(point))
     }
 
+    /// Whether ordinary work never has the operation of this point, or the one just before it. Other rare
+    /// points may be no more than a new interleaving of threads.
+    pub(super) fn has_new_operation(&self, point: &Point) -> bool {
+        let Some(point) = point.file() else { return false };
+        let is_new = |operation: &String| {
+            let mut ordinary = self.ordinary.iter().filter_map(Point::file);
+            !ordinary.any(|other| other.during == point.during && other.operation == *operation)
+        };
+        is_new(&point.operation) || point.after.last().is_some_and(is_new)
+    }
+
     pub(super) fn contains(&self, point: &Point) -> bool {
         self.by_state.values().any(|points| points.contains(point))
     }
@@ -76,6 +87,18 @@ impl RarePoints {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_order_of_ordinary_operations_is_no_new_operation() {
+        let point = |after: &str, operation: &str| -> Point {
+            serde_json::from_value(serde_json::json!({"operation": operation, "after": [after]})).unwrap()
+        };
+        let mut rare = RarePoints::default();
+        rare.observe(&[(point("fsync log", "write log"), 1), (point("write log", "fsync log"), 1)]);
+        assert!(!rare.has_new_operation(&point("write log", "write log")));
+        assert!(rare.has_new_operation(&point("write log", "rename snapshot")));
+        assert!(rare.has_new_operation(&point("rename snapshot", "write log")));
+    }
 
     #[test]
     fn a_point_is_rare_until_an_ordinary_trial_passes_it() {

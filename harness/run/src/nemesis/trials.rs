@@ -23,7 +23,7 @@ const OF_EACH_SERVICE: [FaultKind; 7] = [
     FaultKind::Isolate,
     FaultKind::KillChild,
 ];
-/// The number of early crashes during actions. Each action has at least one.
+/// The number of early trials with crashes during actions. Each action has at least one.
 const ACTION_CRASHES: usize = 4;
 
 /// What one trial does. Without a role, it aims at the system as a whole.

@@ -14,6 +14,10 @@ use crate::plan::MaxDown;
 
 /// The absence of a follower. With small limits in the system file, it then needs a snapshot.
 const MISSED_WRITES: Step = Step::Writes { count: 2000, limit: Duration::from_secs(6) };
+/// A crash at the right point often does damage only with the right requests in flight. So a trial repeats a
+/// quick action with its crash, but begins no repetition after this time.
+const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
+const CRASHES_PER_TRIAL: usize = 3;
 
 /// The leader takes writes that it cannot replicate, and dies before the network is back.
 pub(super) fn cut_then_kill() -> Vec<Step> {
@@ -44,8 +48,14 @@ impl Patterns {
         match state {
             // Healing an action waits for its commands, which may reach the point later.
             RareState::Action(action) if has_points => {
-                let mut steps = vec![Step::Arm(moment), self.any(action, rng), Step::Watch];
-                steps.extend([Step::Heal, Step::Point(moment), pause(100, rng)]);
+                let mut steps = Vec::new();
+                for number in 0..CRASHES_PER_TRIAL {
+                    if number > 0 {
+                        steps.extend([Step::HealAll, Step::Recover, Step::EndAfter(TIME_FOR_CRASHES)]);
+                    }
+                    steps.extend([Step::Arm(moment), self.any(action, rng), Step::Watch]);
+                    steps.extend([Step::Heal, Step::Point(moment), pause(100, rng)]);
+                }
                 steps
             }
             RareState::Action(action) => {
