@@ -121,6 +121,7 @@ fn the_tables_list_each_system() {
 #[test]
 fn the_reference_lists_every_excuse() {
     let mut faults = BTreeMap::from([(Excuse::RestartPolicy, Vec::new()), (Excuse::Starvation, Vec::new())]);
+    faults.insert(Excuse::FailedHeal, vec!["those of the system file".to_owned()]);
     for kind in FaultKind::builtin() {
         for excuse in kind.spec().excuses {
             faults.entry(*excuse).or_default().push(format!("`{kind}`"));

@@ -109,6 +109,16 @@ fn a_custom_fault_must_start_and_heal() {
 }
 
 #[test]
+fn a_system_need_not_recover_from_a_fault_whose_heal_has_failed() {
+    let folder =
+        folder("recovery-timeout = '2s'\n[faults.drain]\ntimeout = '1s'\nheal = 'false'", &plan("2s", &[]));
+    let outcome =
+        store::run(&mut command(&folder, "test store.toml --nemesis drain --fabric loopback --seed 1"));
+    outcome.ended.exits(2);
+    assert_eq!(outcome.verdicts[0]["excuses"][0]["excuse"], "failed-heal");
+}
+
+#[test]
 fn clients_verify_the_name_in_a_certificate() {
     let test_with = |name: &str| {
         let file = format!(

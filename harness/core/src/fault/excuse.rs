@@ -28,6 +28,8 @@ pub enum Excuse {
     DamagedFile,
     /// A timer may be waiting for a wall clock that was set back.
     ClockSetBack,
+    /// A custom fault may still be active, since its `heal` has failed.
+    FailedHeal,
     /// Other work on the machine delayed the system.
     Starvation,
 }
@@ -103,6 +105,12 @@ impl Excuse {
                 covers: "a failed recovery of a program that has read the wrong clock",
                 span: "until the clock has caught up",
                 reason: "a timer may be waiting for a clock that was set back",
+            },
+            Excuse::FailedHeal => ExcuseSpec {
+                allows: false,
+                covers: "a failed recovery",
+                span: "from a failed `heal` until the end of the run",
+                reason: "a fault may still be active, since its `heal` failed",
             },
             Excuse::Starvation => ExcuseSpec {
                 allows: false,

@@ -38,6 +38,8 @@ pub enum Counter {
     FailedSyncs,
     /// Commands of a custom fault that succeeded, or that another fault interrupted.
     Commands,
+    /// Nodes at which the `heal` of a custom fault has failed, after a `start` that took effect.
+    FailedHeals,
     /// Membership changes that the system acknowledged.
     Changes,
 }
@@ -62,6 +64,7 @@ impl Counter {
             Counter::DamagedFiles => ("file damaged", "files damaged"),
             Counter::FailedSyncs => ("fsync failed", "fsyncs failed"),
             Counter::Commands => ("command ran", "commands ran"),
+            Counter::FailedHeals => ("`heal` failed", "`heal` commands failed"),
             Counter::Changes => ("change of membership", "changes of membership"),
         }
     }

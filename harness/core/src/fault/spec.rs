@@ -371,7 +371,7 @@ impl FaultKind {
                 downtime: Downtime::Unreachable,
                 group: None,
                 evidence: &[Counter::Commands],
-                excuses: &[],
+                excuses: &[Excuse::FailedHeal],
                 ..STOP
             },
         }

@@ -186,6 +186,14 @@ impl LiveWorld {
             Stage::Healing(job) => {
                 let Some(result) = job.result() else { return true };
                 self.log_command(node, &format!("heal of {}", fault.kind), &result);
+                if let Err(reason) = &result
+                    && (has_started || is_interrupted)
+                {
+                    self.count(id, |impact| {
+                        impact.counts.add(Counter::FailedHeals, 1);
+                        impact.details.push(format!("{node}: {reason}"));
+                    });
+                }
                 match (result, &command.entry) {
                     (Ok(_), Some(entry)) => std::fs::remove_file(entry).or_log(entry.display()),
                     (Err(reason), Some(_)) => self.commands.failures.push(format!(

@@ -129,6 +129,7 @@ fn covered_until(
                 && (fault.until + fault.sets_back).since(timeout?.from.max(fault.until))
                     > timeout?.deadline.margin()
         }
+        Excuse::FailedHeal => fault.has_failed_heal && timeout.is_some(),
         Excuse::RestartPolicy | Excuse::Starvation => false,
     };
     (covers && fault.from <= at).then_some(at)

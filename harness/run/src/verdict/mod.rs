@@ -178,6 +178,8 @@ fn settle(
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
         None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
+        // A system need not recover from a fault that has never ended.
+        Some(_) if used.excuse == Excuse::FailedHeal => None,
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
         Some(fault) if passes && (hangs || used.excuse != Excuse::DamagedFile) => Some((
             format!("The system does not recover from `{fault}`: the same run passes without that fault"),

@@ -100,6 +100,8 @@ pub(crate) struct InjectedFault {
     pub(crate) services: Vec<String>,
     /// This is true until the fault is healed.
     pub(crate) took_effect: bool,
+    /// Whether it is a custom fault that could not be healed.
+    pub(crate) has_failed_heal: bool,
     /// When all nodes were ready again. `None` if the next fault or the end of the run came first.
     pub(crate) ready: Option<Time>,
 }
@@ -122,6 +124,7 @@ impl InjectedFault {
             text: kind.to_string(),
             services: Vec::new(),
             took_effect: true,
+            has_failed_heal: false,
             ready: None,
         }
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::measurement::{Measurement, Recovery};
 use crate::model::services::ServiceTable;
-use crate::model::trials::TrialResult;
+use crate::model::trials::{TrialResult, TrialStatus};
 use crate::text::describe;
 use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
@@ -350,10 +350,10 @@ impl RunVerdict {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
-    /// The command that runs only the first failed trial, if there is one.
+    /// The command that runs only the first failed trial, if that trial can run alone.
     pub(crate) fn trial_command(&self) -> Option<&str> {
         let mut own = self.trials.iter().filter(|trial| trial.run.is_none() || trial.run == self.info.run);
-        own.find_map(|trial| trial.command.as_deref())
+        own.find(|trial| trial.status == TrialStatus::Failed)?.command.as_deref()
     }
 
     /// A label and a text for each thing that was not checked.
