@@ -119,6 +119,15 @@ fn a_system_need_not_recover_from_a_fault_whose_heal_has_failed() {
 }
 
 #[test]
+fn an_interruption_gives_no_effect_to_a_command_that_fails_by_itself() {
+    let file = "faults.drain.start = \"sh -c 'test ! -e tried || sleep 9; touch tried; exit 3'\"";
+    let drain = |at| json!({"at": at, "for": "100ms", "do": {"fault": "custom", "name": "drain"}});
+    let kill = json!({"at": "5s", "for": "500ms", "do": {"fault": "kill"}});
+    let folder = folder(file, &plan("7s", &[drain("100ms"), drain("4s"), kill]));
+    store::run(&mut command(&folder, TEST)).ended.exits(2).prints("its `start` failed");
+}
+
+#[test]
 fn clients_verify_the_name_in_a_certificate() {
     let test_with = |name: &str| {
         let file = format!(

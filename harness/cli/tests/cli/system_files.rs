@@ -50,7 +50,14 @@ fn every_shipped_file_is_valid() {
             validate(&file).unwrap_or_else(|error| panic!("{name}: {error}"));
             // The parser needs the scripts of a page, an engine for images, the model of the test store, and
             // the built-in programs. Other tests provide those, and parse these files.
-            let needs = ["image = ", "compose = ", "test-store", "base = \"postgres\""];
+            let needs = [
+                "image = ",
+                "compose = ",
+                "test-store",
+                "base = \"postgres\"",
+                "base = \"etcd\"",
+                "base = \"nats",
+            ];
             if is_toml && needs.iter().all(|need| !text.contains(need)) {
                 let variants = file["variants"].as_object().into_iter().flatten();
                 let variants = variants.map(|(variant, _)| format!("{name}:{variant}"));

@@ -1,6 +1,6 @@
 //! Faults that are commands of the system file: those in `[faults]`, and `join` and `leave`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -24,6 +24,11 @@ pub(super) struct Commands {
     /// The requested changes of the membership, each with its process. They run one at a time.
     pub(super) changes: VecDeque<(u64, MembershipChange)>,
     change: Option<Job>,
+    /// The process of the change that has ended last.
+    last_change: Option<u64>,
+    /// Whether the `start` of each fault has ever succeeded. A fault has no entry until its `start` has
+    /// succeeded, or has failed undisturbed.
+    has_succeeded: BTreeMap<FaultKind, bool>,
 }
 
 /// A custom fault at one node.
@@ -164,9 +169,14 @@ impl LiveWorld {
                 let Some(result) = job.result() else { return true };
                 self.log_command(node, &format!("start of {}", fault.kind), &result);
                 (command.stage, command.has_started) = (Stage::Active, result.is_ok());
+                if result.is_ok() || !is_interrupted {
+                    *self.commands.has_succeeded.entry(fault.kind).or_default() |= result.is_ok();
+                }
+                // Another fault does not explain the failure of a command that also fails alone.
+                let can_succeed = self.commands.has_succeeded.get(&fault.kind) != Some(&false);
                 self.count(id, |impact| match result {
                     Ok(_) => impact.counts.add(Counter::Commands, 1),
-                    Err(reason) if is_interrupted => {
+                    Err(reason) if is_interrupted && can_succeed => {
                         impact.counts.add(Counter::Commands, 1);
                         impact.details.push(format!("{node}, interrupted by another fault: {reason}"));
                     }
@@ -215,6 +225,15 @@ impl LiveWorld {
         log(&self.states[&node].dir.join("commands.log"), self.clock, &format!("{what} at {node}"), result);
     }
 
+    /// Whether a change of the membership is under way, or the interpreter has yet to take its result.
+    pub(super) fn is_changing_members(&self) -> bool {
+        let is_result = |event: &Event| match event {
+            Event::Completion { process, .. } => Some(*process) == self.commands.last_change,
+            _ => false,
+        };
+        !self.commands.changes.is_empty() || self.events.iter().any(is_result)
+    }
+
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
     fn advance_membership(&mut self) {
         let Some((process, change)) = self.commands.changes.front().copied() else { return };
@@ -242,6 +261,7 @@ impl LiveWorld {
         };
         let Some(result) = job.result() else { return };
         self.commands.change = None;
+        self.commands.last_change = Some(process);
         self.commands.changes.pop_front();
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {

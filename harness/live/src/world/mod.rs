@@ -468,8 +468,7 @@ impl World for LiveWorld {
     }
 
     fn prepare_heal(&mut self, id: FaultId) -> bool {
-        let is_changing =
-            self.faults.kind(id) == Some(FaultKind::Membership) && !self.commands.changes.is_empty();
+        let is_changing = self.faults.kind(id) == Some(FaultKind::Membership) && self.is_changing_members();
         self.commands.end(id) && !self.is_in_progress(id) && !is_changing
     }
 

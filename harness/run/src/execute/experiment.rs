@@ -122,6 +122,7 @@ mod tests {
             schedule.write(&intent).unwrap();
             schedule.write(&ScheduleEntry::new(from, id, ScheduleEvent::Injected)).unwrap();
             trials.push(TrialSpan {
+                refused: 0,
                 name: String::new(),
                 is_quiet: false,
                 from,

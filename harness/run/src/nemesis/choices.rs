@@ -94,7 +94,9 @@ impl Choices {
         }
         let few = || Bag::new(vec![Target::Leader, Target::One, Target::Minority]);
         let shapes = Bag::new(vec![Shape::One, Shape::Minority, Shape::Leader, Shape::OneWay]);
-        Choices { shapes, targets: few(), power_targets: few(), ..choices }
+        // A replacement removes one node while the other may still be starting.
+        let changes = Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow]);
+        Choices { shapes, changes, targets: few(), power_targets: few(), ..choices }
     }
 
     /// A fault of this kind. Targets and shapes come from shuffled bags.

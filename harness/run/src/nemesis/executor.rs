@@ -13,7 +13,7 @@ use rashomon_core::{
 
 use super::crashes::{CrashSearch, Moment};
 use super::learned::{Learned, Reaction};
-use super::outage::{can_fail_over, hit};
+use super::outage::{can_fail_over, first_node_of_action, hit};
 use super::rounds::{self, Round};
 use super::stalls::{Keys, Stalls, Write};
 use super::step::{Deadlines, Step};
@@ -271,6 +271,7 @@ impl Executor {
                     until = self.deadline(limit);
                 }
             }
+            Step::Serve if self.ready < cluster.nodes.len() => until = self.deadline(self.timeouts.recovery),
             Step::Serve => until = self.await_service(now, cluster).min(self.deadline(self.return_time())),
             Step::EndAfter(length) => {
                 if now >= self.trial.deadlines.end(self.trial.start, length) {
@@ -406,6 +407,11 @@ impl Executor {
         self.trial.hit_leader = only_leader.filter(|leader| hit.contains(leader)).or(self.trial.hit_leader);
         self.trial.source =
             self.trial.hit_leader.filter(|leader| hit.contains(leader)).or(hit.first().copied());
+        if let Some((disruption, _)) = &resolved
+            && let Some(node) = first_node_of_action(disruption, &cluster)
+        {
+            self.trial.source = Some(node);
+        }
         self.reached.triggered +=
             u64::from(std::mem::take(&mut self.trial.is_triggered) && resolved.is_some());
         if let Some((disruption, _)) = &resolved
@@ -515,7 +521,13 @@ impl Executor {
                 self.crashes.miss(&attempt, now.since(self.since));
                 self.trial.steps.insert(1, Step::Inject(attempt.fault));
             }
-            Some(attempt) => self.crashes.miss(&attempt, Duration::ZERO),
+            Some(attempt) => {
+                self.crashes.miss(&attempt, Duration::ZERO);
+                // The rare state is over, but the node must still restart from its files.
+                if let Moment::During(_) = moment {
+                    self.trial.steps.insert(1, Step::Inject(attempt.fault));
+                }
+            }
             None => {}
         }
         end

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{Cluster, Disruption, NodeId};
 
-use super::hit;
+use super::outage::{hit, leaving};
 
 /// Whether a `new` fault keeps the limit, beside the `active` faults and the nodes that are not `ready`.
 pub(crate) fn leaves_majority<'a>(
@@ -35,10 +35,7 @@ pub(crate) fn leaves_majority<'a>(
 fn taken_away(fault: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     match fault {
         // Only the first step makes the cluster smaller.
-        Disruption::Membership { steps } => {
-            let leaves = |node: &NodeId| steps.first().is_some_and(|members| !members.contains(node));
-            cluster.nodes.iter().copied().filter(leaves).collect()
-        }
+        Disruption::Membership { steps } => leaving(steps, cluster),
         _ if fault.kind().ends_process() => fault.nodes().to_vec(),
         _ => hit(fault, cluster),
     }

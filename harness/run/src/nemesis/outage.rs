@@ -23,6 +23,21 @@ pub(crate) fn hit(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId>
     if hit.len() == cluster.nodes.len() { side(cluster.leader.unwrap_or(hit[0])).collect() } else { hit }
 }
 
+/// The nodes that the first step of a change of membership removes.
+pub(super) fn leaving(steps: &[Vec<NodeId>], cluster: &Cluster<'_>) -> Vec<NodeId> {
+    let leaves = |node: &NodeId| steps.first().is_some_and(|members| !members.contains(node));
+    cluster.nodes.iter().copied().filter(leaves).collect()
+}
+
+/// The node at which an action begins. `None` for other faults.
+pub(super) fn first_node_of_action(disruption: &Disruption, cluster: &Cluster<'_>) -> Option<NodeId> {
+    match disruption {
+        Disruption::Membership { steps } => leaving(steps, cluster).first().copied(),
+        _ if disruption.kind().is_action() => disruption.nodes().first().copied(),
+        _ => None,
+    }
+}
+
 /// Whether other nodes could take over from the `hit` nodes.
 pub(super) fn can_fail_over(hit: &BTreeSet<NodeId>, has_hit_leader: bool, cluster: &Cluster<'_>) -> bool {
     let is_gone = |nodes: &[NodeId]| nodes.iter().all(|node| hit.contains(node));

@@ -44,7 +44,8 @@ pub(super) enum Step {
     Event(Duration),
     /// Waits until all nodes are ready and writes succeed.
     Recover,
-    /// Like `Recover`, but waits only as long as a start and a failover usually take.
+    /// Waits until all nodes are ready. Like `Recover`, it waits for a write too, but only as long
+    /// as a start and a failover usually take.
     Serve,
     /// Waits until the system has passed its recovery check.
     Checkpoint,
@@ -54,7 +55,7 @@ pub(super) enum Step {
     Repair,
     /// Chooses a crash, and the points that it waits for.
     Arm(Moment),
-    /// Waits for one of those points as long as `Serve` would. They stay armed if none comes.
+    /// Waits for one of those points as long as a restart usually takes. They stay armed if none comes.
     Watch,
     /// Waits for one of those points, and injects the crash.
     Point(Moment),

@@ -93,6 +93,16 @@ impl Trial {
         }
     }
 
+    /// Whether the action of the trial leaves room for its fault, if only a minority may be down.
+    pub(super) fn fits_minority(&self, nodes: usize) -> bool {
+        match self {
+            Trial::CrashDuring(RareState::Action(FaultKind::RollingUpgrade))
+            | Trial::FailoverDuring { action: FaultKind::RollingUpgrade, .. } => false,
+            Trial::FailoverDuring { action: FaultKind::Membership, .. } => nodes >= 5,
+            _ => true,
+        }
+    }
+
     pub(super) fn is_basic(&self) -> bool {
         matches!(self, Trial::Alone(kind, _) if BASIC.contains(kind))
     }

@@ -27,6 +27,10 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     }
     // A run that lacks some of its trials cannot give every kind an effect. The verdict lists those kinds.
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
+        // A command that has only failed did not lack time.
+        if matches!(fault.kind, FaultKind::Custom(_)) && fault.injected > 0 {
+            continue;
+        }
         fault.idle |= record.ended == Ended::Budget || guarantees.is_selection && fault.injected > 0;
     }
     let faults = || record.coverage.values();

@@ -8,7 +8,7 @@ use rashomon_core::Time;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::services::Observed;
 use rashomon_results::trials::{TrialResult, TrialStatus};
-use rashomon_results::{Ended, RunFinding, Status};
+use rashomon_results::{Ended, RunFinding, Status, counted};
 
 use super::InjectedFault;
 use super::services::longest_outage;
@@ -27,6 +27,8 @@ pub(crate) struct TrialSpan {
     pub(crate) until: Time,
     /// Whether its recovery check has passed.
     pub(crate) has_passed: bool,
+    /// The number of its faults that a limit, such as `max-down`, did not admit.
+    pub(crate) refused: u64,
 }
 
 impl TrialSpan {
@@ -53,7 +55,7 @@ impl TrialSpan {
         };
         let coverage = own.iter().filter(|fault| fault.kind.is_outage()).map(observer_of).max();
         let recovery = recoveries.into_iter().filter_map(Recovery::length).max();
-        let (status, summary) = if !self.has_passed {
+        let (status, mut summary) = if !self.has_passed {
             (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
         } else if coverage == Some(Observed::No) {
             (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
@@ -64,6 +66,9 @@ impl TrialSpan {
         } else {
             (TrialStatus::Skipped, "no fault took effect".to_owned())
         };
+        if self.refused > 0 {
+            summary = format!("{summary}; {} skipped", counted(self.refused, "fault", "faults"));
+        }
         TrialResult {
             faults: own.iter().map(|fault| fault.id).collect(),
             duration: self.until.since(self.from).into(),

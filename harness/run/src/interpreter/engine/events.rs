@@ -79,7 +79,14 @@ impl Interpreter<'_> {
             self.inform_closed_loop(now);
         }
         for command in self.faults.due(now, self.world) {
+            let has_target = matches!(command, FaultCommand::Inject { .. });
             if let Some(command) = self.faults.admit(command, self.world) {
+                if has_target
+                    && let FaultCommand::Skip { .. } = command
+                    && let Some(trial) = self.reporter.record.trials.last_mut()
+                {
+                    trial.refused += 1;
+                }
                 self.faults.release_disks_for(&command, self.world)?;
                 self.carry_out(command)?;
             }

@@ -20,6 +20,7 @@ impl Interpreter<'_> {
                 from: now,
                 until: Time::MAX,
                 has_passed: false,
+                refused: 0,
             };
             self.reporter.record.trials.push(span);
         }

@@ -395,7 +395,8 @@ impl Faults {
                 self.retry(world.now(), fault.kind(), record);
                 let mut entry = ScheduleEntry::new(world.now(), id, ScheduleEvent::Skipped);
                 entry.fault = Some(fault);
-                entry.note = Some("no node was left to target".to_owned());
+                let limit = if self.scheduler.max_down == MaxDown::All { "" } else { " within `max-down`" };
+                entry.note = Some(format!("no node was left to target{limit}"));
                 sink.schedule(&entry)?;
                 Ok(Vec::new())
             }

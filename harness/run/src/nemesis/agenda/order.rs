@@ -12,6 +12,7 @@ use rashomon_core::{Cluster, FaultKind, Time};
 use super::{Agenda, LAST, gives_turn};
 use crate::nemesis::states::RareState;
 use crate::nemesis::trials::{self, Trial};
+use crate::plan::MaxDown;
 
 /// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
 /// node has few other trials, and gets twice as many.
@@ -134,6 +135,7 @@ impl Agenda {
     /// Each run has the crashes during actions, since only some workloads may show their damage.
     fn queue_actions(&mut self, nodes: usize) {
         let mut own = trials::of_actions(&self.kinds, nodes);
+        own.retain(|trial| self.max_down == MaxDown::All || trial.fits_minority(nodes));
         self.queue.retain(|trial| !own.contains(trial));
         // Only the first upgrade of a run changes the nodes, so the runs take turns with its trials.
         let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
@@ -143,7 +145,8 @@ impl Agenda {
             self.count(trial) == 0
                 || matches!(trial, Trial::Alone(..) | Trial::CrashDuring(RareState::Action(_)))
         });
-        own.extend(upgrade);
+        let alone = own.iter().take_while(|trial| matches!(trial, Trial::Alone(..))).count();
+        own.splice(alone..alone, upgrade);
         self.queue.splice(..0, own);
     }
 }

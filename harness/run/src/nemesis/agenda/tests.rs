@@ -142,6 +142,15 @@ fn every_action_runs_before_any_has_its_second_trial() {
 }
 
 #[test]
+fn no_trial_is_planned_that_max_down_would_leave_without_its_fault() {
+    let mut search = Runs::new(true, &[Kill, Membership, RollingUpgrade], &[RoleInfo::PEER], 3);
+    search.plan.max_down = MaxDown::Minority;
+    let names = [search.run(300), search.run(300), search.run(300)].concat();
+    assert_eq!(["leader during", "during rolling"].map(|part| count(&names, part)), [0, 0]);
+    assert_eq!(count(&names, "restart after rolling-upgrade"), 1);
+}
+
+#[test]
 fn each_run_has_another_trial_of_its_only_upgrade() {
     let mut search = Runs::new(true, &[Kill, RollingUpgrade], &[RoleInfo::PEER], 3);
     for start in ["", "kill leader during ", "crash during ", "restart after "] {

@@ -49,7 +49,7 @@ impl Patterns {
             // Healing an action waits for its commands, which may reach the point later.
             RareState::Action(action) if has_points => {
                 let mut steps = Vec::new();
-                for number in 0..CRASHES_PER_TRIAL {
+                for number in 0..repetitions(action, CRASHES_PER_TRIAL) {
                     if number > 0 {
                         steps.extend([Step::HealAll, Step::Recover, Step::EndAfter(TIME_FOR_CRASHES)]);
                     }
@@ -98,8 +98,14 @@ impl Patterns {
         // An action that moves data makes other nodes look like the leader.
         let first_leader = cluster.leader.map_or(Target::One, |node| Target::Nodes(vec![node]));
         let mut steps = Vec::new();
-        for (delay, target) in [(Step::Linger(200), first_leader), (pause(200, rng), Target::Leader)] {
-            steps.extend([Step::Background(self.choices.fault(action, rng)), delay]);
+        let failures = [(Step::Linger(200), first_leader), (pause(200, rng), Target::Leader)];
+        for (delay, target) in failures.into_iter().take(repetitions(action, 2)) {
+            let mut begin = self.choices.fault(action, rng);
+            if self.max_down == MaxDown::Minority {
+                // The node of an action counts as down, so a fault at another one could exceed the limit.
+                begin = begin.at(target.clone());
+            }
+            steps.extend([Step::Background(begin), delay]);
             steps.extend([self.at(fault, target, rng), REACT, linger(rng), Step::HealAll, Step::Recover]);
         }
         steps
@@ -124,6 +130,11 @@ impl Patterns {
         }
         steps
     }
+}
+
+/// How often a trial can run an action. Only the first upgrade of a run changes its nodes.
+fn repetitions(action: FaultKind, wanted: usize) -> usize {
+    if action == FaultKind::RollingUpgrade { 1 } else { wanted }
 }
 
 /// The nodes that faults may hit, except for the leader. Those of the leader's role are preferred.
