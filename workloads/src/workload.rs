@@ -155,7 +155,7 @@ pub trait Workload: Generator<Invocation> {
 }
 
 /// What the harness needs to know about a workload before it runs.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct WorkloadInfo {
     /// Its name on the command line.
     pub name: &'static str,

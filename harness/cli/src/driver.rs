@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use rashomon_core::FabricKind;
 use rashomon_results::RunInfo;
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::Observer;
-use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, side_by_side};
+use rashomon_run::{FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::exit::CommandError;
 use crate::output::flags::OutputArguments;
@@ -43,7 +44,7 @@ impl Driver {
         }
         for plan in &plans {
             if plan.system.kind.program().is_some_and(|program| !program.capabilities().exclusive) {
-                plan.disk.acquire().map_err(|error| CommandError::harness(&error))?;
+                rashomon_live::acquire_disk(plan.disk).map_err(|error| CommandError::harness(&error))?;
             }
         }
         let interrupted = Arc::new(AtomicBool::new(false));

@@ -1,7 +1,15 @@
-//! The `rashomon` program: runs a distributed system under faults and checks what its clients saw.
+//! Runs a distributed system under faults, and checks what its clients saw.
 //!
-//! It is a library, so that another program can have all its commands for its own systems, workloads and
-//! checkers:
+//! In a test, [`simulate`] runs a [`System`](core::System) in virtual time, and [`drive`] runs a workload
+//! against async code. Both work with `default-features = false`.
+//!
+//! ```
+//! # use rashomon_systems::echo::Echo as Mine;
+//! rashomon::simulate::<Mine>().nodes(3).rate(20).seeds(0..5).assert_valid();
+//! ```
+//!
+//! With the default feature `cli`, a program can have all commands of `rashomon` for its own systems,
+//! workloads and checkers. That also runs them as real processes:
 //!
 //! ```no_run
 //! # use rashomon_systems::echo::Echo as Mine;
@@ -12,106 +20,35 @@
 //! }
 //! ```
 //!
-//! The tutorial, `docs/guide/tutorial.md`, builds such a program. [`functions`] adds jobs for `mapreduce`,
-//! `spark` and `flink`.
+//! The tutorial, `docs/guide/tutorial.md`, builds such a program. The module `functions` adds jobs for
+//! `mapreduce`, `spark` and `flink`.
 
+#[cfg(feature = "cli")]
 #[macro_use]
 mod output;
 
+#[cfg(feature = "cli")]
 mod command_line;
+#[cfg(feature = "cli")]
 mod commands;
+#[cfg(feature = "cli")]
+mod dispatch;
+#[cfg(feature = "cli")]
 mod driver;
+#[cfg(feature = "cli")]
 mod exit;
+#[cfg(feature = "cli")]
 pub mod functions;
+#[cfg(feature = "cli")]
 mod input;
 
-use std::process::ExitCode;
-
-use clap::error::ErrorKind;
-use command_line::{Arguments, Command};
-use commands::maelstrom::flags::MaelstromCommand;
-use exit::{CommandError, Exit, fail};
-use rashomon_live::Subprocess;
-
+#[cfg(feature = "cli")]
+pub use dispatch::main_with;
+pub use rashomon_checkers as checkers;
+pub use rashomon_core as core;
 pub use rashomon_run::registry::{Extensions, ExternalChecker};
+pub use rashomon_run::testing::{
+    Driver, Failure, RequestError, Service, Simulation, TestError, TestOutcome, drive, simulate,
+};
+pub use rashomon_workloads as workloads;
 pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
-
-/// The whole program, with these systems, workloads and checkers besides its own.
-///
-/// It must be the first thing that `main` does: a run starts the same binary again for each node.
-pub fn main_with(extensions: Extensions) -> ExitCode {
-    if let Some(subprocess) = Subprocess::requested() {
-        let run = || subprocess.run().map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid);
-        return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
-    }
-    rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
-    if let Err(error) = rashomon_run::registry::extend(with_builtin(extensions)) {
-        return fail(Exit::Usage, &error).into();
-    }
-    let exit = match Arguments::read() {
-        Ok(arguments) => {
-            rashomon_live::logging::set_verbose(arguments.verbose);
-            std::panic::catch_unwind(|| dispatch(arguments.command).unwrap_or_else(|error| error.report()))
-                .unwrap_or(Exit::Harness)
-        }
-        Err(error) => {
-            // Nothing can be done about a closed terminal.
-            let _ = error.print();
-            match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Valid,
-                _ => Exit::Usage,
-            }
-        }
-    };
-    // Failing to print the verdict is a harness failure.
-    let exit = if output::terminal::is_complete() { exit } else { Exit::Harness };
-    exit.into()
-}
-
-/// Adds the systems that come with Rashomon.
-fn with_builtin(extensions: Extensions) -> Extensions {
-    extensions.systems(rashomon_systems::systems()).files(rashomon_systems::FILES)
-}
-
-/// Whether the speed of the binary decides how long a command takes, or what it measures.
-fn is_cpu_bound(command: &Command) -> bool {
-    const LARGE_FILE_BYTES: u64 = 1 << 20;
-    match command {
-        Command::Sim(arguments) => arguments.seeds.is_some(),
-        Command::Zoo(_) | Command::Compare(_) => true,
-        Command::Check(arguments) => commands::check::input_bytes(arguments) >= LARGE_FILE_BYTES,
-        _ => false,
-    }
-}
-
-fn dispatch(command: Command) -> Result<Exit, CommandError> {
-    if cfg!(debug_assertions) && is_cpu_bound(&command) {
-        errln!("note: this build is not optimised; `cargo run --release --` is much faster");
-    }
-    Ok(match command {
-        Command::New(arguments) => commands::new::run(&arguments),
-        Command::Test(arguments) => commands::test::run(&arguments)?,
-        Command::Shell(arguments) => commands::shell::run(&arguments)?,
-        Command::Explore(arguments) => commands::explore::run(&arguments)?,
-        Command::Compare(arguments) => commands::compare::run(&arguments)?,
-        Command::Shrink(arguments) => commands::shrink::run(&arguments)?,
-        Command::Sim(arguments) => commands::sim::run(&arguments)?,
-        Command::Zoo(arguments) => commands::zoo::run(&arguments)?,
-        Command::Maelstrom(arguments) => match arguments.command {
-            MaelstromCommand::Test(arguments) => commands::maelstrom::test(&arguments)?,
-        },
-        Command::Merge(arguments) => commands::merge::run(&arguments),
-        Command::Check(arguments) => commands::check::run(&arguments),
-        Command::Convert(arguments) => commands::convert::run(&arguments),
-        Command::Generate(arguments) => commands::generate::run(&arguments),
-        Command::List(arguments) => commands::list::run(&arguments),
-        Command::Docs(arguments) => commands::docs::run(&arguments),
-        Command::Doctor(arguments) => commands::doctor::run(&arguments),
-        Command::Report(arguments) => commands::report::run(&arguments),
-        Command::Completions(arguments) => commands::completions::run(&arguments),
-        Command::Exec(arguments) => commands::exec::run(&arguments),
-        Command::Heal(arguments) => commands::heal::run(&arguments),
-        Command::Schema { plans } => commands::schema::run(plans),
-        Command::Node(arguments) => commands::node::run(&arguments),
-    })
-}

@@ -44,11 +44,13 @@ mod fault;
 
 pub mod generator;
 pub mod recovery;
+mod machine;
 mod trace;
 mod world;
 
 mod backtrace;
 mod errors;
+mod excerpt;
 mod exit;
 mod parse_error;
 mod plain;
@@ -66,6 +68,7 @@ pub use client::{Fallback, Outcome, Reason, ReasonKind};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
+pub use excerpt::excerpt;
 pub use exit::ProcessExit;
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
@@ -77,6 +80,7 @@ pub use generator::{Generator, Next};
 pub use history::{History, HistoryError};
 pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use invariant::{Invariant, Violation};
+pub use machine::{DataOutside, DiskKind, FabricKind};
 pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op};

@@ -4,13 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::disk::DiskKind;
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
-use rashomon_core::{AnyProbe, Map, Protocol, RunId, Seed, System, Value};
+use rashomon_core::{AnyProbe, DiskKind, FabricKind, Map, Protocol, RunId, Seed, System, Value};
 use rashomon_system_file::Program;
 
-use crate::net::fabric::FabricKind;
 use crate::supervisor::Traps;
 
 /// A live run.

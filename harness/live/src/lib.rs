@@ -38,14 +38,14 @@ pub mod logging;
 mod lines;
 
 pub use config::Config;
-pub use disk::{DiskKind, check_fuse};
+pub use disk::{acquire_disk, best_disk, check_disk, check_fuse};
 pub use error::Unsupported;
 pub use net::connections::fuzz_packets;
-pub use net::fabric::{FabricKind, JournalSummary};
+pub use net::fabric::JournalSummary;
 pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
 pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
 pub use subprocess::Subprocess;
 pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks};
-pub use world::{DataOutside, LiveWorld, Network};
+pub use world::{LiveWorld, Network};

@@ -27,7 +27,7 @@ pub mod testing;
 pub use compose::{Project, Service};
 pub use context::{NodeAddresses, NodeContext};
 pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
-pub use exit::{describe, excerpt, fatal_signal};
+pub use exit::{describe, fatal_signal};
 pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
 pub use file::known::KnownEntry;
 pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};

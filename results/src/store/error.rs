@@ -41,7 +41,7 @@ pub enum StoreError {
 
 impl StoreError {
     /// An error of the operating system while `doing` something with `file`, for `map_err`.
-    pub(crate) fn io(file: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> StoreError {
+    pub fn io(file: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> StoreError {
         move |source| StoreError::Io { file: file.to_owned(), doing, source }
     }
 

@@ -69,9 +69,19 @@ impl RunFolder {
 
     /// Moves the folder of the unshrunk run into this folder, as `original`.
     pub fn adopt(&self, original: &RunFolder) -> Result<RunFolder, StoreError> {
-        let path = self.path.join("original");
+        let path = self.original();
         fs::rename(&original.path, &path).map_err(StoreError::io(&path, "moving the original run"))?;
         Ok(RunFolder { path })
+    }
+
+    /// The folder of the unshrunk run, if this run was shrunk.
+    pub fn original(&self) -> PathBuf {
+        self.path.join("original")
+    }
+
+    /// Deletes the folder with all its files.
+    pub fn remove(self) -> Result<(), StoreError> {
+        fs::remove_dir_all(&self.path).map_err(StoreError::io(&self.path, "deleting the run"))
     }
 
     /// Points the link `latest` beside this folder to it.

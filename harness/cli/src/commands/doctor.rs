@@ -80,7 +80,11 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
             "power-off, full-disk and crash points",
             rashomon_live::check_fuse(),
         ),
-        fault_of_programs("--disk ext4", "power-off and full-disk", rashomon_live::DiskKind::Ext4.check()),
+        fault_of_programs(
+            "--disk ext4",
+            "power-off and full-disk",
+            rashomon_live::check_disk(rashomon_core::DiskKind::Ext4),
+        ),
         fault_of_programs("syncs of programs", "slow-disk", rashomon_live::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", rashomon_live::check_clocks()),
         engine(),

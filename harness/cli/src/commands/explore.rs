@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
-use rashomon_core::{Cause, FaultKind};
+use rashomon_core::{Cause, FabricKind, FaultKind};
 use rashomon_results::{Case, Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
 use rashomon_run::plan::Environment;
 use rashomon_run::search::sweep::{
-    Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run, workload_order,
+    Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run, seed_name, swept_case, workload_order,
 };
-use rashomon_run::{FabricKind, FinishedRun, Plan, RunError, Settings, TimeBudget};
+use rashomon_run::{FinishedRun, Plan, RunError, Settings, TimeBudget};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
@@ -20,7 +20,7 @@ use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude_suite, print, print_paragraph, seed_name, swept_case};
+use crate::output::results::{Highlights, conclude_suite, print, print_paragraph};
 
 /// How often a search asks whether the machine has room for another cluster.
 const POLL: Duration = Duration::from_millis(50);

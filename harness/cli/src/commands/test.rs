@@ -5,10 +5,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use indicatif::ProgressBar;
+use rashomon_core::FabricKind;
 use rashomon_results::{Case, Suite, counted};
 use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::Observer;
-use rashomon_run::{FabricKind, Plan, Schedule};
+use rashomon_run::search::sweep::seed_name;
+use rashomon_run::{Plan, Schedule};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
@@ -16,7 +18,7 @@ use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude, conclude_suite, print, seed_name};
+use crate::output::results::{Highlights, conclude, conclude_suite, print};
 
 /// Run a system as real processes under faults, and check what its clients saw.
 #[derive(Debug, Args)]

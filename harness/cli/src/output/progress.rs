@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use rashomon_core::{FaultId, Kind, Time};
+use rashomon_core::{DiskKind, FabricKind, FaultId, Kind, Time};
 use rashomon_results::counted;
 use rashomon_results::trials::TrialStatus;
+use rashomon_run::Plan;
 use rashomon_run::progress::{Event, Observer, Phase};
-use rashomon_run::{DiskKind, FabricKind, Plan};
 
 use super::terminal::is_terminal;
 

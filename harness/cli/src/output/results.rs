@@ -1,10 +1,10 @@
 //! How results are printed and written, for one run and for several.
 
 use rashomon_results::store::{append_text, write_text};
-use rashomon_results::terminal::{Shown, render, render_suite, wrap};
-use rashomon_results::{Case, Note, NoteKind, RunVerdict, Status, Suite, index, junit, markdown};
-use rashomon_run::search::sweep::{describe, is_vacuous};
-use rashomon_run::{FinishedRun, Plan, RunError};
+use rashomon_results::terminal::{render, render_suite, wrap};
+use rashomon_results::{Case, Note, NoteKind, Status, Suite, index, junit, markdown};
+use rashomon_run::search::sweep::seed_name;
+use rashomon_run::{FinishedRun, RunError};
 
 use super::flags::{FileArguments, OutputArguments};
 use super::terminal;
@@ -46,18 +46,7 @@ impl Highlights {
 
 /// Prints the verdict on a run for people.
 pub(crate) fn print(outcome: &FinishedRun) {
-    out!("{}", with_shown(outcome, |shown| render(shown, terminal::style())));
-}
-
-fn with_shown(outcome: &FinishedRun, render: impl FnOnce(&Shown<'_>) -> String) -> String {
-    let shrunk = outcome.folder.shrunk().ok().flatten();
-    render(&Shown {
-        verdict: &outcome.verdict,
-        plan: Some(&outcome.plan),
-        history: Some(&outcome.history),
-        shrunk: shrunk.as_ref(),
-        report: Some(&outcome.folder.report_file()),
-    })
+    out!("{}", outcome.render(|shown| render(shown, terminal::style())));
 }
 
 /// Prints the result of a command with one run, and writes the files that were asked for.
@@ -80,18 +69,6 @@ pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
         None => outcome.verdict.status.into(),
     };
     exit.max(written)
-}
-
-/// The case name of a seed in a suite.
-pub(crate) fn seed_name(seed: u64) -> String {
-    format!("seed {seed}")
-}
-
-/// The case of a seed in a sweep, with a description of its drawn plan.
-pub(crate) fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
-    let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
-    case.details.insert("profile".to_owned(), describe(plan).into());
-    case
 }
 
 /// Writes the results of a command with several cases beside its runs, and prints them.
@@ -122,7 +99,7 @@ pub(crate) fn print_suite(suite: &Suite, example: Option<&FinishedRun>) {
     match example {
         // With `--verbose`, each run has printed its own evidence.
         Some(run) if !style.verbose => {
-            out!("{}", with_shown(run, |shown| render_suite(suite, Some(shown), style)));
+            out!("{}", run.render(|shown| render_suite(suite, Some(shown), style)));
         }
         _ => out!("{}", render_suite(suite, None, style)),
     }

@@ -2,8 +2,7 @@
 
 use std::sync::LazyLock;
 
-use rashomon_core::FaultKind;
-use rashomon_live::DiskKind;
+use rashomon_core::{DiskKind, FaultKind};
 use serde_json::{Value, json};
 
 use crate::rows::{Law, Row};
@@ -64,7 +63,8 @@ impl Cell {
         });
         self.faults().try_for_each(|kind| match kind {
             FaultKind::PowerOff | FaultKind::FullDisk => {
-                self.disk().unwrap_or_else(DiskKind::best).check().map_err(|error| error.to_string())
+                rashomon_live::check_disk(self.disk().unwrap_or_else(rashomon_live::best_disk))
+                    .map_err(|error| error.to_string())
             }
             FaultKind::SlowDisk | FaultKind::FsyncError => {
                 rashomon_live::check_slow_disks().map_err(|error| error.to_string())

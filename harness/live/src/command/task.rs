@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_adapters::{beginning, secrets, split_command};
-use rashomon_core::TestFailure;
+use rashomon_core::{TestFailure, excerpt};
 use rashomon_linux::{namespace, tree};
-use rashomon_system_file::{CommandTemplate, Program, describe, excerpt};
+use rashomon_system_file::{CommandTemplate, Program, describe};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
 
 use super::line::{CommandLine, PROGRAM_VARIABLE};

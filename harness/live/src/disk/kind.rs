@@ -1,82 +1,46 @@
-//! The kinds of disk, and what each needs of this machine.
+//! What each kind of disk needs of this machine.
 
-use std::str::FromStr;
+use std::io;
 use std::sync::OnceLock;
-use std::{fmt, io};
 
+use rashomon_core::DiskKind;
 use rashomon_disk::Rules;
 use rashomon_linux::namespace::own_mounts;
 use rustix::thread::{CapabilitySet, capabilities};
-use serde::{Deserialize, Serialize};
 
 use super::ext4::Ext4;
 use crate::error::Unsupported;
 use crate::net::tun;
 use crate::supervisor::check_slow_disks;
 
-/// The file system of a program's data folder, if a fault needs one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum DiskKind {
-    /// FUSE. A power failure does what it may do on ext4 or XFS.
-    #[default]
-    Default,
-    /// FUSE. A power failure does what POSIX allows.
-    Strict,
-    /// The real ext4 on a loop device.
-    Ext4,
+/// The default, or ext4 if only that works here. See [`check_disk`].
+pub fn best_disk() -> DiskKind {
+    [DiskKind::Default, DiskKind::Ext4].into_iter().find(|kind| check_disk(*kind).is_ok()).unwrap_or_default()
 }
 
-impl DiskKind {
-    /// The default, or ext4 if only that works here. See [`DiskKind::check`].
-    pub fn best() -> DiskKind {
-        [DiskKind::Default, DiskKind::Ext4].into_iter().find(|kind| kind.check().is_ok()).unwrap_or_default()
-    }
+/// Checks that such disks work after [`acquire_disk`]. Without privileges, the first call must be
+/// made while this process has a single thread.
+pub fn check_disk(kind: DiskKind) -> Result<(), Unsupported> {
+    if kind == DiskKind::Ext4 { Ext4::check().map_err(Unsupported::Disks) } else { check_fuse() }
+}
 
-    /// Checks that such disks work after [`DiskKind::acquire`]. Without privileges, the first call must be
-    /// made while this process has a single thread.
-    pub fn check(self) -> Result<(), Unsupported> {
-        if self == DiskKind::Ext4 { Ext4::check().map_err(Unsupported::Disks) } else { check_fuse() }
+/// Enters a user namespace if that enables such disks. This process must have a single thread.
+pub fn acquire_disk(kind: DiskKind) -> io::Result<()> {
+    if kind != DiskKind::Ext4 && !may_mount() && check_fuse().is_ok() {
+        tun::acquire()?;
     }
+    Ok(())
+}
 
-    /// Enters a user namespace if that enables such disks. This process must have a single thread.
-    pub fn acquire(self) -> io::Result<()> {
-        if self != DiskKind::Ext4 && !may_mount() && check_fuse().is_ok() {
-            tun::acquire()?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn rules(self) -> Option<Rules> {
-        match self {
-            DiskKind::Default => Some(Rules::Default),
-            DiskKind::Strict => Some(Rules::Strict),
-            DiskKind::Ext4 => None,
-        }
+pub(super) fn rules(kind: DiskKind) -> Option<Rules> {
+    match kind {
+        DiskKind::Default => Some(Rules::Default),
+        DiskKind::Strict => Some(Rules::Strict),
+        DiskKind::Ext4 => None,
     }
 }
 
-impl fmt::Display for DiskKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            DiskKind::Default => "default",
-            DiskKind::Strict => "strict",
-            DiskKind::Ext4 => "ext4",
-        })
-    }
-}
-
-impl FromStr for DiskKind {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<DiskKind, String> {
-        let all = [DiskKind::Default, DiskKind::Strict, DiskKind::Ext4];
-        let known = all.into_iter().find(|kind| kind.to_string() == text);
-        known.ok_or_else(|| format!("unknown disk `{text}`; there are default, strict and ext4"))
-    }
-}
-
-/// Checks that the disks that use FUSE work here. See [`DiskKind::check`].
+/// Checks that the disks that use FUSE work here. See [`check_disk`].
 pub fn check_fuse() -> Result<(), Unsupported> {
     static RESULT: OnceLock<Result<(), Unsupported>> = OnceLock::new();
     let check = || {

@@ -17,7 +17,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rashomon_core::Seed;
+use rashomon_core::{DiskKind, Seed};
 use rashomon_disk::{Control, Crash, Event, Server};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_system_file::secrets;
@@ -32,7 +32,7 @@ use crate::process::machine::Machine;
 use crate::reference_node::{NodeError, doing};
 use crate::subprocess::Subprocess;
 use ext4::Ext4;
-pub use kind::{DiskKind, check_fuse};
+pub use kind::{acquire_disk, best_disk, check_disk, check_fuse};
 
 /// The variable that gives the server all secrets.
 const SECRETS: &str = "RASHOMON_SECRETS";
@@ -75,7 +75,7 @@ impl FileSystem {
         executable: &Path,
         on_event: impl Fn(Event) + Send + 'static,
     ) -> io::Result<FileSystem> {
-        let Some(rules) = kind.rules() else { return Ext4::create(folder).map(FileSystem::Ext4) };
+        let Some(rules) = kind::rules(kind) else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
         command.args(Subprocess::Disk(folder.to_owned()).arguments()).env(SECRETS, secrets::export());
         Server::start(command, rules, on_event).map(FileSystem::Fuse)

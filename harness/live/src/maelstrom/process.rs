@@ -9,9 +9,8 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, ExitStatus};
 use std::time::Duration;
 
-use rashomon_core::NodeId;
+use rashomon_core::{NodeId, excerpt};
 use rashomon_linux::tree;
-use rashomon_system_file::excerpt;
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 

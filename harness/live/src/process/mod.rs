@@ -19,10 +19,9 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{NodeId, Time, excerpt};
 use rashomon_disk::Control;
 use rashomon_linux::tree;
-use rashomon_system_file::excerpt;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, pidfd_send_signal};
 

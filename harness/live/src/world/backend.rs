@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Link, NodeId, WorldError};
+use rashomon_core::{FabricKind, Link, NodeId, WorldError};
 use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
 use super::node::{NodeState, ProcessState};
@@ -14,7 +14,6 @@ use crate::command::task::{Processes, Task};
 use crate::config::Config;
 use crate::logging::OrLog;
 use crate::net::address::Addresses;
-use crate::net::fabric::FabricKind;
 use crate::process::control::Order;
 use crate::process::notice::Notices;
 use crate::process::{NodeProcess, StartRequest};

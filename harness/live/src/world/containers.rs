@@ -4,7 +4,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 
-use rashomon_core::{NodeId, WorldError};
+use rashomon_core::{FabricKind, NodeId, WorldError};
 use rashomon_linux::mount::mount_private;
 use rashomon_system_file::{Container, Mount, MountUser, NodeContext, Restart};
 
@@ -14,7 +14,6 @@ use crate::command::context::NodeCommands;
 use crate::container::command::{contents_of, owner_of};
 use crate::container::root::Place;
 use crate::disk::damage;
-use crate::net::fabric::FabricKind;
 use crate::net::names::{self, Names};
 
 impl LiveWorld {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rashomon_adapters::ClientProtocol;
-use rashomon_core::{NodeId, Seed, Time, WorldError};
+use rashomon_core::{DataOutside, DiskKind, NodeId, Seed, Time, WorldError};
 use rashomon_disk::Crash;
 use rashomon_linux::namespace::own_mounts;
 use rashomon_linux::tree;
@@ -12,19 +12,10 @@ use rashomon_system_file::secrets;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::{LiveWorld, doing};
-use crate::disk::{Disk, DiskKind, FileSystem};
+use crate::disk::{Disk, FileSystem};
 use crate::logging::OrLog;
 use crate::process::machine::Pending;
 use crate::process::notice::Notice;
-
-/// A sign that a node keeps data where no power failure can lose it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DataOutside {
-    /// The node wrote to no file on its disk. It may also have no data at all.
-    NoFiles,
-    /// The node uses another place, which the text describes.
-    Elsewhere(String),
-}
 
 /// A disk that is losing its unsynced data, and is then mounted again.
 #[derive(Debug)]

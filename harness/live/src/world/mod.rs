@@ -32,11 +32,11 @@ use std::time::Duration;
 use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Breakpoint, Call, Disruption, Event, FaultCalls, FaultId, FaultKind, FaultRecord, Impact, Link,
-    MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, TestFailure, Time, World,
-    WorldError,
+    Breakpoint, Call, Disruption, Event, FabricKind, FaultCalls, FaultId, FaultKind, FaultRecord, Impact,
+    Link, MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, TestFailure, Time, World,
+    WorldError, excerpt,
 };
-use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext, excerpt};
+use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::sync::oneshot;
@@ -47,14 +47,13 @@ use crate::clients::{AnyServer, ClientEnvironment, ClientPool};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::logging::OrLog;
-use crate::net::fabric::{self, Fabric, FabricKind, JournalSummary, Traffic};
+use crate::net::fabric::{self, Fabric, JournalSummary, Traffic};
 use crate::net::presence::Presence;
 use crate::net::tun::MachineCounters;
 use crate::process::control::NodeCounters;
 use crate::process::log_watch::LogFindings;
 use crate::process::machine::Machine;
 use crate::process::notice::{Notice, Notices};
-pub use disks::DataOutside;
 use node::{NodeState, ProcessState};
 use redactor::Redactor;
 
@@ -203,7 +202,7 @@ impl LiveWorld {
         config.dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
         let nodes = NodeId::first(config.nodes);
         let machine = |endpoint: NodeId| {
-            let machine = config.fabric.machine(endpoint.to_string());
+            let machine = fabric::machine(config.fabric, endpoint.to_string());
             machine.map_err(doing(format!("starting the machine of {endpoint}")))
         };
         let machines = nodes.iter().map(|node| Ok((*node, machine(*node)?)));
@@ -213,7 +212,7 @@ impl LiveWorld {
             Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let (notices_sender, notices) = channel(MAX_NOTICES);
         let settings = fabric::Settings::new(&config, clock, Arc::clone(&presence), notices_sender.clone());
-        let fabric = config.fabric.connect(&machines, &clients, settings);
+        let fabric = fabric::connect(config.fabric, &machines, &clients, settings);
         let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());

@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use rashomon_core::FabricKind;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
@@ -14,7 +15,6 @@ use tokio::time::sleep;
 use super::LiveWorld;
 use super::job::Job;
 use crate::logging::OrLog;
-use crate::net::fabric::FabricKind;
 
 const POLL: Duration = Duration::from_millis(50);
 

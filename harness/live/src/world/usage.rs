@@ -1,12 +1,11 @@
 //! The nodes' network, disk, CPU and memory usage.
 
-use rashomon_core::Usage;
 use rashomon_core::switch::LinkCounts;
+use rashomon_core::{FabricKind, Usage};
 use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, peak_memory};
 
 use super::{LAST_COUNTERS, LiveWorld};
-use crate::net::fabric::FabricKind;
 
 impl LiveWorld {
     pub(super) fn read_usage(&mut self) -> Usage {

@@ -87,7 +87,7 @@ fn a_client_sees_the_disk_of_its_node_after_each_power_failure() {
     let mut cluster = TestCluster::with(1, |own| {
         let policy = config("", &own.dir).policy;
         *own = Config {
-            disk: Some(rashomon_live::DiskKind::best()),
+            disk: Some(rashomon_live::best_disk()),
             policy,
             ..support::program(node, client, &script, &own.dir)
         };

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 
 use rashomon_core::{Disruption, NodeId, World};
-use rashomon_live::{Config, DiskKind};
+use rashomon_live::Config;
 use serde_json::json;
 
 use crate::support::{self, TestCluster, nodes};
@@ -50,7 +50,11 @@ fn a_copy_shows_the_files_before_the_restart() {
         echo start >> sub/log; truncate -s +1M sub/log; echo end >> sub/log
         echo serving; exec sleep 1000"#;
     let mut cluster = TestCluster::with(1, |own| {
-        *own = Config { disk: Some(DiskKind::best()), copies_crashes: true, ..program(script, CLIENT, own) };
+        *own = Config {
+            disk: Some(rashomon_live::best_disk()),
+            copies_crashes: true,
+            ..program(script, CLIENT, own)
+        };
     });
     for _ in 0..2 {
         let id = cluster.inject(&Disruption::Restart { nodes: nodes(&[1]) });
@@ -69,8 +73,10 @@ fn clients_go_on_while_a_fault_waits_for_a_disk() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let client = CLIENT.replace("{ip}:8000", &server.local_addr().unwrap().to_string());
     let mut cluster = TestCluster::with(1, |own| {
-        *own =
-            Config { disk: Some(DiskKind::best()), ..program("echo serving; exec sleep 1000", &client, own) };
+        *own = Config {
+            disk: Some(rashomon_live::best_disk()),
+            ..program("echo serving; exec sleep 1000", &client, own)
+        };
     });
     let pid = cluster.world.pids()[&NodeId(1)];
     let data = format!("/proc/{pid}/root{}/nodes/n1/data", cluster.dir.path().display());

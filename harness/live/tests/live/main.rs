@@ -30,7 +30,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
-use rashomon_live::{DiskKind, FabricKind, Subprocess};
+use rashomon_core::FabricKind;
+use rashomon_live::Subprocess;
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
 type Test = (&'static str, fn(), &'static [fn() -> Result<(), String>]);
@@ -122,9 +123,9 @@ fn check_clocks() -> Result<(), String> {
 }
 
 fn check_own_disks() -> Result<(), String> {
-    let kind = DiskKind::best();
-    kind.check().map_err(|error| error.to_string())?;
-    kind.acquire().map_err(|error| error.to_string())
+    let kind = rashomon_live::best_disk();
+    rashomon_live::check_disk(kind).map_err(|error| error.to_string())?;
+    rashomon_live::acquire_disk(kind).map_err(|error| error.to_string())
 }
 
 fn check_loopback() -> Result<(), String> {

@@ -207,12 +207,12 @@ fn the_setup_sees_the_disk_of_a_node() {
     let script = "touch \"$1/started\"; echo serving; sleep 1000";
     let dir = tempfile::tempdir().unwrap();
     let config = support::program("sh script.sh {dir}", tables, script, dir.path());
-    LiveWorld::start(Config { disk: Some(rashomon_live::DiskKind::best()), ..config }).unwrap();
+    LiveWorld::start(Config { disk: Some(rashomon_live::best_disk()), ..config }).unwrap();
 }
 
 fn later_full_disks_sometimes_leave_a_little_space() {
     let mut cluster = TestCluster::with(1, |own| {
-        let disk = Some(rashomon_live::DiskKind::best());
+        let disk = Some(rashomon_live::best_disk());
         *own = Config { disk, ..config("echo serving; sleep 1000", &own.dir) };
     });
     let pid = cluster.world.pids()[&NodeId(1)];

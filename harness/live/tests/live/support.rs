@@ -10,9 +10,10 @@ use rashomon_core::client::{Outcome, Policy};
 use rashomon_core::rpc::{Body, RequestExample};
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    Call, Disruption, Event, FaultId, FaultKind, Impact, Link, NodeId, RunId, Seed, Time, Value, World,
+    Call, Disruption, Event, FabricKind, FaultId, FaultKind, Impact, Link, NodeId, RunId, Seed, Time, Value,
+    World,
 };
-use rashomon_live::{Config, FabricKind, LiveWorld};
+use rashomon_live::{Config, LiveWorld};
 use rashomon_system_file::{Program, WorkloadRequests};
 use serde_json::json;
 use tempfile::TempDir;

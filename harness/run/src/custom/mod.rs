@@ -25,19 +25,9 @@ pub(crate) use clients::syntax;
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The workload of a plan with its program, if a system file defines it.
-pub(crate) fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
+fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
     let program = plan.system.kind.program()?;
     Some((program, program.custom_workloads.iter().find(|workload| workload.name == plan.workload)?))
-}
-
-/// Whether the workload of a plan has rules of its own, which may let a healthy system refuse any request.
-pub(crate) fn has_rules(plan: &Plan) -> bool {
-    of(plan).is_some_and(|(_, workload)| workload.has_rules())
-}
-
-/// Whether the workload of a plan is `recovery`, or the empty one of `[tests]`.
-pub(crate) fn is_unchecked(plan: &Plan) -> bool {
-    of(plan).is_some_and(|(_, workload)| !workload.has_rules())
 }
 
 /// The rules of a custom workload, in one run.

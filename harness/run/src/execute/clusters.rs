@@ -108,7 +108,7 @@ impl Remainder {
             names.extend(not_run.iter().map(|trial| trial.name.clone()));
         }
         // A workload that checks no data needs only one cluster that reaches its end.
-        let is_settled = crate::custom::is_unchecked(plan) && verdict.status <= Status::Known;
+        let is_settled = plan.is_unchecked() && verdict.status <= Status::Known;
         if names.is_empty() && !is_settled {
             names = &std::mem::take(&mut self.unread) - &self.failed;
         }

@@ -110,8 +110,8 @@ impl Evidence for RunEvidence<'_> {
         let (limits, begun) = (Limits { time, ..limits }, Instant::now());
         let is_model = checker == rashomon_checkers::custom::MODEL;
         let custom = self.rules.filter(|_| is_model).and_then(|rules| rules.model_verdict(history, limits));
-        let verdict =
-            custom.unwrap_or_else(|| check::ask(&[checker], self.plan.isolation, history, limits).remove(0));
+        let verdict = custom
+            .unwrap_or_else(|| check::ask(&[checker], &[], self.plan.isolation, history, limits).remove(0));
         *spent += begun.elapsed();
         verdict
     }

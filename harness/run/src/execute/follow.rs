@@ -97,7 +97,7 @@ fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option
         let begun = Instant::now();
         let history = History::excerpt(window.ops.clone()).ok()?;
         let limits = Limits { time: LONGEST, ..Limits::default() };
-        let verdicts = check::ask(&checkers, isolation, &history, limits);
+        let verdicts = check::ask(&checkers, &[], isolation, &history, limits);
         let invalid = verdicts.iter().find(|verdict| verdict.valid == Validity::Invalid);
         if let Some(verdict) = invalid {
             return Some(verdict.summary.clone());

@@ -5,9 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
-use rashomon_core::{AnyProbe, DataLoss, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError};
+use rashomon_core::{
+    AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, RunId, Validity, WorldError,
+};
 use rashomon_live::logging::{self, OrLog};
-use rashomon_live::{Config, DiskKind, LiveWorld, Traps};
+use rashomon_live::{Config, LiveWorld, Traps};
 use rashomon_results::RunFolder;
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
@@ -67,7 +69,7 @@ pub(super) fn run(
                 (system.parse_probe, None)
             }
             SystemKind::Program { program, .. } => (AnyProbe::parse::<()>, Some(program)),
-            SystemKind::Maelstrom => unreachable!("programs for Maelstrom run in their own world"),
+            SystemKind::Maelstrom | SystemKind::Service => unreachable!("these have worlds of their own"),
         };
         let run = fresh_id(plan);
         let (name, folder) = (&plan.system.name, folder.to_owned());
@@ -123,10 +125,10 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
     let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
     let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
     plan.nemesis.has_crash_points()
-        || (has_images || prefers_fuse) && plan.disk.check().is_ok()
+        || (has_images || prefers_fuse) && rashomon_live::check_disk(plan.disk).is_ok()
         || kinds.iter().copied().map(FaultKind::spec).any(|spec| {
             matches!(spec.needs, Need::Power | Need::Space)
-                || spec.destroys == DataLoss::Unsynced && plan.disk.check().is_ok()
+                || spec.destroys == DataLoss::Unsynced && rashomon_live::check_disk(plan.disk).is_ok()
         })
 }
 

@@ -1,22 +1,38 @@
 //! One run, from creating its folder to writing its report, against processes or simulated.
 
+#[cfg(feature = "live")]
 mod assertions;
+#[cfg(feature = "live")]
 mod clusters;
+#[cfg(feature = "live")]
 mod evidence;
+#[cfg(feature = "live")]
 mod experiment;
+#[cfg(feature = "live")]
 mod follow;
+#[cfg(feature = "live")]
 mod live;
+#[cfg(feature = "live")]
+mod live_world;
+#[cfg(feature = "live")]
+mod log_matches;
+#[cfg(feature = "live")]
 mod maelstrom;
 mod notes;
 mod settings;
 mod simulated;
+#[cfg(feature = "live")]
+pub(crate) mod starvation;
 mod threads;
+#[cfg(feature = "live")]
+mod triage;
 mod watchdog;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "live")]
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
@@ -26,26 +42,30 @@ use rashomon_core::{
     AnyProbe, Cause, FaultKind, History, Invariant, Link, NodeId, NodeNames, Problem, Roles, Setup, Time,
     Value, Verdict, WorldError,
 };
+#[cfg(feature = "live")]
 use rashomon_live::LogFindings;
+use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
 use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
-use rashomon_system_file::{KnownEntry, secrets};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
+#[cfg(feature = "live")]
 use crate::custom::CustomTest;
-use crate::interpreter::Monitor;
 use crate::interpreter::shell::language::SCRIPT_FILE;
 use crate::interpreter::{Files, Interpreter, InterpreterError, Record, Shell, StateRecorder, event_view};
-use crate::nemesis::{Avoidance, Learned};
+use crate::nemesis::Learned;
 use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, Observer, Phase};
 use crate::schedule::Schedule;
 use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, Triage, decide, services, trials};
-use crate::{SystemKind, registry};
+use crate::verdict::{Guarantees, services, trials};
+use crate::{SystemKind, secrets};
+#[cfg(feature = "live")]
 pub use clusters::live;
+#[cfg(feature = "live")]
 pub use live::shell;
+#[cfg(feature = "live")]
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub use settings::Settings;
 pub(crate) use simulated::{SimulatedRun, simulate};
@@ -72,6 +92,18 @@ pub struct FinishedRun {
 }
 
 impl FinishedRun {
+    /// Calls `render` with what a terminal shows of this run.
+    pub fn render(&self, render: impl FnOnce(&Shown<'_>) -> String) -> String {
+        let shrunk = self.folder.shrunk().ok().flatten();
+        render(&Shown {
+            verdict: &self.verdict,
+            plan: Some(&self.plan),
+            history: Some(&self.history),
+            shrunk: shrunk.as_ref(),
+            report: Some(&self.folder.report_file()),
+        })
+    }
+
     /// The time before the first trial.
     pub(crate) fn start_time(&self) -> Duration {
         self.verdict.totals.start.since(Time::ZERO)
@@ -180,6 +212,7 @@ pub(crate) struct Subject {
     /// The fraction of operations that must succeed, if there is one.
     availability: Option<f64>,
     /// The check and the model of a custom workload.
+    #[cfg(feature = "live")]
     rules: Option<CustomTest>,
     /// How often an inconclusive run may be repeated, against real processes.
     repeats: u8,
@@ -198,6 +231,7 @@ fn command(settings: &Settings, plan: &Plan, folder: &RunFolder, has_shell: bool
 
 impl Subject {
     /// A workload that a system file defines.
+    #[cfg(feature = "live")]
     fn custom(rules: CustomTest) -> Subject {
         Subject {
             invariants: Vec::new(),
@@ -223,7 +257,7 @@ impl Subject {
         invariants.retain(|invariant| {
             (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
         });
-        let workload = registry::workload(&plan.workload).expect("a plan names a workload that exists");
+        let workload = plan.system.workload(&plan.workload).expect("a plan names a workload that exists");
         let mut clients = (workload.make)();
         if let Some(input) = &plan.input {
             clients
@@ -245,6 +279,7 @@ impl Subject {
                 .filter(|_| plan.may_lose_writes())
                 .unwrap_or(workload.checkers),
             availability: None,
+            #[cfg(feature = "live")]
             rules: None,
             repeats: 0,
             shell: None,
@@ -264,23 +299,30 @@ struct Performed {
     roles: Roles,
     connections: Vec<(Link, u16)>,
     untested: Vec<UntestedFault>,
+    #[cfg(feature = "live")]
     logs: BTreeMap<NodeId, LogFindings>,
     server_messages: Option<u64>,
+    learned: Learned,
+    repeats: u8,
+    #[cfg(feature = "live")]
+    rules: Option<CustomTest>,
 }
 
 /// Runs `source` in the world that `start` creates, and ends that world.
 fn perform(
     source: Source<'_>,
-    Subject { invariants, clients, mut checkers, mut shell, .. }: Subject,
+    subject: Subject,
     folder: &RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<Performed, RunError> {
+    let Subject { invariants, clients, mut checkers, mut shell, repeats, .. } = subject;
     let mut plan = source.interpreter_plan();
     let command = command(settings, &plan, folder, shell.is_some());
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
+    #[cfg(feature = "live")]
     crate::plan::portable::store(&plan, folder)?;
     let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
     let mut sink =
@@ -298,7 +340,8 @@ fn perform(
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     sink.state = state_recorder(&plan, world.nodes());
     let mut clients = source.workload(clients);
-    let monitor = world.is_real().then(|| start_monitor(&plan, folder, world.as_ref()));
+    #[cfg(feature = "live")]
+    let monitor = world.is_real().then(|| starvation::start_monitor(&plan, folder, world.as_ref()));
     let interpreter = Interpreter::new(
         world.as_mut(),
         clients.as_mut(),
@@ -308,8 +351,10 @@ fn perform(
         observer,
         interrupted,
     );
-    let entries = settings.known(source.plan());
-    let interpreter = source.with_clients(interpreter).with_monitor(monitor).with_known(entries);
+    #[cfg(feature = "live")]
+    let interpreter = interpreter.with_monitor(monitor);
+    let known = settings.known_anomalies(source.plan());
+    let interpreter = source.with_clients(interpreter).with_known(&known);
     let (mut record, failure) = interpreter
         .with_budget(settings.budget)
         .with_search(settings.search.clone())
@@ -321,7 +366,7 @@ fn perform(
         folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
         plan = with_injected_faults(plan, &record, folder)?;
         stored_plan = write_plan(&plan, &command, folder)?;
-        if crate::custom::of(&plan).is_none() {
+        if plan.custom_workload().is_none() {
             checkers = Subject::of(&plan, false).checkers;
         }
     }
@@ -350,23 +395,33 @@ fn perform(
 
     observer.event(&Event::Phase(Phase::Stopping));
     let finished = world.finish();
+    #[cfg(feature = "live")]
     let logs = world.logs();
     drop(world);
-    record.notes.extend(plan.unused_value_size());
-    record.notes.extend(notes::ignored_keys(&plan));
-    assertions::check(&logs, &mut record);
-    notes::logs(logs.clone(), &mut record);
+    if let Some(program) = plan.system.kind.external() {
+        record.notes.extend(program.unused_keys(&plan.workload));
+    }
+    #[cfg(feature = "live")]
+    {
+        assertions::check(&logs, &mut record);
+        log_matches::report(logs.clone(), &mut record);
+    }
     let server_messages = record_end(finished, &roles, folder, &mut record)?;
     Ok(Performed {
         plan,
         stored_plan,
         command,
         checkers,
+        learned: std::mem::take(&mut record.learned),
+        repeats,
+        #[cfg(feature = "live")]
+        rules: subject.rules,
         record,
         failure,
         roles,
         connections,
         untested,
+        #[cfg(feature = "live")]
         logs,
         server_messages,
     })
@@ -375,7 +430,7 @@ fn perform(
 /// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.
 fn execute(
     source: Source<'_>,
-    mut subject: Subject,
+    subject: Subject,
     folder: RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
@@ -385,74 +440,37 @@ fn execute(
     let begun = Instant::now();
     let promises: Vec<_> =
         subject.invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
-    let rules = subject.rules.take();
-    let Subject { availability, repeats, .. } = subject;
-    let Performed {
-        plan,
-        stored_plan,
-        command,
-        checkers,
-        mut record,
-        failure,
-        roles,
-        connections,
-        untested,
-        logs,
-        server_messages,
-    } = perform(source, subject, &folder, settings, observer, interrupted, start)?;
-    let (entries, limits, names) =
-        (settings.known(source.plan()), settings.limits(&plan), &plan.system.names());
-    let mut learned = std::mem::take(&mut record.learned);
+    let availability = subject.availability;
+    let mut run = perform(source, subject, &folder, settings, observer, interrupted, start)?;
 
     observer.event(&Event::Phase(Phase::Checking));
-    let (mut verdicts, history, is_excerpt) =
-        check_history(&folder, &plan, &record, checkers, rules.as_ref(), limits)?;
+    let (mut verdicts, history, is_excerpt) = check_history(&folder, &run, settings.limits(&run.plan))?;
+    let Performed { plan, record, server_messages, .. } = &mut run;
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
     if record.violations.is_empty()
         && !record.has_failed
         && verdicts.iter().chain(&record.checks).all(|verdict| verdict.anomalies.is_empty())
     {
-        notes::little_tested(&plan, &mut record);
+        notes::little_tested(plan, record);
     }
-    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
-    let guarantees = Guarantees { availability, ..Guarantees::of(&plan) };
-    let again = (!is_excerpt).then_some(limits);
-    let evidence = &evidence::RunEvidence::new(folder.path(), &plan, rules.as_ref(), &logs, again);
-    let triage = Triage {
-        entries,
-        faults: &record.faults,
-        silent: &record.silent,
-        checkpoints: &record.checkpoints,
-        history: &history,
-        names,
-        roles: &roles,
-        nodes: plan.nodes,
-        start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
-        is_complete: record.is_complete,
-        evidence,
-    };
-    let conclude = |experiment: Option<&RunVerdict>| {
-        let verdict = decide(verdicts.clone(), record.clone(), guarantees, experiment);
-        if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
-    };
-    let mut verdict = conclude(None);
-    if repeats > 0
-        && let Some(control) = experiment::plan(&plan, &verdict, &record.trials, &folder)?
-    {
-        match experiment::run(&control, repeats, &verdict, &folder, settings, observer, interrupted) {
-            Ok(second) => verdict = conclude(Some(&second)),
-            Err(note) => verdict.notes.push(note),
-        }
-    }
+    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, record)));
+    let guarantees = Guarantees { availability, ..Guarantees::of(plan) };
+    #[cfg(not(feature = "live"))]
+    let mut verdict = crate::verdict::decide(verdicts, run.record.clone(), guarantees, None);
+    #[cfg(feature = "live")]
+    let mut verdict = triage::Checked { verdicts, history: &history, is_excerpt, guarantees }.decide(
+        &mut run,
+        &folder,
+        settings,
+        observer,
+        interrupted,
+    )?;
+    let Performed {
+        plan, stored_plan, command, record, failure, roles, connections, untested, learned, ..
+    } = run;
     if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
         verdict.notes.extend(folder.losses(anomaly, &history)?);
-    }
-    if verdict.is_cut_short {
-        let is_used =
-            |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
-        let kinds: Vec<FaultKind> = entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
-        learned.avoided = Avoidance::of_run(&record.faults, &kinds);
     }
     let info = RunInfo {
         run: Some(folder.path().display().to_string()),
@@ -469,20 +487,24 @@ fn execute(
     }
     let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
     let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict }
-        .with_names(names.clone());
+        .with_names(plan.system.names());
 
     observer.event(&Event::Phase(Phase::Reporting));
     write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
     Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
 }
 
-fn start_monitor(plan: &Plan, folder: &RunFolder, world: &dyn RunWorld) -> Monitor {
-    match plan.system.kind {
-        SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) => Monitor::start(Some(folder.path())),
-        // A program could excuse itself by saturating the host's disk.
-        SystemKind::Program { .. } => Monitor::start(None).with_disk_servers(world.disk_servers()),
-        SystemKind::Maelstrom => Monitor::start(None),
-    }
+/// Runs the plan in a world that has already started.
+pub(crate) fn in_world(
+    plan: &Plan,
+    world: Box<dyn RunWorld>,
+    settings: &Settings,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<FinishedRun, RunError> {
+    let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+    let subject = Subject::of(plan, false);
+    execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |_| Ok(world))
 }
 
 fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {
@@ -533,23 +555,32 @@ fn write_results(
 /// history.
 fn check_history(
     folder: &RunFolder,
-    plan: &Plan,
-    record: &Record,
-    checkers: &[&str],
-    rules: Option<&CustomTest>,
+    run: &Performed,
     limits: Limits,
 ) -> Result<(Vec<Verdict>, History, bool), StoreError> {
-    let long = HistoryFile::longer_than(limits.in_memory, folder.history_file()).filter(|_| rules.is_none());
-    let (mut verdicts, history) = if let Some(file) = &long {
+    let Performed { plan, record, checkers, .. } = run;
+    // The rules of a custom workload need the whole history.
+    let in_memory = if plan.custom_workload().is_some() { u64::MAX } else { limits.in_memory };
+    let long = HistoryFile::longer_than(in_memory, folder.history_file());
+    let (verdicts, history) = if let Some(file) = &long {
         let durability = check::durability(checkers, plan, record);
-        let streamed = check::ask_file(checkers, plan.isolation, durability.as_ref(), file, limits)
-            .map_err(|error| StoreError::history(&folder.history_file(), error))?;
+        let streamed = check::ask_file(
+            checkers,
+            &plan.system.own_checkers,
+            plan.isolation,
+            durability.as_ref(),
+            file,
+            limits,
+        )
+        .map_err(|error| StoreError::history(&folder.history_file(), error))?;
         (streamed.verdicts, streamed.excerpt)
     } else {
         let history = folder.history()?.unwrap_or_default();
         (check::ask_run(checkers, plan, record, &history, limits), history)
     };
-    verdicts.splice(..0, rules.iter().flat_map(|rules| rules.verdicts(&history, limits)));
+    #[cfg(feature = "live")]
+    let verdicts =
+        run.rules.iter().flat_map(|rules| rules.verdicts(&history, limits)).chain(verdicts).collect();
     Ok((verdicts, history, long.is_some()))
 }
 

@@ -1,14 +1,12 @@
 //! Adds findings from the counters and logs of a run to its verdict.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{Class, NodeId, Time, Verdict};
-use rashomon_live::{LogFindings, LogMatches};
+use rashomon_core::{NodeId, Time, Verdict};
 use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug};
 
-use crate::interpreter::{Failure, Record};
+use crate::interpreter::Record;
 use crate::plan::{Nemesis, Plan};
 
 /// Adds a note with advice if the system served clients for less than half of the run.
@@ -48,7 +46,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
 /// Why a system did not serve, with advice if the user has no file to change.
 pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     let reason = plan.system.names().apply(reason);
-    match plan.system.kind.program() {
+    match plan.system.kind.external() {
         Some(program) => program.with_advice(&reason),
         None => reason,
     }
@@ -63,45 +61,6 @@ pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> 
         plan.system.names().apply(&nodes.join(", "))
     );
     (!nodes.is_empty()).then(|| Note::new(NoteKind::Scope, text))
-}
-
-/// The keys of a Compose project that had no effect.
-pub(super) fn ignored_keys(plan: &Plan) -> impl Iterator<Item = Note> {
-    let lines = plan.system.kind.program().into_iter().flat_map(|program| &program.notes);
-    lines.map(|line| Note::new(NoteKind::IgnoredKeys, line.clone()))
-}
-
-/// Reports the fatal lines of the logs, and points out the suspicious ones.
-pub(super) fn logs(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
-    // Show each excerpt once, even if a crash report or another node's log has the same lines.
-    let unseen = |matches: LogMatches, record: &Record| {
-        let failures = record.observations.iter().filter(|_| record.has_failed).map(|seen| &seen.anomaly);
-        let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);
-        let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
-        let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
-        if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
-    };
-    for (node, LogFindings { fatal, suspicious, .. }) in logs {
-        let file = format!("nodes/{node}/stderr.log");
-        if fatal.count > 0 {
-            let text = format!("{file} matches `fatal-log` {}", times(fatal.count));
-            let mut anomaly = Failure::new(Class::Assertion, "fatal-log", &text).anomaly;
-            anomaly.details.extend(fatal.at.map(|at| ("time".to_owned(), at.0.into())));
-            anomaly.evidence = unseen(fatal, record);
-            record.add_anomaly("logs", Class::Assertion, anomaly);
-        }
-        if suspicious.count > 0 {
-            let text = format!(
-                "{file} reports a panic, a segmentation fault, a data race or a sanitizer's finding {}",
-                times(suspicious.count)
-            );
-            record.notes.push(Note {
-                kind: NoteKind::SuspiciousLog,
-                text,
-                excerpt: unseen(suspicious, record),
-            });
-        }
-    }
 }
 
 /// The numbers by which Maelstrom grades efficiency. `messages` went between servers, which includes its
@@ -137,8 +96,4 @@ pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
     let places = [Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&page), page.into()];
     let page = places.iter().filter(|_| !seeded.is_empty()).find_map(|path| path.canonicalize().ok());
     RunInfo { seeded, page: page.map(|path| path.display().to_string()), ..info }
-}
-
-fn times(count: u64) -> String {
-    if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }

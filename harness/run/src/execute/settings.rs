@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 
 use rashomon_results::RunFolder;
+#[cfg(feature = "live")]
 use rashomon_system_file::KnownEntry;
 
+use crate::plan::KnownAnomaly;
 use crate::search::sweep::SearchRun;
 use crate::verdict::MAX_MATCHED;
 use crate::verdict::check::Limits;
@@ -66,13 +68,22 @@ impl Settings {
     }
 
     /// The `[[known]]` entries that apply to a run.
+    #[cfg(feature = "live")]
     pub(super) fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
         plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
     }
 
+    /// The anomalies in those entries.
+    pub(super) fn known_anomalies(&self, plan: &Plan) -> Vec<KnownAnomaly> {
+        match plan.system.kind.external() {
+            Some(program) if self.use_known => program.known_anomalies(),
+            Some(_) | None => Vec::new(),
+        }
+    }
+
     /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
     pub(super) fn limits(&self, plan: &Plan) -> Limits {
-        if self.known(plan).is_empty() {
+        if self.known_anomalies(plan).is_empty() {
             self.limits
         } else {
             Limits { described: MAX_MATCHED, ..self.limits }

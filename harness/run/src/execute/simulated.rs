@@ -6,12 +6,15 @@ use std::sync::atomic::AtomicBool;
 
 use rashomon_core::client::Policy;
 use rashomon_core::{History, Op, Time, Trace, WorldError};
+#[cfg(feature = "seeded-entropy")]
+use rashomon_entropy::seeded;
 use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
 use rashomon_sim::Config;
 
 use super::watchdog::watch;
-use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use super::{FinishedRun, RunError, Settings, Source, Subject, execute, write_plan, write_results};
 use crate::interpreter::{Interpreter, Sink};
+use crate::nemesis::Learned;
 use crate::plan::Plan;
 use crate::progress::{NoObserver, Observer};
 use crate::schedule::Schedule;
@@ -33,7 +36,9 @@ pub fn simulated(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
     let start = |_: &Path| plan.system.simulate(config(source));
-    execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
+    seeded(plan.seed, || {
+        execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
+    })
 }
 
 /// Runs the schedule in virtual time and writes the same folder, plus the schedule and a trace.
@@ -57,9 +62,11 @@ pub fn scheduled_in(
 ) -> Result<FinishedRun, RunError> {
     folder.write_shrunk(&schedule.to_text())?;
     let source = Source::Schedule(schedule);
-    let subject = Subject::of(&schedule.script(), true);
-    execute(source, subject, folder, settings, observer, interrupted, |_| {
-        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+    seeded(schedule.plan.seed, || {
+        let subject = Subject::of(&schedule.script(), true);
+        execute(source, subject, folder, settings, observer, interrupted, |_| {
+            schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+        })
     })
 }
 
@@ -83,9 +90,42 @@ pub(crate) struct SimulatedRun {
     pub(crate) network: Network,
 }
 
+impl SimulatedRun {
+    /// Writes the folder of this run without running its plan again.
+    pub(crate) fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
+        let SimulatedRun { mut verdict, history, schedule, network, .. } = self;
+        let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
+        let plan = write_plan(plan, &settings.command, &folder)?;
+        let mut ops = folder.history_writer()?;
+        history.ops().iter().try_for_each(|op| ops.write(op))?;
+        ops.flush()?;
+        let mut entries = folder.schedule_writer()?;
+        schedule.iter().try_for_each(|entry| entries.write(entry))?;
+        folder.write_network(&network)?;
+        verdict.info.run = Some(folder.path().display().to_string());
+        write_results(&folder, &verdict, None, &settings.out)?;
+        Ok(FinishedRun { folder, plan, verdict, history, failure: None, learned: Learned::default() })
+    }
+}
+
 /// Runs `source` in virtual time and checks it, without writing files. Traces events from `trace_from` on, if
 /// given.
 pub(crate) fn simulate(
+    source: Source<'_>,
+    limits: Limits,
+    trace_from: Option<Time>,
+    observer: &mut dyn Observer,
+    interrupted: &AtomicBool,
+) -> Result<SimulatedRun, WorldError> {
+    seeded(source.plan().seed, || simulate_in_this_thread(source, limits, trace_from, observer, interrupted))
+}
+
+#[cfg(not(feature = "seeded-entropy"))]
+fn seeded<T: Send>(_seed: rashomon_core::Seed, run: impl FnOnce() -> T + Send) -> T {
+    run()
+}
+
+fn simulate_in_this_thread(
     source: Source<'_>,
     limits: Limits,
     trace_from: Option<Time>,

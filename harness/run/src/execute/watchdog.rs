@@ -3,6 +3,7 @@
 //! A node that loops in one step and emits nothing never returns to the simulator. A thread cannot be stopped
 //! from outside, so the process ends. Otherwise a sweep would hang, and not even name the seed.
 
+use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -44,7 +45,9 @@ pub(super) fn watch<T>(
 ) -> T {
     let stuck = |at| {
         let (system, seed, seconds) = (&plan.system.name, plan.seed.0, TIMEOUT.as_secs());
-        eprintln!(
+        // A test runner captures `eprintln!`, and would lose the text when the process ends.
+        let _ = writeln!(
+            std::io::stderr(),
             "INVALID  liveness: the simulation of {system} with seed {seed} has been stuck at {at} for {seconds} s; a node is probably in an \
              endless loop"
         );

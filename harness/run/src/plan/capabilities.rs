@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use rashomon_core::{Disruption, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
-use rashomon_live::{DiskKind, FabricKind};
+use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
 
 /// Why a world cannot inject some faults, and which setup can.
 type Unsupported = Cow<'static, str>;
@@ -58,9 +57,10 @@ impl Capabilities {
         if environment == Environment::Simulation {
             return world;
         }
+        #[cfg(feature = "live")]
         if let Some(disk) = disk {
             // Programs have real disks and clocks, so their faults depend on the machine.
-            world.power = disk.check().map_err(|error| error.to_string().into());
+            world.power = rashomon_live::check_disk(disk).map_err(|error| error.to_string().into());
             world.space.clone_from(&world.power);
             world.crash_points = if disk == DiskKind::Ext4 {
                 Err("the disk `ext4` has none; the default disk needs FUSE, see `rashomon doctor`".into())

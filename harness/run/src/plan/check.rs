@@ -348,7 +348,10 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
     };
     let fields = match &system.kind {
         SystemKind::Reference(system) => fields_among(&(system.probes)())?,
-        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom => fields_among(&ProbeKind::OBSERVED)?,
+        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom | SystemKind::Service => {
+            fields_among(&ProbeKind::OBSERVED)?
+        }
+        #[cfg(feature = "live")]
         SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
             Some(fields) => fields,
             // Only the run shows which events an SDK sends, so the interpreter checks those.

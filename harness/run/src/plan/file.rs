@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+#[cfg(feature = "live")]
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{Disruption, Fault, FaultKind, Map, NodeId, NodeNames, Point, Value};
-use rashomon_live::{DiskKind, FabricKind};
+use rashomon_core::{
+    DiskKind, Disruption, FabricKind, Fault, FaultKind, Map, NodeId, NodeNames, Point, Value,
+};
 use rashomon_sim::Timing;
-use rashomon_system_file::ProgramError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -20,11 +21,12 @@ use crate::nemesis::Learned;
 ///
 /// Everything is optional, and only the types are checked. A field is also a flag unless it has `arg(skip)`,
 /// and its comment is the help text. A field that is not set must not be serialized.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, clap::Args)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(clap::Args))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PlanFile {
     /// The version of the format: 1.
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub version: u32,
     /// A system file, a Compose file, or a name from `rashomon list systems`.
     ///
@@ -35,123 +37,129 @@ pub struct PlanFile {
     ///
     /// Default: the system's own number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, help_heading = "System")]
+    #[cfg_attr(feature = "live", arg(long, short, help_heading = "System"))]
     pub nodes: Option<u16>,
     /// What clients request; see `rashomon list workloads`.
     ///
     /// Default: the system's first workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, value_name = "NAME", help_heading = "Workload")]
+    #[cfg_attr(feature = "live", arg(long, short, value_name = "NAME", help_heading = "Workload"))]
     pub workload: Option<String>,
     /// A text for the workload word-count, which this selects. The result is counts.txt in the run's folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "FILE", help_heading = "Workload")]
+    #[cfg_attr(feature = "live", arg(long, value_name = "FILE", help_heading = "Workload"))]
     pub input: Option<String>,
     /// The isolation level that the system promises for transactions, such as snapshot-isolation.
     ///
     /// Default: the level that the system declares, or else strict-serializable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "LEVEL", help_heading = "Workload")]
+    #[cfg_attr(feature = "live", arg(long, value_name = "LEVEL", help_heading = "Workload"))]
     pub isolation: Option<String>,
     /// How long clients send requests, such as `30s`.
     ///
     /// Default: 15s; for programs, until each service has had its trials.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")]
+    #[cfg_attr(
+        feature = "live",
+        arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")
+    )]
     pub time_limit: Option<Duration>,
     /// Operations per second over all clients; 0 is unlimited.
     ///
     /// Default: 500.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, help_heading = "Workload")]
+    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
     pub rate: Option<u32>,
     /// The number of concurrent clients.
     ///
     /// Default: two per node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, help_heading = "Workload")]
+    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
     pub concurrency: Option<usize>,
     /// Whether half of the clients stay on their side of a fault, and one more for each node only reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub both_sides: Option<bool>,
     /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[arg(long, conflicts_with = "control", help_heading = "System")]
+    #[cfg_attr(feature = "live", arg(long, conflicts_with = "control", help_heading = "System"))]
     pub black_box: bool,
     /// The sizes of the workload's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub keys: Option<KeySizes>,
     /// What is measured, and its limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[command(flatten)]
+    #[cfg_attr(feature = "live", command(flatten))]
     pub measure: Option<super::Measure>,
     /// The seed of all random choices.
     ///
     /// Default: a new one, which is printed. With --seeds, `test` and `sim` start at 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, short, help_heading = "Repeating a run")]
+    #[cfg_attr(feature = "live", arg(long, short, help_heading = "Repeating a run"))]
     pub seed: Option<u64>,
     /// How real nodes are connected: `loopback` or `tun`.
     ///
     /// `tun` gives each node its own network, and needs root or user namespaces; see `rashomon doctor`.
     /// Default: `tun` for programs if it works, or else `loopback`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, help_heading = "Faults")]
+    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
     pub fabric: Option<FabricKind>,
     /// What a power failure may do to the files of a program: `default`, `strict` or `ext4`.
     ///
     /// `default` allows what ext4 or XFS may do, and `strict` what POSIX allows. Both need /dev/fuse.
     /// `ext4` is the real file system, and needs root. It is the default without FUSE, and for `compare`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, help_heading = "Faults")]
+    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
     pub disk: Option<DiskKind>,
     /// Enable a seeded bug; see `rashomon list bugs`.
     ///
     /// May be given more than once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[arg(long = "bug", value_name = "NAME", help_heading = "System")]
+    #[cfg_attr(feature = "live", arg(long = "bug", value_name = "NAME", help_heading = "System"))]
     pub bugs: Vec<String>,
     /// Use the plan that provokes allowed behaviour which looks like a bug; see `rashomon list controls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "NAME", help_heading = "System")]
+    #[cfg_attr(feature = "live", arg(long, value_name = "NAME", help_heading = "System"))]
     pub control: Option<String>,
     /// The system's options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub options: Map<String, Value>,
     /// Other values for the `[settings]` of a system file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub settings: BTreeMap<String, String>,
     /// How fast machines and network are in simulation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub simulation: Option<Simulation>,
     /// Which faults, and when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub nemesis: Option<Nemesis>,
     /// How many nodes random faults may take away at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub max_down: Option<MaxDown>,
     /// The scenarios to run after the faults, or `all` or `none`; see `rashomon list scenarios`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")]
+    #[cfg_attr(
+        feature = "live",
+        arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")
+    )]
     pub scenarios: Vec<String>,
     /// Whether the scenarios without a failover are added. A seed draws this, and `all` or `none` sets it.
     #[serde(skip)]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub liveness: Option<bool>,
     /// Whether the scenario `failover` is added if possible. With `liveness`, all scenarios are added.
     #[serde(skip)]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub failover: Option<bool>,
     /// The command that repeats the run. It is for people and ignored when the file is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub command: Option<String>,
 }
 
@@ -427,12 +435,6 @@ impl PlanError {
     /// An error in the flags.
     pub fn of_flags(reason: String) -> PlanError {
         PlanError { origin: "command line".to_owned(), line: None, reason }
-    }
-}
-
-impl From<ProgramError> for PlanError {
-    fn from(error: ProgramError) -> PlanError {
-        PlanError { origin: error.origin, line: error.line, reason: error.reason }
     }
 }
 

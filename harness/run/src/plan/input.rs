@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::{System, registry};
+use crate::System;
 
 /// Maximum input size in bytes, above the limit of every workload.
 const MAX_BYTES: u64 = 16 << 20;
@@ -13,7 +13,7 @@ const MAX_BYTES: u64 = 16 << 20;
 /// The first workload of a system that takes an input.
 pub(super) fn workload_of(system: &System) -> Option<String> {
     let takes_input =
-        |name: &&String| registry::workload(name).is_some_and(|info| (info.make)().set_input("").is_some());
+        |name: &&String| system.workload(name).is_some_and(|info| (info.make)().set_input("").is_some());
     system.workloads.iter().find(takes_input).cloned()
 }
 
@@ -36,7 +36,7 @@ impl Input {
         File::open(file)
             .and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text))
             .map_err(|error| wrong(&error))?;
-        match registry::workload(workload).and_then(|info| (info.make)().set_input(&text)) {
+        match system.workload(workload).and_then(|info| (info.make)().set_input(&text)) {
             Some(Ok(())) => Ok(Input { file: file.to_owned(), text: text.into() }),
             Some(Err(reason)) => Err(wrong(&reason)),
             None => Err(match workload_of(system) {

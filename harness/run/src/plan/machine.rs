@@ -1,14 +1,15 @@
 //! Chooses the best fabric for this machine and user, and finds the faults that a plan must leave out.
 
-use rashomon_core::FaultKind;
-use rashomon_live::{DiskKind, FabricKind};
+use rashomon_core::{DiskKind, FabricKind, FaultKind};
+#[cfg(feature = "live")]
+use rashomon_live::{best_disk, check_tun};
 use rashomon_results::UntestedFault;
 
 use super::{
-    Capabilities, DEFAULT_KINDS, Environment, Faults, Nemesis, Plan, PlanFile, is_applicable, programs,
+    Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, Faults, Nemesis, Plan, PlanFile,
+    is_applicable, programs,
 };
 use crate::System;
-use crate::registry::Program;
 
 /// The fabric of a plan, and the faults that the plan would have without the limits of this machine.
 pub(super) struct Choice {
@@ -25,9 +26,9 @@ impl Choice {
     pub(super) fn new(asked: &PlanFile, system: &System, faults: &Faults, is_drawn: bool) -> Choice {
         let is_real = faults.environment == Environment::Processes;
         let prefers_tun = system.kind.is_black_box() && is_real || system.kind.is_program();
-        let has_user = system.kind.program().is_some_and(Program::has_user);
+        let has_user = system.kind.external().is_some_and(ExternalProgram::has_user);
         let (fabric, tun_error) = match asked.fabric {
-            None if prefers_tun => match rashomon_live::check_tun(has_user) {
+            None if prefers_tun => match check_tun(has_user) {
                 Ok(()) => (FabricKind::Tun, None),
                 Err(error) => (FabricKind::Loopback, Some(error.to_string())),
             },
@@ -42,7 +43,7 @@ impl Choice {
             }
             (None, None) => [&DEFAULT_KINDS[..], &system.extra_faults].concat(),
         };
-        let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(DiskKind::best));
+        let disk = system.kind.is_program().then(|| asked.disk.unwrap_or_else(best_disk));
         Choice { fabric, disk, tun_error, wanted }
     }
 
@@ -58,9 +59,7 @@ impl Choice {
     /// The wanted faults that fit the system, but need another machine, user or fabric.
     pub(super) fn impossible(&self, system: &System, nodes: u16, world: &Capabilities) -> Vec<UntestedFault> {
         let impossible = |&kind: &FaultKind| {
-            if kind.is_connection()
-                && system.kind.program().is_some_and(|program| !program.capabilities().tun)
-            {
+            if kind.is_connection() && system.kind.external().is_some_and(|program| !program.supports_tun()) {
                 let reason = "the connections of `hosts` do not pass the harness".to_owned();
                 return (nodes > 1).then_some(UntestedFault {
                     no_time: false,
@@ -83,9 +82,19 @@ impl Choice {
     }
 }
 
+#[cfg(not(feature = "live"))]
+fn check_tun(_has_user: bool) -> Result<(), &'static str> {
+    Err("this build cannot start processes")
+}
+
+#[cfg(not(feature = "live"))]
+fn best_disk() -> DiskKind {
+    DiskKind::default()
+}
+
 impl Plan {
     /// Whether all runs of the plan use the same cluster, so that only one can run at a time.
     pub fn is_exclusive(&self) -> bool {
-        self.system.kind.program().is_some_and(|program| program.capabilities().exclusive)
+        self.system.kind.external().is_some_and(ExternalProgram::is_exclusive)
     }
 }

@@ -6,25 +6,35 @@ use rashomon_results::measurement::Metric;
 use serde::{Deserialize, Serialize};
 
 /// The field `measure` of a plan.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(clap::Args))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
     /// Makes the run a trial. It begins with a steady state of this length, and ends when it has recovered
     /// from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(skip)]
+    #[cfg_attr(feature = "live", arg(skip))]
     pub steady: Option<Duration>,
     /// Fail if no operation succeeds for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[cfg_attr(
+        feature = "live",
+        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
+    )]
     pub max_outage: Option<Duration>,
     /// Fail if service returns later than this after the end of a fault.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[cfg_attr(
+        feature = "live",
+        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
+    )]
     pub max_recovery: Option<Duration>,
     /// Fail if more than 1% of the requests take longer than this, from when they were due.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")]
+    #[cfg_attr(
+        feature = "live",
+        arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
+    )]
     pub max_p99: Option<Duration>,
 }
 

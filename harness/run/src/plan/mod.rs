@@ -6,21 +6,27 @@
 
 mod capabilities;
 mod check;
+#[cfg(feature = "live")]
+mod defaults;
+mod external;
 mod file;
 mod input;
 mod kinds;
 mod machine;
 mod measure;
+#[cfg(feature = "live")]
 pub mod portable;
 mod points;
 mod programs;
 mod random;
 pub(crate) mod replay;
+#[cfg(feature = "live")]
 mod schema;
 mod selection;
 mod shell;
 pub(crate) mod system;
 mod timetable;
+#[cfg(feature = "live")]
 mod values;
 
 use std::collections::BTreeSet;
@@ -30,10 +36,10 @@ use std::time::Duration;
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    Fault, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
+    DiskKind, FabricKind, Fault, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance,
+    Unit, Value,
 };
 
-use rashomon_live::{DiskKind, FabricKind};
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
 
@@ -42,20 +48,25 @@ use crate::{System, registry};
 pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::{LEAST_LATE, exists, recorded as check_recorded};
+pub(crate) use external::{ExternalProgram, KnownAnomaly};
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, RecordedFault, Script, ScriptStep, Simulation, parse, read,
     read_with_names, resolve_names,
 };
 pub(crate) use file::{line_of, plain};
 pub use input::Input;
+#[cfg(feature = "live")]
+pub(crate) use kinds::PROGRAM_KINDS;
 use kinds::default_kinds;
 pub use kinds::{KindList, KindListError, parse_kinds};
-pub(crate) use kinds::{PROGRAM_KINDS, is_applicable, is_possible};
+pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use points::{is_first_start, is_removal, takes_crash_point};
 pub use random::{LoopOptions, MaxDown, Pacing, Random, Timed};
+#[cfg(feature = "live")]
 pub use schema::{plan_schema, system_file_schema};
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
+#[cfg(feature = "live")]
 pub(crate) use values::check_value_size;
 
 /// The default faults. A short run uses only the first of them.
@@ -157,7 +168,7 @@ fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
         let [timeout, settle] =
             [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
         let services = system.roles.iter().filter(|role| role.faults).count().max(1);
-        let tests = system.kind.program().and_then(|program| Some(program.tests.as_ref()?.timeout));
+        let tests = system.kind.external().and_then(ExternalProgram::test_timeout);
         let trial = settle
             + tests.unwrap_or_default()
             + if services > 1 { timeout / 2 } else { Duration::ZERO }.max(Duration::from_secs(10));
@@ -372,9 +383,9 @@ impl Plan {
         Plan::assemble_with(None, flags, file, base, faults, fresh_seed)
     }
 
-    /// Like [`Plan::assemble`], but uses `program` instead of reading the system file again.
+    /// Like [`Plan::assemble`], but uses `system` instead of the registry or a system file.
     pub fn assemble_with(
-        program: Option<Arc<System>>,
+        system: Option<Arc<System>>,
         flags: PlanFile,
         file: Option<(PlanFile, &str, &str)>,
         base: Option<PlanFile>,
@@ -398,10 +409,15 @@ impl Plan {
             // The empty token matches the first line of the file.
             return Err(wrong("", format!("no system is named; there are: {names}")));
         };
-        let system = programs::find_system(&name, program, &asked, wrong)?;
+        let system = programs::find_system(&name, system, &asked, wrong)?;
+        #[cfg(feature = "live")]
         let given = asked.clone();
-        let wrong = |token: &str, reason| programs::locate(wrong(token, reason), token, &system, &given);
-        asked = programs::complete(asked, &system, &mut faults)?;
+        #[cfg(feature = "live")]
+        let wrong = |token: &str, reason| defaults::locate(wrong(token, reason), token, &system, &given);
+        #[cfg(feature = "live")]
+        {
+            asked = defaults::complete(asked, &system, &mut faults)?;
+        }
         if asked.input.is_some() && asked.workload.is_none() {
             asked.workload = input::workload_of(&system);
         }
@@ -423,7 +439,7 @@ impl Plan {
         let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
-        let keys = asked.keys.filter(|_| has_keys(workload));
+        let keys = asked.keys.filter(|_| has_keys(&system, workload));
         if needs_keys && keys.is_none() {
             return Err(wrong("\"keys\"", format!("the keys of the workload {workload} are fixed")));
         }
@@ -486,7 +502,7 @@ impl Plan {
 
     /// Whether a node can fail permanently.
     pub(crate) fn can_fail_over(&self) -> bool {
-        registry::workload(&self.workload).is_none_or(|info| info.allows_failover)
+        self.system.workload(&self.workload).is_none_or(|info| info.allows_failover)
             && self.tolerances().iter().any(|group| group.failures > 0)
     }
 
@@ -558,7 +574,7 @@ fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, S
         return Err(format!("{} does not promise what the workload {name} checks: {reason}", system.name));
     }
     let served = system.workloads.iter().map(String::as_str);
-    let implies = |own| registry::workload(own).is_some_and(|info| info.implies.contains(&name));
+    let implies = |own| system.workload(own).is_some_and(|info| info.implies.contains(&name));
     if served.clone().any(|own| own == name || implies(own)) {
         Ok(name)
     } else {
@@ -567,14 +583,14 @@ fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, S
 }
 
 /// Whether a plan can change the sizes of a workload's keys.
-fn has_keys(workload: &str) -> bool {
-    registry::workload(workload).is_some_and(|info| (info.make)().keys().is_some())
+fn has_keys(system: &System, workload: &str) -> bool {
+    system.workload(workload).is_some_and(|info| (info.make)().keys().is_some())
 }
 
 /// The isolation level to check: the plan's, or else the system's.
 fn isolation(asked: Option<&str>, system: &System, workload: &str) -> Result<Option<Level>, String> {
     match asked.or(system.isolation.as_deref()) {
-        Some(level) if registry::has_transactions(workload) => {
+        Some(level) if system.has_transactions(workload) => {
             level.parse::<Level>().map(Some).map_err(|error| error.to_string())
         }
         Some(_) if asked.is_some() => {

@@ -89,7 +89,7 @@ impl Plan {
 }
 
 fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
-    system.kind.program()?.first_start_obstacle(nodes)
+    system.kind.external()?.first_start_obstacle(nodes)
 }
 
 /// Validates the points of a nemesis. An error has the wrong token and the reason.

@@ -1,30 +1,53 @@
-//! What a system file adds to a plan: its `[defaults]`, its faults, and the limits of its roles.
+//! What an external program adds to a plan: its tests, its workloads, its faults and the limits of its roles.
 
 use std::sync::Arc;
 
-use rashomon_core::{DataLoss, Disruption, FaultKind, NodeId, Roles, Target, TestCommand, Value};
-use rashomon_live::FabricKind;
-use rashomon_system_file::{CommandTemplate, Durable, PlanDefault, Program};
-use serde_json::json;
+use rashomon_core::generator::KeySizes;
+use rashomon_core::{DataLoss, FaultKind, NodeId, Roles, Target, TestCommand};
 
-use super::schema::WITHOUT_DEFAULT;
-use super::{Environment, Faults, Nemesis, Plan, PlanError, PlanFile, overlay, parse_kinds, plain};
+use super::external::{CustomWorkloadInfo, ValueCodec};
+use super::{ExternalProgram, Plan, PlanError, PlanFile};
 use crate::{System, registry};
 
 impl Plan {
-    /// A command of the system file's `[tests]`.
-    pub(crate) fn test_command(&self, command: TestCommand) -> Option<&CommandTemplate> {
-        self.system.kind.program()?.tests.as_ref()?.command(command)
+    /// The file, line and key of a command of `[tests]`, if the system file has that command.
+    pub(crate) fn test_command(&self, command: TestCommand) -> Option<&str> {
+        self.system.kind.external()?.test_command(command)
+    }
+
+    /// The workload, if a system file defines it.
+    pub(crate) fn custom_workload(&self) -> Option<&dyn CustomWorkloadInfo> {
+        self.system.kind.external()?.custom_workload(&self.workload)
+    }
+
+    /// Whether the workload has rules of its own, which may let a healthy system refuse any request.
+    pub(crate) fn has_custom_rules(&self) -> bool {
+        self.custom_workload().is_some_and(CustomWorkloadInfo::has_rules)
+    }
+
+    /// Whether the workload is `recovery`, or the empty one of `[tests]`.
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.custom_workload().is_some_and(|workload| !workload.has_rules())
     }
 
     /// Whether the harness sends requests itself. Otherwise only `[tests]` does.
     pub fn has_clients(&self) -> bool {
-        crate::custom::of(self).is_none_or(|(_, workload)| !workload.operations.is_empty())
+        self.custom_workload().is_none_or(CustomWorkloadInfo::has_operations)
+    }
+
+    /// The encoding of values, if the program has a `value-size` that applies to the workload.
+    pub(crate) fn value_size(&self) -> Option<&dyn ValueCodec> {
+        self.system.kind.external()?.value_codec(&self.workload)
+    }
+
+    /// The sizes of keys, within the limits of the program's `value-size`.
+    pub(crate) fn key_sizes(&self) -> Option<KeySizes> {
+        self.system.kind.external().map_or(self.keys, |program| program.key_sizes(&self.workload, self.keys))
     }
 
     /// Whether the system file allows some faults to lose acknowledged writes.
     pub(crate) fn allows_lost_writes(&self) -> bool {
-        self.system.kind.program().is_some_and(|program| matches!(program.durable, Durable::ProcessCrash(_)))
+        self.system.kind.external().is_some_and(ExternalProgram::allows_lost_writes)
     }
 
     /// Whether this plan has such a fault.
@@ -35,151 +58,44 @@ impl Plan {
     }
 }
 
-/// The system of that name, or the program that this file describes.
+/// The `given` system, or else the system of that name, or the program that this file describes.
 pub(super) fn find_system(
     name: &str,
-    program: Option<Arc<System>>,
+    given: Option<Arc<System>>,
     asked: &PlanFile,
     wrong: impl Fn(&str, String) -> PlanError,
 ) -> Result<Arc<System>, PlanError> {
-    if registry::is_program(name) {
-        let system =
-            program.map_or_else(|| registry::read_program(name, &asked.settings).map(Arc::new), Ok)?;
-        system.kind.program().map(Program::installed).transpose()?;
-        return Ok(system);
-    }
-    let system = registry::system(name)
-        .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
-    Ok(Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() }))
-}
-
-/// Fills in the unset fields of a plan from the system file, if there is one.
-pub(super) fn complete(
-    mut asked: PlanFile,
-    system: &System,
-    faults: &mut Faults,
-) -> Result<PlanFile, PlanError> {
-    let refuse = |reason: &str| Err(PlanError::of_flags(format!("{} {reason}", system.name)));
-    let Some(program) = system.kind.program() else {
-        return if asked.settings.is_empty() {
-            Ok(asked)
-        } else {
-            refuse("has no system file with `settings`; its plan takes `options`")
-        };
+    let system = match given {
+        Some(system) => system,
+        #[cfg(feature = "live")]
+        None if registry::is_program(name) => Arc::new(registry::read_program(name, &asked.settings)?),
+        None => {
+            let system = registry::system(name)
+                .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
+            Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() })
+        }
     };
-    let (custom, mut interval) = (program.custom_faults(), None);
-    for default in &program.defaults {
-        let wrong = |reason: String| error(default, &reason);
-        let value = match (default.name.as_str(), &default.value) {
-            (name, _) if WITHOUT_DEFAULT.contains(&name) => {
-                return Err(wrong("it cannot have a default".to_owned()));
-            }
-            ("nemesis-interval", time) => {
-                interval = humantime_serde::deserialize(time).map_err(|error| wrong(error.to_string()))?;
-                continue;
-            }
-            ("nemesis", kinds @ (Value::String(_) | Value::Array(_))) => {
-                let list =
-                    parse_kinds(&list_text(kinds), &custom).map_err(|error| wrong(error.to_string()))?;
-                if asked.nemesis.is_none() {
-                    faults.kinds.get_or_insert(list);
-                }
-                continue;
-            }
-            (_, value) => value.clone(),
-        };
-        let field = serde_json::from_str(&json!({ "version": 1, &default.name: value }).to_string());
-        asked = overlay(field.map_err(|error| wrong(plain(&error.to_string())))?, asked);
+    if let Some(program) = system.kind.external() {
+        program.installed()?;
+    } else if !asked.settings.is_empty() {
+        let reason = format!("{name} has no system file with `settings`; its plan takes `options`");
+        return Err(PlanError::of_flags(reason));
     }
-    if faults.kinds.is_some()
-        || asked
-            .nemesis
-            .as_ref()
-            .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval().is_none()))
-    {
-        faults.interval = faults.interval.or(interval);
-    }
-    let has_clients = program.custom_workloads.iter().all(|workload| !workload.operations.is_empty());
-    let has_scenarios = !asked.scenarios.is_empty() || [asked.liveness, asked.failover].contains(&Some(true));
-    if !has_clients && (has_scenarios || asked.measure.is_some()) {
-        return refuse("has only [tests]; scenarios and measurements need the requests of a [client]");
-    }
-    if let Some(nemesis) = &mut asked.nemesis {
-        prefer_custom(nemesis, &custom);
-    }
-    if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
-        return refuse("has `hosts`, which cannot be reached from the tun fabric");
-    }
-    if !program.capabilities().loopback && faults.environment == Environment::Processes {
-        if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {
-            return refuse("has images, which run only on the tun fabric");
-        }
-        if let Err(error) = rashomon_live::check_tun(program.has_user()) {
-            return refuse(&format!("has images, which need the tun fabric: {error}; see `rashomon doctor`"));
-        }
-    }
-    if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {
-        return refuse("is a program; only reference systems can be simulated");
-    }
-    Ok(asked)
-}
-
-/// A string or an array of faults, in the form that `--nemesis` takes.
-fn list_text(kinds: &Value) -> String {
-    match kinds {
-        Value::String(text) => text.clone(),
-        Value::Array(names) if names.is_empty() => "none".to_owned(),
-        Value::Array(names) => names.iter().map(list_text).collect::<Vec<_>>().join(","),
-        other => other.to_string(),
-    }
-}
-
-/// A fault of `hosts` may have the name of a built-in one.
-fn prefer_custom(nemesis: &mut Nemesis, custom: &[FaultKind]) {
-    let own = |kind: FaultKind| custom.iter().copied().find(|own| own.name() == kind.name()).unwrap_or(kind);
-    match nemesis {
-        Nemesis::Random(random) => random.kinds.iter_mut().for_each(|kind| *kind = own(*kind)),
-        Nemesis::Recorded(faults) => {
-            for fault in faults {
-                if let Disruption::Operational { kind, .. } = &mut fault.disruption {
-                    *kind = own(*kind);
-                }
-            }
-        }
-        Nemesis::Script(_) => {}
-    }
-}
-
-fn error(default: &PlanDefault, reason: &str) -> PlanError {
-    PlanError { reason: format!("`{}`: {reason}", default.name), ..default.place.clone().into() }
-}
-
-/// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
-/// field.
-pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
-    let (token, asked) = (token.split('#').next().unwrap_or_default().trim_matches('"'), json!(asked));
-    let has_token = |default: &&PlanDefault| {
-        cause.line.is_none()
-            && asked[&default.name].is_null()
-            && (default.name == token || default.value.to_string().contains(token))
-    };
-    let default = system.kind.program().and_then(|program| program.defaults.iter().find(has_token));
-    default.map(|default| error(default, &cause.reason)).unwrap_or(cause)
+    Ok(system)
 }
 
 /// Checks that some role of a system can have a kind of fault.
 pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
-    let program = system.kind.program();
+    let program = system.kind.external();
     if system.roles.iter().any(|role| role.operational_faults.contains(&kind)) {
-        let upgrade = program
-            .and_then(|program| program.upgrade.as_ref())
-            .filter(|_| kind == FaultKind::RollingUpgrade);
+        let upgrade =
+            program.and_then(ExternalProgram::upgrade).filter(|_| kind == FaultKind::RollingUpgrade);
         return upgrade
             .map_or(Ok(()), |upgrade| upgrade.installed().map(drop).map_err(|error| error.to_string()));
     }
     match kind {
         FaultKind::Custom(name) => {
-            let custom = program.map(Program::custom_faults).unwrap_or_default();
+            let custom = program.map(ExternalProgram::custom_faults).unwrap_or_default();
             let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name));
             Err(registry::unknown("fault", name.as_str(), known))
         }

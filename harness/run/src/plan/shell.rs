@@ -2,8 +2,7 @@
 
 use rashomon_core::{Fault, FaultKind, Point};
 
-use super::{Capabilities, Environment, Plan, check};
-use crate::registry::Program;
+use super::{Capabilities, Environment, ExternalProgram, Plan, check};
 
 impl Plan {
     /// The same plan without what a plan file, a bug or a system file adds to the workload.
@@ -21,7 +20,7 @@ impl Plan {
 
     /// The kinds of fault that the plan could have against real processes.
     pub(crate) fn possible_kinds(&self) -> Vec<FaultKind> {
-        let custom = self.system.kind.program().map(Program::custom_faults).unwrap_or_default();
+        let custom = self.system.kind.external().map(ExternalProgram::custom_faults).unwrap_or_default();
         let world = self.capabilities();
         let kinds = custom.into_iter().chain(FaultKind::builtin());
         kinds

@@ -11,10 +11,14 @@ use rashomon_core::{
 };
 use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
+#[cfg(feature = "live")]
 use rashomon_system_file::Program;
+use rashomon_workloads::WorkloadInfo;
 use serde::Serialize;
 
+use super::ExternalProgram;
 use crate::RunWorld;
+use crate::registry::{self, ExternalChecker};
 
 /// The kind of a system, with the code that its nodes run.
 #[derive(Clone, Debug)]
@@ -24,6 +28,7 @@ pub enum SystemKind {
     /// A reference system that is tested like a program: without its probes, invariants and plans.
     ReferenceAsBlackBox(AnySystem),
     /// An external program that a system file describes.
+    #[cfg(feature = "live")]
     Program {
         /// The path of the system file or the name of a built-in one, with the variant.
         file: String,
@@ -32,6 +37,8 @@ pub enum SystemKind {
     },
     /// A program that speaks Maelstrom's protocol.
     Maelstrom,
+    /// A service that a test starts itself, and reaches with its own async client.
+    Service,
 }
 
 impl SystemKind {
@@ -48,10 +55,23 @@ impl SystemKind {
 
     /// Whether this is [`SystemKind::Program`].
     pub fn is_program(&self) -> bool {
-        self.program().is_some()
+        self.external().is_some()
+    }
+
+    /// The properties of a program.
+    pub(crate) fn external(&self) -> Option<&dyn ExternalProgram> {
+        match self {
+            #[cfg(feature = "live")]
+            SystemKind::Program { program, .. } => Some(program.as_ref()),
+            SystemKind::Reference(_)
+            | SystemKind::ReferenceAsBlackBox(_)
+            | SystemKind::Maelstrom
+            | SystemKind::Service => None,
+        }
     }
 
     /// The parsed system file of a program.
+    #[cfg(feature = "live")]
     pub fn program(&self) -> Option<&Program> {
         if let SystemKind::Program { program, .. } = self { Some(program) } else { None }
     }
@@ -99,6 +119,12 @@ pub struct System {
     pub bugs: &'static [BugInfo],
     pub controls: &'static [Control],
     pub flaw: Option<KnownFlaw>,
+    /// The workloads that a test has added. They are in no registry.
+    #[serde(skip)]
+    pub own_workloads: Vec<WorkloadInfo>,
+    /// The checkers that a test has added.
+    #[serde(skip)]
+    pub own_checkers: Vec<ExternalChecker>,
 }
 
 impl From<AnySystem> for System {
@@ -137,7 +163,21 @@ impl System {
             bugs: info.bugs,
             controls: info.controls,
             flaw: info.flaw,
+            own_workloads: Vec::new(),
+            own_checkers: Vec::new(),
         }
+    }
+
+    /// The workload of that name: one of its own, or one of the registry.
+    pub(crate) fn workload(&self, name: &str) -> Option<WorkloadInfo> {
+        self.own_workloads.iter().find(|info| info.name == name).copied().or_else(|| registry::workload(name))
+    }
+
+    /// Whether the checkers of a workload have isolation levels.
+    pub(crate) fn has_transactions(&self, workload: &str) -> bool {
+        let has_levels =
+            |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
+        self.workload(workload).is_some_and(|info| info.checkers.iter().any(has_levels))
     }
 
     /// The system with the deadlines, faults and workloads that follow from these options.
@@ -194,7 +234,11 @@ impl System {
 
     /// The word that selects the system on the command line and in plans: its name or its file.
     pub fn argument(&self) -> &str {
-        if let SystemKind::Program { file, .. } = &self.kind { file } else { &self.name }
+        #[cfg(feature = "live")]
+        if let SystemKind::Program { file, .. } = &self.kind {
+            return file;
+        }
+        &self.name
     }
 
     /// The version that an external program reports, or else the names and short ids of its images.
@@ -202,7 +246,7 @@ impl System {
         let short =
             |image: &UsedImage| format!("{} {:.12}", image.name, image.id.trim_start_matches("sha256:"));
         let images: BTreeSet<String> = self.images().iter().map(short).collect();
-        let reported = self.kind.program()?.installed().ok()?.map(str::to_owned);
+        let reported = self.kind.external()?.installed().ok()?.map(str::to_owned);
         reported.or_else(|| (!images.is_empty()).then(|| Vec::from_iter(images).join(", ")))
     }
 
@@ -214,8 +258,7 @@ impl System {
 
     /// The container images of an external program.
     pub fn images(&self) -> Vec<UsedImage> {
-        let images = self.kind.program().into_iter().flat_map(Program::images);
-        images.map(|(role, name, id)| UsedImage { role, name, id }).collect()
+        self.kind.external().map(ExternalProgram::images).unwrap_or_default()
     }
 
     /// Starts the system in virtual time.

@@ -7,7 +7,6 @@ use rashomon_results::{Note, NoteKind};
 use rashomon_system_file::{Program, ProgramError, ValueSize};
 use rashomon_workloads::ValuesPerReply;
 
-use super::Plan;
 use crate::registry;
 
 fn values_per_reply(program: &Program, workload: &str) -> Option<ValuesPerReply> {
@@ -41,28 +40,25 @@ pub(crate) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
     ))
 }
 
-impl Plan {
-    /// The sizes of values, if the program has them and they apply to the workload.
-    pub(crate) fn value_size(&self) -> Option<(ValueSize, ValuesPerReply)> {
-        let program = self.system.kind.program()?;
-        Some((program.value_size.as_ref()?.0, values_per_reply(program, &self.workload)?))
-    }
+/// The sizes of values, if the program has them and they apply to the workload.
+pub(super) fn value_size<'a>(
+    program: &'a Program,
+    workload: &str,
+) -> Option<(&'a ValueSize, ValuesPerReply)> {
+    Some((&program.value_size.as_ref()?.0, values_per_reply(program, workload)?))
+}
 
-    /// A note if the program's `value-size` is only for its other workloads.
-    pub(crate) fn unused_value_size(&self) -> Option<Note> {
-        self.system.kind.program()?.value_size.as_ref().filter(|_| self.value_size().is_none())?;
-        let text = format!(
-            "`value-size` does not apply to the workload {}, so its values are numbers",
-            self.workload
-        );
-        Some(Note::new(NoteKind::NotReached, text))
-    }
+/// A note if the program's `value-size` is only for its other workloads.
+pub(super) fn unused_value_size(program: &Program, workload: &str) -> Option<Note> {
+    let is_unused = program.value_size.is_some() && value_size(program, workload).is_none();
+    let text = format!("`value-size` does not apply to the workload {workload}, so its values are numbers");
+    is_unused.then(|| Note::new(NoteKind::NotReached, text))
+}
 
-    /// The sizes of keys. A key that collects large values retires before a read of it is too long.
-    pub(crate) fn key_sizes(&self) -> Option<KeySizes> {
-        let Some((size, ValuesPerReply::OfKeys(keys))) = self.value_size() else { return self.keys };
-        let asked = self.keys.unwrap_or_default();
-        let ops = asked.ops.map_or(Keys::MAX_OPS, u64::from).min(size.max_per_reply() / keys);
-        Some(KeySizes { ops: NonZeroU64::new(ops), ..asked })
-    }
+/// The sizes of keys. A key that collects large values retires before a read of it is too long.
+pub(super) fn key_sizes(program: &Program, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes> {
+    let Some((size, ValuesPerReply::OfKeys(keys))) = value_size(program, workload) else { return asked };
+    let asked = asked.unwrap_or_default();
+    let ops = asked.ops.map_or(Keys::MAX_OPS, u64::from).min(size.max_per_reply() / keys);
+    Some(KeySizes { ops: NonZeroU64::new(ops), ..asked })
 }

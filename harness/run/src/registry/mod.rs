@@ -3,6 +3,7 @@
 //! This crate contains no system. A program adds its systems with [`extend`]; the unit tests get the built-in
 //! ones.
 
+#[cfg(feature = "live")]
 mod programs;
 
 use std::sync::OnceLock;
@@ -15,8 +16,10 @@ use rashomon_workloads::WorkloadInfo;
 
 pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
+#[cfg(feature = "live")]
 pub use rashomon_system_file::{Folder, Program, Selection};
 
+#[cfg(feature = "live")]
 pub use programs::{is_program, programs, read as read_program, split_files, split_variant, variants};
 
 /// The systems of a program, and the workloads and checkers that it has besides the built-in ones.
@@ -116,16 +119,12 @@ pub fn workload(name: &str) -> Option<WorkloadInfo> {
     workloads().into_iter().find(|info| info.name == name)
 }
 
-/// Whether the checkers of a built-in workload have isolation levels.
-pub(crate) fn has_transactions(name: &str) -> bool {
-    let has_levels =
-        |name: &&str| rashomon_checkers::registry::find(name).is_some_and(|entry| entry.has_levels);
-    workload(name).is_some_and(|info| info.checkers.iter().any(has_levels))
-}
-
-/// The checker of that name. The isolation level defaults to the strongest.
-pub fn checker(name: &str, isolation: Option<Level>) -> Option<Box<dyn Checker>> {
-    rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation))
+/// The checker of that name, among `own` or in the registry. The isolation level defaults to the strongest.
+pub fn checker(name: &str, own: &[ExternalChecker], isolation: Option<Level>) -> Option<Box<dyn Checker>> {
+    match own.iter().find(|checker| checker.name == name) {
+        Some(checker) => Some((checker.make)()),
+        None => rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation)),
+    }
 }
 
 /// No reference system has this name. The message suggests the nearest one.
@@ -140,7 +139,10 @@ pub fn system(name: &str) -> Result<AnySystem, UnknownSystem> {
 
 /// The names of all systems: external programs that Rashomon knows come last.
 pub fn names() -> Vec<&'static str> {
-    systems().iter().map(|entry| entry.info.name).chain(programs::names()).collect()
+    let names = systems().into_iter().map(|entry| entry.info.name);
+    #[cfg(feature = "live")]
+    let names = names.chain(programs::names());
+    names.collect()
 }
 
 #[cfg(test)]
@@ -166,7 +168,7 @@ mod tests {
         assert_eq!(extend(system("town").workload(mine).checker(check)), Ok(()));
         assert_eq!(super::system("town").map(|entry| entry.info.name), Ok("town"));
         assert_eq!(workload("mine").map(|info| info.summary), Some(mine.summary));
-        assert!(checker("check", None).is_some());
+        assert!(checker("check", &[], None).is_some());
         // `check` and `list` use this list.
         assert_eq!(
             rashomon_checkers::registry::checkers().next().unwrap().description().summary,

@@ -58,7 +58,7 @@ impl Schedule {
     /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover
     /// is a fault.
     pub fn of(plan: &Plan, history: &History, entries: &[ScheduleEntry]) -> Schedule {
-        let names = crate::registry::workload(&plan.workload).map_or(&[][..], |workload| workload.ops);
+        let names = plan.system.workload(&plan.workload).map_or(&[][..], |workload| workload.ops);
         let invokes = history.ops().iter().filter(|op| op.kind == Kind::Invoke);
         let ops = invokes
             .filter_map(|op| {

@@ -3,4 +3,5 @@
 
 mod minimize;
 pub mod sim;
+#[cfg(feature = "live")]
 pub mod live;

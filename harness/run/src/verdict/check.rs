@@ -11,7 +11,7 @@ use rashomon_checkers::collections::records;
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::isolation::Level;
-use rashomon_checkers::registry::find;
+use rashomon_checkers::registry::{ExternalChecker, find};
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
 use rashomon_core::{Anomaly, Cause, Class, History, HistoryError, Map, Serves, Validity, Value, Verdict};
 use rashomon_results::counted;
@@ -48,8 +48,15 @@ impl Default for Limits {
 
 /// Runs each of the named checkers. The verdict of a checker that panics is `unknown`.
 ///
-/// Transactions are checked by the `isolation` level, or else by the strongest.
-pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: Limits) -> Vec<Verdict> {
+/// `own` has the checkers that are not in the registry. Transactions are checked by the `isolation` level, or
+/// else by the strongest.
+pub fn ask(
+    names: &[&str],
+    own: &[ExternalChecker],
+    isolation: Option<Level>,
+    history: &History,
+    limits: Limits,
+) -> Vec<Verdict> {
     let end = Instant::now() + limits.time;
     let expired = || Instant::now() >= end;
     let threads = Threads;
@@ -57,7 +64,7 @@ pub fn ask(names: &[&str], isolation: Option<Level>, history: &History, limits: 
         Budget { described: limits.described, ..Budget::new(limits.bytes, &expired).with_workers(&threads) };
     names
         .iter()
-        .map(|name| match crate::registry::checker(name, isolation) {
+        .map(|name| match crate::registry::checker(name, own, isolation) {
             Some(checker) => ask_one(checker.as_ref(), history, &budget),
             None => Verdict::unknown(*name, format!("unknown checker `{name}`")),
         })
@@ -101,7 +108,7 @@ pub(crate) fn ask_run(
     history: &History,
     limits: Limits,
 ) -> Vec<Verdict> {
-    let mut verdicts = ask(names, plan.isolation, history, limits);
+    let mut verdicts = ask(names, &plan.system.own_checkers, plan.isolation, history, limits);
     let servers = plan.system.roles.iter().filter(|role| role.serves != Serves::Nothing);
     let has_one_server = plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]);
     if has_one_server && plan.system.settle.is_zero() {
@@ -145,6 +152,7 @@ const BYTES_PER_SECOND: u64 = 10 << 20;
 /// Like [`ask_run`], but streams the history from a file in several passes.
 pub(crate) fn ask_file(
     names: &[&str],
+    own: &[ExternalChecker],
     isolation: Option<Level>,
     durability: Option<&Durability>,
     file: &HistoryFile,
@@ -155,7 +163,7 @@ pub(crate) fn ask_file(
     let budget = Budget::new(limits.bytes, &expired).with_workers(&Threads);
     let mut streamed = Streamed { verdicts: Vec::new(), excerpt: History::default() };
     for name in names {
-        let Some(checker) = crate::registry::checker(name, isolation) else {
+        let Some(checker) = crate::registry::checker(name, own, isolation) else {
             streamed.verdicts.push(Verdict::unknown(*name, format!("unknown checker `{name}`")));
             continue;
         };
@@ -351,7 +359,7 @@ mod tests {
         std::fs::write(&temporary, text).unwrap();
         let file = HistoryFile::longer_than(0, temporary.path().to_owned()).unwrap();
         assert_eq!(
-            ask_file(&[], None, Some(&checker), &file, Limits::default()).unwrap().verdicts[0],
+            ask_file(&[], &[], None, Some(&checker), &file, Limits::default()).unwrap().verdicts[0],
             verdict
         );
         verdict.valid
@@ -440,7 +448,7 @@ mod tests {
 
     #[test]
     fn a_checker_that_does_not_exist_is_unknown() {
-        let verdicts = ask(&["nope"], None, &History::default(), Limits::default());
+        let verdicts = ask(&["nope"], &[], None, &History::default(), Limits::default());
         assert_eq!(verdicts[0].valid, Validity::Unknown);
     }
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{Cause, FaultKind, NodeId, Problem};
-use rashomon_live::DataOutside;
+use rashomon_core::{Cause, DataOutside, FaultKind, NodeId, Problem};
 use rashomon_results::{Ended, Note, NoteKind, UntestedFault};
 
 use super::{Guarantees, Work};

@@ -14,6 +14,7 @@ mod observation;
 
 mod excuses;
 mod gaps;
+#[cfg(feature = "live")]
 mod known;
 pub(crate) mod services;
 pub(crate) mod trials;
@@ -31,9 +32,12 @@ use crate::interpreter::Record;
 use crate::plan::Plan;
 pub(crate) use excuses::excuse;
 pub(crate) use gaps::untested_data;
-pub(crate) use known::{Evidence, MAX_MATCHED, Triage, add_run};
+#[cfg(feature = "live")]
+pub(crate) use known::{Evidence, Triage, add_run};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
 
+/// The most anomalies of one checker and name that are matched one by one.
+pub(crate) const MAX_MATCHED: usize = 10_000;
 /// The row for the violations that only the repetition of a run has shown.
 const EXPERIMENT: &str = "experiment";
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use rashomon_adapters::secrets;
+use rashomon_core::excerpt;
 use rashomon_linux::doing;
 use serde::{Deserialize, Serialize};
 
 use super::{HealthCheck, ImageConfig};
-use crate::exit::{describe, excerpt};
+use crate::exit::describe;
 
 /// The variable that names the engine.
 const VARIABLE: &str = "RASHOMON_ENGINE";

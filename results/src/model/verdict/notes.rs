@@ -69,6 +69,8 @@ pub enum NoteKind {
     Budget,
     /// A search ran other clusters beside one with a violation.
     Overlap,
+    /// Two simulations of one seed were different.
+    Nondeterminism,
 }
 
 impl NoteKind {
@@ -99,6 +101,8 @@ impl NoteKind {
             | NoteKind::Stateless
             | NoteKind::Exits
             | NoteKind::Continued
+// The commands print the whole difference themselves.
+| NoteKind::Nondeterminism
             | NoteKind::Reached => false,
         }
     }

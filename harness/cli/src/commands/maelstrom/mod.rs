@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo};
+use rashomon_core::{
+    DiskKind, FabricKind, Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo,
+};
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
-use rashomon_live::{DiskKind, FabricKind};
 use rashomon_run::plan::{self, Environment, Random, Simulation, Timed};
 use rashomon_run::registry::{self, unknown};
 use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};

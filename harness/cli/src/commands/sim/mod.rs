@@ -7,21 +7,19 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_core::Validity;
-use rashomon_results::{Status, Suite};
 use rashomon_run::plan::Environment;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::search::sweep::{check, describe};
-use rashomon_run::{Plan, RunError};
-use serde_json::json;
+use rashomon_run::search::sweep::{Difference, SeedResults, SeedRun, SweepOutcome, describe};
+use rashomon_run::shrink::sim::NotShrunk;
+use rashomon_run::{FinishedRun, Plan, RunError, Settings};
 
-use self::shrink::Kept;
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{conclude, conclude_suite, print, swept_case};
+use crate::output::results::{conclude, conclude_suite, print};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
@@ -57,6 +55,9 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    /// Let a sweep be valid although two runs of one seed differ.
+    #[arg(long)]
+    pub(crate) allow_nondeterminism: bool,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
 }
@@ -93,10 +94,10 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     let mut text = String::new();
     let outcome = match outcome {
         Ok(outcome) if outcome.verdict.valid == Validity::Invalid => {
-            let kept = shrink::shrink_and_keep(arguments, plan, outcome, &command, driver);
-            kept.map(|kept| {
-                text = kept.text;
-                kept.outcome
+            let kept = keep_one(arguments, plan, outcome, &driver.settings(plan, &command), driver);
+            kept.map(|(outcome, summary)| {
+                text = summary;
+                outcome
             })
         }
         outcome => outcome,
@@ -110,8 +111,6 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     exit
 }
 
-/// How many findings of a sweep have a run that is kept and shrunk.
-const KEPT: usize = 5;
 /// The share of `--budget` for seeds once a seed has failed. The rest is for shrinking.
 const SHARE_OF_SEEDS: f64 = 0.75;
 
@@ -120,85 +119,86 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     let (first, shard) = (plan.seed.0, arguments.shard.shard);
     let expected = shard.count(count);
     let bar = progress::counter(expected, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}");
-    let seeds = shard.positions(count).map(|position| first.saturating_add(position));
+    let mut seeds = shard.positions(count).map(|position| first.saturating_add(position)).peekable();
+    let first_of_shard = seeds.peek().copied();
     let execute = |seed| {
         let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-        let mut case = swept_case(&plan, &check(&plan));
-        case.info.command = Some(plan::command("sim", &plan, &arguments.plan));
-        case.info.system_version = Some(driver.version(&plan));
-        case
+        let settings = driver.settings(&plan, &plan::command("sim", &plan, &arguments.plan));
+        SeedRun::new(plan, settings, Some(seed) == first_of_shard)
     };
-    let mut cases = Vec::new();
+    let mut results = SeedResults::default();
     let mut is_done = false;
     let mut time_for_seeds = arguments.budget;
-    driver.for_each(seeds, execute, |case| {
+    driver.for_each(seeds, execute, |run| {
+        let case = &run.case;
         bar.inc(1);
         if case.valid == Validity::Invalid {
             bar.set_message(format!("{}: {}", case.name, case.summary));
         }
-        is_done |= case.valid != Validity::Valid && !case.vacuous && !arguments.keep_going;
+        is_done |= run.has_failed() && !arguments.keep_going;
         if case.valid == Validity::Invalid && !arguments.no_shrink {
             time_for_seeds = arguments.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
         }
         is_done |= time_for_seeds.is_some_and(|time| driver.elapsed() >= time);
-        cases.push(case);
+        results.add(run);
         stop_if(is_done)
     });
     bar.finish_and_clear();
-    cases.sort_by_key(|case| case.info.seed);
 
     // A sweep that ends with its first failure or with its budget is complete.
-    let expected = if is_done { cases.len() as u64 } else { expected };
+    let expected = if is_done { results.count() } else { expected };
     let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
+    let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
     let info = driver.suite_info(
         plan,
-        &format!("{} --seeds {count}{keep_going}", plan::command("sim", plan, &arguments.plan)),
+        &format!("{} --seeds {count}{keep_going}{allow}", plan::command("sim", plan, &arguments.plan)),
     );
-    let mut suite = Suite::new(format!("sim {}", plan.system.name), info, expected, cases, Vec::new());
-    suite.shard = shard.part();
-    // One run of each violation is kept.
-    let violations = suite.findings().into_iter().filter(|group| group.finding.status() == Status::Invalid);
-    let simplest = violations.take(KEPT).filter_map(|group| group.cases[0].info.seed);
-    let mut kept = Vec::new();
-    for seed in simplest.collect::<Vec<_>>() {
-        match keep(arguments, request, seed, driver) {
-            Ok(run) => {
-                let case = suite.cases.iter_mut().find(|case| case.info.seed == Some(seed));
-                let case = case.expect("the finding has this case");
-                case.info.run = Some(run.outcome.folder.path().display().to_string());
-                case.details.insert("shrunk".to_owned(), json!(run.shrunk));
-                kept.push(run);
-            }
+    let shrink = |plan: &Plan, settings: &Settings, run| {
+        shrink::shrink_and_keep(arguments, plan, run, settings, driver)
+    };
+    let SweepOutcome { mut suite, kept, difference } =
+        match results.conclude(info, expected, arguments.allow_nondeterminism, &shrink) {
+            Ok(outcome) => outcome,
             Err(error) => return fail(Exit::Harness, &error),
-        }
-    }
+        };
+    suite.shard = shard.part();
     let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {
         for run in &kept {
             outln!();
             print(&run.outcome);
-            out!("{}", run.text);
+            out!("{}", shrink::text(run));
         }
     } else if !arguments.output.json
         && let Some((first, others)) = kept.split_first()
     {
-        out!("{}", first.text);
+        out!("{}", shrink::text(first));
         for run in others {
             outln!("  others  {}", run.outcome.folder.report_file().display());
         }
     }
+    if let Some(difference) = difference
+        && !arguments.output.json
+    {
+        out!("{difference}");
+    }
     exit
 }
 
-/// Runs the seed again, with all its files, and shrinks it.
-fn keep(
+/// Shrinks the invalid run of a single seed, if it repeats. Returns the run to show, and the text after it.
+fn keep_one(
     arguments: &SimArguments,
-    request: &PlanRequest,
-    seed: u64,
+    plan: &Plan,
+    mut outcome: FinishedRun,
+    settings: &Settings,
     driver: &Driver,
-) -> Result<Kept, RunError> {
-    let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-    let command = plan::command("sim", &plan, &arguments.plan);
-    let outcome = driver.run(&plan, &command, &mut NoObserver)?;
-    shrink::shrink_and_keep(arguments, &plan, outcome, &command, driver)
+) -> Result<(FinishedRun, String), RunError> {
+    if !driver.is_interrupted()
+        && let Some(difference) = Difference::of_rerun(plan, &mut outcome)?
+    {
+        return Ok((outcome, format!("  not shrunk: {}\n{difference}", NotShrunk::Nondeterministic)));
+    }
+    let kept = shrink::shrink_and_keep(arguments, plan, outcome, settings, driver)?;
+    let text = shrink::text(&kept);
+    Ok((kept.outcome, text))
 }

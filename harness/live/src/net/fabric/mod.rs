@@ -13,18 +13,15 @@ mod forward;
 mod journal;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use mio::Waker;
 use rashomon_core::switch::{LinkCounts, LinkRule, Switch};
-use rashomon_core::{FaultId, Link, NodeId, ParseError, Seed, SilentConnection};
-use serde::{Deserialize, Serialize};
+use rashomon_core::{FabricKind, FaultId, Link, NodeId, Seed, SilentConnection};
 
 use super::address::Addresses;
 use super::connections::Tracker;
@@ -49,43 +46,6 @@ const MAX_PACKETS: u64 = 1 << 30;
 
 /// Maximum number of ports that are recorded for one link.
 const MAX_PORTS: usize = 8;
-
-/// How the nodes of a run are connected.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FabricKind {
-    /// By the loopback network of this machine. It needs no privileges.
-    #[default]
-    Loopback,
-    /// Each node and the clients have a network namespace and a TUN device.
-    Tun,
-}
-
-impl FabricKind {
-    /// Its name on the command line and in plans.
-    pub fn name(self) -> &'static str {
-        match self {
-            FabricKind::Loopback => "loopback",
-            FabricKind::Tun => "tun",
-        }
-    }
-}
-
-impl fmt::Display for FabricKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl FromStr for FabricKind {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<FabricKind, ParseError> {
-        let all = [FabricKind::Loopback, FabricKind::Tun];
-        let known = all.into_iter().find(|kind| kind.name() == text);
-        known.ok_or_else(|| ParseError(format!("`{text}` is no fabric; there are loopback and tun")))
-    }
-}
 
 /// State shared by the forwarding thread and the harness.
 #[derive(Debug)]
@@ -197,87 +157,76 @@ pub(crate) struct Traffic {
     pub(crate) strays: u64,
 }
 
-impl FabricKind {
-    /// Starts the machine of an endpoint.
-    pub(crate) fn machine(self, name: String) -> io::Result<Machine> {
-        let isolation = match self {
-            FabricKind::Loopback => Isolation::None,
-            FabricKind::Tun => Isolation::PidNamespace,
-        };
-        Machine::start(name, isolation)
-    }
+/// Starts the machine of an endpoint.
+pub(crate) fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
+    let isolation = match kind {
+        FabricKind::Loopback => Isolation::None,
+        FabricKind::Tun => Isolation::PidNamespace,
+    };
+    Machine::start(name, isolation)
+}
 
-    /// Connects the machines of nodes and clients, and starts to forward messages.
-    pub(crate) fn connect(
-        self,
-        machines: &BTreeMap<NodeId, Machine>,
-        clients: &Arc<Machine>,
-        settings: Settings,
-    ) -> io::Result<Fabric> {
-        let Settings {
-            presence,
-            addresses,
-            decisions,
-            clock,
-            journal,
-            packets,
-            tracker,
-            notices,
-            tcp_retries,
-        } = settings;
-        let shared = Arc::new(Shared {
-            switch: Mutex::new(Switch::new(decisions)),
-            presence,
-            tracker: tracker.filter(|_| self == FabricKind::Tun).map(Mutex::new),
-            notices,
-            strays: AtomicU64::new(0),
-            connections: Mutex::default(),
-            replies: AtomicU64::new(0),
-            stop: AtomicBool::new(false),
-        });
-        let nodes: Vec<NodeId> = machines.keys().copied().collect();
-        let (journal, writer) = Journal::start(&journal)?;
-        let poller = Poller::new()?;
-        let waker = poller.waker(forward::WAKER)?;
-        let addresses = match self {
-            FabricKind::Loopback => Addresses::claim(&mut addresses.rng())?,
-            FabricKind::Tun => Addresses::of_machines(),
-        };
-        let packets =
-            packets.map(|path| PacketLog::create(&path, nodes.len() as u16, MAX_PACKETS)).transpose()?;
-        let shared_too = Arc::clone(&shared);
-        let start = Start { clock, shared: shared_too, poller, journal: writer, packets };
-        let (thread, counters, connector) = match self {
-            FabricKind::Loopback => {
-                (start.forward(Relay::bind(&addresses, &nodes)?)?, BTreeMap::new(), Connector::direct())
+/// Connects the machines of nodes and clients, and starts to forward messages.
+pub(crate) fn connect(
+    kind: FabricKind,
+    machines: &BTreeMap<NodeId, Machine>,
+    clients: &Arc<Machine>,
+    settings: Settings,
+) -> io::Result<Fabric> {
+    let Settings { presence, addresses, decisions, clock, journal, packets, tracker, notices, tcp_retries } =
+        settings;
+    let shared = Arc::new(Shared {
+        switch: Mutex::new(Switch::new(decisions)),
+        presence,
+        tracker: tracker.filter(|_| kind == FabricKind::Tun).map(Mutex::new),
+        notices,
+        strays: AtomicU64::new(0),
+        connections: Mutex::default(),
+        replies: AtomicU64::new(0),
+        stop: AtomicBool::new(false),
+    });
+    let nodes: Vec<NodeId> = machines.keys().copied().collect();
+    let (journal, writer) = Journal::start(&journal)?;
+    let poller = Poller::new()?;
+    let waker = poller.waker(forward::WAKER)?;
+    let addresses = match kind {
+        FabricKind::Loopback => Addresses::claim(&mut addresses.rng())?,
+        FabricKind::Tun => Addresses::of_machines(),
+    };
+    let packets =
+        packets.map(|path| PacketLog::create(&path, nodes.len() as u16, MAX_PACKETS)).transpose()?;
+    let shared_too = Arc::clone(&shared);
+    let start = Start { clock, shared: shared_too, poller, journal: writer, packets };
+    let (thread, counters, connector) = match kind {
+        FabricKind::Loopback => {
+            (start.forward(Relay::bind(&addresses, &nodes)?)?, BTreeMap::new(), Connector::direct())
+        }
+        FabricKind::Tun => {
+            let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
+            // The machines build their networks at the same time.
+            let uplinks = endpoints
+                .chain([(NodeId::CLIENTS, &**clients)])
+                .map(|(node, machine)| Ok((node, tun::connect(machine, addresses.ip(node))?)))
+                .collect::<io::Result<Vec<_>>>()?;
+            let uplinks = uplinks.into_iter().map(|(node, uplink)| Ok((node, uplink.wait()?)));
+            let (tun, counters) = Tun::new(uplinks.collect::<io::Result<_>>()?);
+            if let Some(retries) = tcp_retries {
+                machines.values().try_for_each(|machine| tun::set_retries(machine, retries))?;
             }
-            FabricKind::Tun => {
-                let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
-                // The machines build their networks at the same time.
-                let uplinks = endpoints
-                    .chain([(NodeId::CLIENTS, &**clients)])
-                    .map(|(node, machine)| Ok((node, tun::connect(machine, addresses.ip(node))?)))
-                    .collect::<io::Result<Vec<_>>>()?;
-                let uplinks = uplinks.into_iter().map(|(node, uplink)| Ok((node, uplink.wait()?)));
-                let (tun, counters) = Tun::new(uplinks.collect::<io::Result<_>>()?);
-                if let Some(retries) = tcp_retries {
-                    machines.values().try_for_each(|machine| tun::set_retries(machine, retries))?;
-                }
-                (start.forward(tun)?, counters, Connector::from(Arc::clone(clients)))
-            }
-        };
-        Ok(Fabric {
-            addresses,
-            links: Link::all(&nodes).collect(),
-            connector,
-            shared,
-            waker,
-            thread: Some(thread),
-            journal: Some(journal),
-            counters,
-            drops: KernelDrops::default(),
-        })
-    }
+            (start.forward(tun)?, counters, Connector::from(Arc::clone(clients)))
+        }
+    };
+    Ok(Fabric {
+        addresses,
+        links: Link::all(&nodes).collect(),
+        connector,
+        shared,
+        waker,
+        thread: Some(thread),
+        journal: Some(journal),
+        counters,
+        drops: KernelDrops::default(),
+    })
 }
 
 /// What the forwarding thread needs besides the ports.

@@ -10,10 +10,10 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::SampleResult;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Outcome, Process, ReasonKind, Time, Value};
-use rashomon_system_file::secrets;
 use rashomon_workloads::Workload;
 
 use crate::plan::Plan;
+use crate::secrets;
 use pool::Open;
 
 /// How the clients differ from those of the plan.
@@ -77,10 +77,10 @@ pub(super) fn op(time: Time, kind: Kind, process: u64, invocation: &Invocation, 
 /// Replaces the strings of `value-size` by their numbers. If one is damaged, makes the outcome malformed
 /// and returns false.
 pub(super) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
-    if let (Outcome::Ok(node, reply), Some((size, _))) = (&mut *outcome, plan.value_size())
+    if let (Outcome::Ok(node, reply), Some(size)) = (&mut *outcome, plan.value_size())
         && let Err(damage) = size.decode(reply)
     {
-        *outcome = Outcome::Malformed(*node, secrets::redact(&damage.to_string()));
+        *outcome = Outcome::Malformed(*node, secrets::redact(&damage));
         return false;
     }
     true

@@ -16,6 +16,7 @@ use rashomon_results::services::Observed;
 
 use super::Interpreter;
 use crate::interpreter::{Completed, Step};
+use crate::plan::ExternalProgram;
 
 /// A sample is blocked if it takes this much longer than the slowest one before the first fault.
 const BLOCKED: Duration = Duration::from_millis(500);
@@ -109,10 +110,7 @@ impl Traffic {
 impl Interpreter<'_> {
     /// The roles of a program that keep running, if there are several.
     fn services(&self) -> Vec<&str> {
-        let roles = self.plan.system.kind.program().map_or(&[][..], |program| &program.roles);
-        let lasting =
-            roles.iter().filter(|role| role.launch.process().is_none_or(|process| !process.runs_once));
-        let names: Vec<&str> = lasting.map(|role| role.name.as_str()).collect();
+        let names = self.plan.system.kind.external().map(ExternalProgram::services).unwrap_or_default();
         if names.len() > 1 { names } else { Vec::new() }
     }
 

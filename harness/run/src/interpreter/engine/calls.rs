@@ -23,7 +23,7 @@ impl Interpreter<'_> {
         let is_pinned = self.workload.inner().is_pinned(&invocation);
         let roles = &self.faults.roles;
         let mut home = self.pool.home(thread);
-        if crate::custom::is_unchecked(self.plan) && thread < self.pool.concurrency() {
+        if self.plan.is_unchecked() && thread < self.pool.concurrency() {
             // `recovery` may have a single client, which must sample every copy of a service.
             let servers = serving(roles, &request.body);
             home = servers[(thread + sequence as usize) % servers.len()];
@@ -44,7 +44,7 @@ impl Interpreter<'_> {
         if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
             meter.sent(process, op.time, self.workload.inner().is_write(&invocation));
         }
-        if let Some((size, _)) = self.plan.value_size() {
+        if let Some(size) = self.plan.value_size() {
             size.encode(&mut request.body);
         }
         let (read_only, body) = (request.read_only, request.body);
@@ -65,7 +65,7 @@ impl Interpreter<'_> {
         }
         self.pool.begin(process, open);
         // `recovery` counts failed requests, which another attempt would hide.
-        let fallback = if crate::custom::is_unchecked(self.plan) { Fallback::Never } else { fallback };
+        let fallback = if self.plan.is_unchecked() { Fallback::Never } else { fallback };
         self.world.call(Call { process, sequence, nodes, read_only, body, fallback, reserved });
         Ok(())
     }
@@ -81,7 +81,7 @@ impl Interpreter<'_> {
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.
-        let is_refused = is_mismatch && self.load.is_unrecorded && crate::custom::of(self.plan).is_some();
+        let is_refused = is_mismatch && self.load.is_unrecorded && self.plan.custom_workload().is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let answered =
             if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
@@ -115,7 +115,7 @@ impl Interpreter<'_> {
         self.observe_completion(&completed)?;
         if let Some(meter) = &mut self.meter {
             meter.observe_node(&completed, &**self.workload.inner());
-            if is_mismatch && crate::custom::of(self.plan).is_some() {
+            if is_mismatch && self.plan.custom_workload().is_some() {
                 // A refusal may be the only correct answer for the rest of the run, so it counts as service.
                 meter.ended(process, &Op { kind: Kind::Ok, ..completed.op.clone() }, false);
             } else {

@@ -19,7 +19,6 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, Invocation, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{AnyProbe, Invariant, NodeId, Rng, Roles, Time, World};
-use rashomon_system_file::KnownEntry;
 use rashomon_workloads::Workload;
 
 use super::clients::pool::ClientPool;
@@ -35,7 +34,7 @@ use super::record::reporter::Reporter;
 use super::{Load, Monitor, Sink};
 use crate::TimeBudget;
 use crate::nemesis::{FaultScheduler, Timeouts};
-use crate::plan::Plan;
+use crate::plan::{KnownAnomaly, Plan};
 use crate::progress::Observer;
 use crate::search::sweep::SearchRun;
 
@@ -143,7 +142,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Records the measured delay with each missed deadline. This is for runs in real time.
-    pub(crate) fn with_monitor(mut self, monitor: Option<Monitor>) -> Interpreter<'a> {
+    pub(crate) fn with_monitor(mut self, monitor: Option<Box<dyn Monitor>>) -> Interpreter<'a> {
         self.reporter.monitor = monitor;
         self
     }
@@ -161,8 +160,8 @@ impl<'a> Interpreter<'a> {
         self
     }
 
-    /// Lets the run go on after a failure that one of these entries may describe.
-    pub(crate) fn with_known(mut self, known: &'a [KnownEntry]) -> Interpreter<'a> {
+    /// Lets the run go on after one of these anomalies, since it may be known.
+    pub(crate) fn with_known(mut self, known: &'a [KnownAnomaly]) -> Interpreter<'a> {
         self.reporter.set_known(known);
         self
     }

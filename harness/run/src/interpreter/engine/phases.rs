@@ -22,7 +22,7 @@ use crate::interpreter::{
     Failure, Fallible, Halt, InterpreterError, Load, Record, Shell, Step, TICK, health, until,
 };
 use crate::nemesis::{ClosedLoop, FaultCommand, Seen};
-use crate::plan::Measure;
+use crate::plan::{ExternalProgram, Measure};
 use crate::progress::{Event, Phase};
 use crate::verdict::Deadline;
 
@@ -146,7 +146,7 @@ impl Interpreter<'_> {
         let (nodes, roles) = (self.nodes.clone(), self.faults.roles.clone());
         let (mut starts, mut has_crashed) = (FirstStarts::new(self.plan, &nodes, &roles), false);
         // After a crash, a node may have to do all the work of a first start.
-        let start = self.plan.system.kind.program().map(|program| program.start_timeout);
+        let start = self.plan.system.kind.external().map(ExternalProgram::start_timeout);
         self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         let at_most = self.pacing.time_for_first_starts();

@@ -9,6 +9,7 @@ use rashomon_results::{Note, NoteKind};
 use super::Interpreter;
 use crate::interpreter::{Report, Step};
 use crate::nemesis::{ClosedLoop, Observation};
+use crate::plan::ExternalProgram;
 
 impl Interpreter<'_> {
     /// Passes the calls between roles to a closed loop.
@@ -29,10 +30,7 @@ impl Interpreter<'_> {
         let observed = self.world.connections().into_iter();
         let observed =
             observed.filter_map(|(link, _)| Some((&roles.of(link.from)?.name, &roles.of(link.to)?.name)));
-        let all = self.plan.system.kind.program().map_or(&[][..], |program| &program.roles);
-        let declared = all.iter().flat_map(|role| {
-            role.after.iter().chain(&role.after_start).map(|earlier| (&role.name, &all[*earlier].name))
-        });
+        let declared = self.plan.system.kind.external().into_iter().flat_map(ExternalProgram::dependencies);
         let is_target = |name: &String| roles.iter().any(|(role, _)| role.faults && role.name == *name);
         let calls = observed.chain(declared).filter(|(from, to)| from != to && is_target(to));
         calls.map(|(from, to)| (from.clone(), to.clone())).collect()

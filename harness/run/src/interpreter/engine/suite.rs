@@ -7,9 +7,8 @@
 use std::time::Duration;
 
 use rashomon_core::TestCommand::{self, Load, Verify};
-use rashomon_core::{Cause, Class, Kind, Op, Process, TestFailure, Time, Value, Verdict};
+use rashomon_core::{Cause, Class, Kind, Op, Process, TestFailure, Time, Value, Verdict, excerpt};
 use rashomon_results::{Ended, Note, NoteKind, VERIFY_FAILED, counted, failed_test};
-use rashomon_system_file::{CommandTemplate, excerpt};
 
 use super::Interpreter;
 use crate::interpreter::{Failure, Fallible, Halt, InterpreterError, Report, Step};
@@ -67,16 +66,15 @@ fn shortened(command: TestCommand, failure: &TestFailure) -> String {
 }
 
 impl<'a> Interpreter<'a> {
-    fn test_command(&self, command: TestCommand) -> Option<&'a CommandTemplate> {
+    fn test_command(&self, command: TestCommand) -> Option<&'a str> {
         self.plan.test_command(command)
     }
 
     /// Checks that the suite works without a fault.
     pub(super) fn warm_up_tests(&mut self) -> Step {
         let (load, verify) = (self.test_command(Load), self.test_command(Verify));
-        let Some(main) = verify.or(load) else { return Ok(()) };
-        let wrong =
-            |reason: String| Err(InterpreterError::NoService(format!("{} {reason}", main.place)).into());
+        let Some(place) = verify.or(load) else { return Ok(()) };
+        let wrong = |reason: String| Err(InterpreterError::NoService(format!("{place} {reason}")).into());
         let mut last_load = Ok(());
         for when in
             ["before any fault", "before any fault when it runs again, so it seems to need a fresh system"]

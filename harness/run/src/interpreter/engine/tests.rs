@@ -391,7 +391,11 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
         let (mut memory, never) = (Memory::default(), AtomicBool::new(false));
         let interpreter =
             Interpreter::new(&mut world, &mut workload, &plan, vec![], &mut memory, &mut observer, &never);
-        let (record, _) = interpreter.with_monitor(Some(Monitor::with_delays(&[(0, delay)]))).run();
+        let (record, _) = interpreter
+            .with_monitor(Some(Box::new(crate::execute::starvation::MachineMonitor::with_delays(&[(
+                0, delay,
+            )]))))
+            .run();
         assert!(world.now > Time::ZERO + Duration::from_secs(11), "it was retried for ten seconds");
         record
     };

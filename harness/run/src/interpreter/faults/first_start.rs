@@ -62,8 +62,8 @@ impl<'a> FirstStarts<'a> {
             return None;
         }
         let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;
-        if let Some(program) = self.plan.system.kind.program()
-            && (program.has_start_order() || program.roles.iter().any(|role| !role.first_start_faults))
+        if let Some(program) = self.plan.system.kind.external()
+            && !program.can_crash_all_first_starts()
         {
             // A role may need the roles before it for its first start, or must be spared in it.
             attempt.fault = attempt.fault.at(Target::Source);

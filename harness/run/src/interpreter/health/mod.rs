@@ -52,10 +52,10 @@ pub(crate) struct Baseline {
 impl Baseline {
     pub(super) fn new(plan: &Plan) -> Baseline {
         let recovery_timeout = plan.system.recovery.timeout;
-        let warm_up_timeout = match plan.system.kind.program() {
+        let warm_up_timeout = match plan.system.kind.external() {
             // No fault has opened a circuit breaker yet, so a wrong system file can be reported sooner.
             Some(program) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
-                program.start_timeout.max(Recovery::PROGRAM.timeout)
+                program.start_timeout().max(Recovery::PROGRAM.timeout)
             }
             _ => recovery_timeout,
         };
@@ -140,7 +140,7 @@ fn report_rate_limit(run: &mut Interpreter<'_>, judgement: &Judgement, symptom: 
 pub(super) fn request_line(run: &Interpreter<'_>, invocation: &Invocation) -> String {
     let request = Value::Object(run.workload().request(invocation).body);
     let form = if run.plan().value_size().is_some() { ", with values as strings (`value-size`)" } else { "" };
-    rashomon_system_file::secrets::redact(&format!("request: {request}{form}"))
+    crate::secrets::redact(&format!("request: {request}{form}"))
 }
 
 /// The request and the error of an operation that did not succeed, and the last output at its node.
@@ -158,8 +158,8 @@ pub(super) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) 
 pub(super) fn of_operation(mut failure: Failure, run: &Interpreter<'_>, invocation: &Invocation) -> Failure {
     let body = run.workload().request(invocation).body;
     let name =
-        run.plan().system.kind.program().and_then(|program| program.describe(body.get("type")?.as_str()?));
-    let name = rashomon_system_file::secrets::redact(name.as_deref().unwrap_or(&invocation.f));
+        run.plan().system.kind.external().and_then(|program| program.describe(body.get("type")?.as_str()?));
+    let name = crate::secrets::redact(name.as_deref().unwrap_or(&invocation.f));
     let details = [("operation".into(), (*invocation.f).into()), ("request".into(), name.into())];
     failure.anomaly.details.extend(details);
     failure

@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, TestCommand, Value};
 use rashomon_results::{Note, NoteKind};
-use rashomon_system_file::{Program, secrets};
 
 use super::evidence;
 use super::warm_up::await_open;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
+use crate::plan::ExternalProgram;
+use crate::secrets;
 
 /// Waits until every request succeeds, and notes the replies.
-pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step {
+pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgram) -> Step {
     let (requests, mut described) = (run.workload().final_reads(), Vec::new());
     let thread = run.new_client(run.nodes()[0]);
     for request in &requests {
@@ -26,8 +27,7 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &Program) -> Step 
     let mut notes = vec![format!("clients sent {}", described.join(" and "))];
     if run.plan().test_command(TestCommand::Verify).is_none() {
         let file = program
-            .new_command
-            .as_ref()
+            .new_command()
             .map(|command| format!("write this test with `{command}`, and "))
             .unwrap_or_default();
         notes.push(format!(

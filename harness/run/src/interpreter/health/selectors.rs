@@ -56,7 +56,7 @@ impl Selectors {
 
 pub(crate) fn wrong_file(reason: &str) -> InterpreterError {
     let text = format!("the system file does not fit the program: {}", reason.replace('\n', "\n  "));
-    InterpreterError::NoService(rashomon_system_file::secrets::redact(&text))
+    InterpreterError::NoService(crate::secrets::redact(&text))
 }
 
 /// Whether the file has selectors for the reply to this operation.
@@ -65,7 +65,7 @@ pub(crate) fn has_selectors(run: &Interpreter<'_>, invocation: &Invocation) -> b
     run.plan()
         .system
         .kind
-        .program()
+        .external()
         .and_then(|program| program.describe(body.get("type")?.as_str()?))
         .is_some()
 }
@@ -87,7 +87,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
     };
     // The reads of a custom workload need not show its writes.
     let reads =
-        if crate::custom::of(run.plan()).is_some() { Vec::new() } else { run.workload().final_reads() };
+        if run.plan().custom_workload().is_some() { Vec::new() } else { run.workload().final_reads() };
     let Some(read) = reads.into_iter().find(is_suitable) else { return Ok(()) };
     let (body, start) = (run.workload().request(&read).body, run.now());
     let (timeout, mut has_warned) = (run.baseline().warm_up_timeout, false);

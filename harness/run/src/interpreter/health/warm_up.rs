@@ -28,7 +28,9 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
-    if let Some((program, _)) = crate::custom::of(run.plan()).filter(|(_, workload)| !workload.has_rules()) {
+    if let Some(program) = run.plan().system.kind.external()
+        && run.plan().is_unchecked()
+    {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
     let timeout = run.baseline().warm_up_timeout;

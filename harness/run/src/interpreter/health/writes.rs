@@ -87,8 +87,8 @@ impl Watcher for NewWrites {
     }
 }
 
-/// Lets the clients continue until a new write succeeds. This is for runs that have no baseline: a shell, and
-/// a reference system under timed faults. Returns false if the workload has no write to send.
+/// Lets the clients continue until a new write succeeds. This is for runs that have no baseline: a shell, a
+/// service, and a reference system under timed faults. Returns false if the workload has no write to send.
 pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> {
     if !run.baseline().writes.has_any() {
         return Ok(false);
@@ -111,7 +111,7 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
     if matches!(new.judgement, Judgement::At(_)) {
         return Ok(true);
     }
-    if crate::custom::of(run.plan()).is_some() && new.last_failed.is_none() {
+    if run.plan().custom_workload().is_some() && new.last_failed.is_none() {
         return Ok(false);
     }
     // The timeout applies only now that every load has had its turn.

@@ -86,7 +86,7 @@ impl ExternalView {
             }
             return None;
         };
-        let only_reads = crate::custom::is_unchecked(plan);
+        let only_reads = plan.is_unchecked();
         if is_write || only_reads || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
             faults.scheduler.observe(op.time, Observation::Progress(open.invoked));
             faults.scheduler.observe(op.time, Observation::Acknowledged(node, open.as_write()));

@@ -2,7 +2,6 @@
 
 pub(super) mod failure;
 pub(super) mod reporter;
-pub(super) mod starvation;
 pub(super) mod state;
 
 use std::collections::{BTreeMap, BTreeSet};

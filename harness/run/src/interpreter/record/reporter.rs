@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use rashomon_core::{Anomaly, Cause, Class, Problem, ProcessExit, Time, Verdict, Violation, World};
 use rashomon_results::Note;
-use rashomon_system_file::KnownEntry;
 
-use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Monitor, Record, Step};
-use crate::plan::Plan;
+use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Record, Step};
+use crate::plan::{KnownAnomaly, Plan};
 use crate::progress::{Event, Observer};
 use crate::verdict::{Deadline, Guarantees, Late, MAX_MATCHED, Observation, Symptom, excuse};
 
@@ -29,14 +28,23 @@ pub(crate) enum Report {
     Note(Note),
 }
 
+/// Measures how much time other work on the machine takes away from a run.
+pub(crate) trait Monitor {
+    /// Sets the processes of the system under test.
+    fn set_nodes(&self, pids: &[i32]);
+
+    /// The largest total delay in any window of the deadline during the last `period`.
+    fn delay(&self, period: Duration, deadline: Deadline) -> Duration;
+}
+
 pub(crate) struct Reporter<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) record: Record,
     pub(crate) observer: &'a mut dyn Observer,
     /// Measures whether the machine is starved, in real time.
-    pub(crate) monitor: Option<Monitor>,
-    /// The `[[known]]` entries that apply.
-    pub(crate) known: &'a [KnownEntry],
+    pub(crate) monitor: Option<Box<dyn Monitor>>,
+    /// The anomalies of the `[[known]]` entries that apply.
+    pub(crate) known: &'a [KnownAnomaly],
 }
 
 impl<'a> Reporter<'a> {
@@ -44,7 +52,7 @@ impl<'a> Reporter<'a> {
         Reporter { plan, record: Record::new(plan.kinds()), observer, monitor: None, known: &[] }
     }
 
-    pub(crate) fn set_known(&mut self, known: &'a [KnownEntry]) {
+    pub(crate) fn set_known(&mut self, known: &'a [KnownAnomaly]) {
         self.known = known;
         if !known.is_empty() {
             self.record.max_anomalies = MAX_MATCHED;
@@ -162,7 +170,7 @@ impl<'a> Reporter<'a> {
 
     /// The name of the anomaly is enough here. The verdict checks the other conditions of an entry.
     fn may_be_known(&self, anomaly: &str) -> bool {
-        self.known.iter().any(|entry| entry.names(anomaly))
+        self.known.iter().any(|known| known.name == anomaly)
     }
 
     /// Whether the run goes on after a failure that has no excuse.

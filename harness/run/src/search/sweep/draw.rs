@@ -12,7 +12,9 @@ use rashomon_sim::Timing;
 
 use super::{Feature, Profile};
 use crate::System;
-use crate::plan::{Nemesis, Pacing, Plan, PlanFile, Random, Simulation, Timed, Timetable, is_applicable};
+use crate::plan::{
+    ExternalProgram, Nemesis, Pacing, Plan, PlanFile, Random, Simulation, Timed, Timetable, is_applicable,
+};
 
 /// The shortest mean time between the faults of a sweep.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
@@ -177,7 +179,7 @@ pub fn describe(plan: &Plan) -> String {
     let KeySizes { ops, length } = plan.key_sizes().unwrap_or_default();
     text.extend(ops.map(|ops| format!(", {ops} ops on a key")));
     text.extend(length.map(|length| format!(", keys of {length} bytes")));
-    let explored = plan.system.kind.program().into_iter().flat_map(|program| &program.explored_settings);
+    let explored = plan.system.kind.external().into_iter().flat_map(ExternalProgram::explored_settings);
     text.extend(
         explored.filter_map(|(name, _)| Some(format!(", {name}={}", plan.given.settings.get(name)?))),
     );

@@ -4,12 +4,15 @@
 //! (Groce et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden
 //! as long as there are always both.
 
+#[cfg(feature = "live")]
 mod capacity;
+mod determinism;
 mod draw;
 mod extremes;
 mod observed;
 mod profile;
 mod search;
+mod seeds;
 mod workloads;
 #[cfg(test)]
 mod regressions;
@@ -27,12 +30,15 @@ use crate::execute::{in_memory, info};
 use crate::plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use crate::side_by_side;
 use crate::verdict::check::Limits;
+#[cfg(feature = "live")]
 pub use capacity::{Capacity, MAX_CLUSTERS};
+pub use determinism::Difference;
 pub use draw::{describe, draw};
 pub(crate) use extremes::with_extremes;
 pub(crate) use observed::draw_kinds;
 pub(crate) use profile::{Feature, Profile};
 pub use search::{Experience, SearchRun};
+pub use seeds::{SeedResults, SeedRun, SweepOutcome, seed_name, swept_case};
 pub use workloads::workload_order;
 
 /// A seed whose run is not valid, although its faults took effect.

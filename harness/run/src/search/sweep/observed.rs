@@ -12,10 +12,11 @@ use rashomon_core::generator::KeySizes;
 use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
+use crate::System;
 use crate::plan::{
-    Capabilities, DEFAULT_KINDS, Environment, LoopOptions, Nemesis, Plan, PlanFile, Random, is_possible,
+    Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, LoopOptions, Nemesis, Plan, PlanFile, Random,
+    is_possible,
 };
-use crate::{System, registry};
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
@@ -27,7 +28,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let rng = &mut asked.seed.split("observed").rng();
     let world = Capabilities::of(environment, asked.fabric, system.kind.is_program().then_some(asked.disk));
     let own =
-        system.kind.program().map_or_else(|| system.extra_faults.clone(), registry::Program::custom_faults);
+        system.kind.external().map_or_else(|| system.extra_faults.clone(), ExternalProgram::custom_faults);
     let is_late = profile.has(Feature::DelayedMessages);
     let pool = FaultKind::builtin().filter(|kind| kind.spec().group.is_some()).chain(own);
     let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();

@@ -10,13 +10,14 @@
 //! in order that fails is used, whichever ends first. The time limit is real time, so a faster machine
 //! shrinks further.
 
+mod keep;
 mod passes;
 pub(super) mod search;
 
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{Time, Trace, TraceEvent, Validity, WorldError};
+use rashomon_core::{Class, Time, Trace, TraceEvent, Validity, Verdict, WorldError};
 use rashomon_results::{Finding, RunVerdict, Shrunk, Size, StoreError};
 use thiserror::Error;
 
@@ -25,6 +26,7 @@ use crate::plan::Plan;
 use crate::progress::NoObserver;
 use crate::schedule::Schedule;
 use crate::verdict::check::Limits;
+pub use keep::{Kept, keep};
 use search::Shrinker;
 pub use search::{Effort, Progress};
 
@@ -46,6 +48,12 @@ pub enum NotShrunk {
     /// The schedule of the run does not fail.
     #[error("repeated from its schedule, the run does not fail with {0}")]
     NotRepeated(Finding),
+    /// Two runs of the same plan or schedule were different.
+    #[error("the run is not deterministic; the report shows the one that failed")]
+    Nondeterministic,
+    /// The user did not want it.
+    #[error("shrinking is turned off")]
+    Disabled,
 }
 
 /// Shrinks the run of `plan`. `command` repeats that run; `watch` is called before every attempt.
@@ -82,7 +90,7 @@ pub fn shrink(
         .verdict
         .checkers
         .iter()
-        .any(|checker| checker.checker == finding.checker && crate::verdict::check::is_stuck(checker));
+        .any(|checker| checker.checker == finding.checker && is_stuck(checker, &plan));
     let current = if !needs_closing && search.fails(&whole).is_some() {
         passes::all(&search, &whole)
     } else if search.fails(&generated).is_some() {
@@ -106,6 +114,11 @@ pub fn shrink(
         unfinished: search.is_over(),
     };
     Ok(Schedule { shrunk: Some(shrunk), ..current })
+}
+
+fn is_stuck(verdict: &Verdict, plan: &Plan) -> bool {
+    let is_own = plan.system.own_checkers.iter().any(|own| own.name == verdict.checker);
+    crate::verdict::check::is_stuck(verdict) || is_own && verdict.class == Class::Liveness
 }
 
 fn size(schedule: &Schedule, run: &SimulatedRun) -> Size {
@@ -149,7 +162,11 @@ pub fn trace(plan: &Plan, outcome: &FinishedRun, interrupted: &AtomicBool) -> Re
     let from = found.unwrap_or_default() - BEFORE;
     let run = simulate(Source::Plan(plan), Limits::default(), Some(from), &mut NoObserver, interrupted);
     // The verdict stands even if the traced run fails to start; the report then has no drawing.
-    let Ok(SimulatedRun { trace, .. }) = run else { return Ok(()) };
+    let Ok(SimulatedRun { trace, verdict, .. }) = run else { return Ok(()) };
+    // The trace of another execution would not explain this one.
+    if Finding::first(&verdict.checkers) != Finding::first(&outcome.verdict.checkers) {
+        return Ok(());
+    }
     let until = found.map_or(Time::MAX, |found| found + BEFORE / 10);
     let (kept, late): (Vec<_>, Vec<_>) = trace.events.into_iter().partition(|event| event.at() <= until);
     let left_out = trace.left_out + late.len() as u64;

@@ -23,13 +23,11 @@ use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
-use super::{EXPERIMENT, InjectedFault};
+use super::{EXPERIMENT, InjectedFault, MAX_MATCHED};
 use crate::interpreter::MAX_KEPT;
 use occurrence::Occurrence;
 use signature::Signature;
 
-/// The most anomalies of one checker and name that are matched one by one.
-pub(crate) const MAX_MATCHED: usize = 10_000;
 /// The name of every failure that an experiment has attributed to one fault.
 const NO_RECOVERY: &str = "no-recovery";
 /// Stands for the checkers of a finding that another cluster of the test has shown.

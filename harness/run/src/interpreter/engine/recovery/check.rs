@@ -133,7 +133,7 @@ impl Interpreter<'_> {
                 Ok(run.close_timeline()?)
             })?;
         }
-        Ok(match crate::custom::of(self.plan) {
+        Ok(match self.plan.custom_workload() {
             _ if !has_written => "",
             Some(_) => ", and a new write was answered",
             None => ", and a new write",

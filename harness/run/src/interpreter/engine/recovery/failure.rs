@@ -190,10 +190,9 @@ impl Interpreter<'_> {
         self.recovery.backlog.has_missing_work = true;
         // Another fault could bring the work back. But a known loss must not end the trials.
         let has_happened = |kind| self.record().faults.iter().any(|fault| fault.kind == kind);
-        let may_be_known =
-            self.reporter.known.iter().any(|entry| {
-                LOSSES.iter().any(|name| entry.names(name)) && entry.fault.is_none_or(has_happened)
-            });
+        let may_be_known = self.reporter.known.iter().any(|entry| {
+            LOSSES.iter().any(|name| entry.name == name) && entry.fault.is_none_or(has_happened)
+        });
         if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
             let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
             self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));

@@ -95,7 +95,9 @@ impl Interpreter<'_> {
     /// Whether the system must recover from each fault. Timed faults of a reference system come with extreme
     /// loads and latencies, so only its scenarios and the end of its run have deadlines.
     pub(super) fn enforces_recovery(&self) -> bool {
+        // A service injects its own faults, so its requests are no baseline.
         !self.is_by_hand
+            && !matches!(self.plan.system.kind, crate::SystemKind::Service)
             && (self.plan.system.kind.is_black_box() || self.plan.nemesis.closed_loop().is_some())
     }
 

@@ -8,7 +8,6 @@ use rashomon_core::{NodeId, Reason, ReasonKind, Time};
 use super::{Interpreter, LastError, Stage, Status};
 use crate::interpreter::Completed;
 use crate::interpreter::clients::mean_interval;
-use crate::{custom, registry};
 
 impl Interpreter<'_> {
     pub(crate) fn sample_request(&mut self, completed: &Completed) {
@@ -40,7 +39,7 @@ impl Interpreter<'_> {
             // keys. The rules of a custom workload may forbid all further writes.
             let is_executed = *is_success
                 || answered.is_some() && !self.load.is_unrecorded
-                || completed.failure == Some(ReasonKind::Declined) && custom::has_rules(self.plan);
+                || completed.failure == Some(ReasonKind::Declined) && self.plan.has_custom_rules();
             let is_declined = result == SampleResult::Ok && !is_executed;
             samples.push((Signal::Writes, if is_declined { SampleResult::Declined } else { result }));
         }
@@ -80,8 +79,8 @@ impl Interpreter<'_> {
             // Without transactions or rules, a program has no good reason to abort.
             Some(ReasonKind::Aborted) => {
                 !self.plan.system.kind.is_program()
-                    || custom::has_rules(self.plan)
-                    || registry::has_transactions(&self.plan.workload)
+                    || self.plan.has_custom_rules()
+                    || self.plan.system.has_transactions(&self.plan.workload)
             }
             Some(ReasonKind::Unavailable | ReasonKind::Throttled) => false,
         }

@@ -14,7 +14,7 @@ use rashomon_core::{FaultKind, NodeNames};
 use rashomon_workloads::Syntax;
 
 use crate::plan::{Nemesis, Plan};
-use crate::{custom, registry};
+use crate::registry;
 pub(crate) use command::{Command, Destination, Request};
 pub(crate) use output::{describe, shows};
 
@@ -62,8 +62,8 @@ pub(crate) struct Language {
 
 impl Language {
     pub(crate) fn of(plan: &Plan) -> Language {
-        let requests = match custom::of(plan) {
-            Some((_, workload)) => custom::syntax(workload),
+        let requests = match plan.custom_workload() {
+            Some(workload) => workload.syntax(),
             None => {
                 Syntax::of(&registry::workload(&plan.workload).expect("a plan names a workload that exists"))
             }

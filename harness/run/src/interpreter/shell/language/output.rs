@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
-use rashomon_system_file::secrets;
 
 /// The result without its node and time, as `until` sees it, and the text to print: `ok 7 (n3, 4 ms)`.
 ///
@@ -24,7 +23,7 @@ pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> (String,
     let node = op.node.as_ref().filter(|_| op.kind == Kind::Ok).map(|node| format!("{node}, "));
     let rows: String = rows.iter().flat_map(|row| ["\n  ", row]).collect();
     let shown = format!("{result} ({}{} ms){rows}", node.unwrap_or_default(), took.as_millis());
-    (format!("{result}{rows}"), secrets::redact(&shown))
+    (format!("{result}{rows}"), crate::secrets::redact(&shown))
 }
 
 /// A value in one line, with `name=value` for its fields. Moves lists of objects to `rows`, and leaves

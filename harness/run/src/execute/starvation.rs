@@ -20,8 +20,11 @@ use std::time::{Duration, Instant};
 
 use rashomon_linux::usage::thread_times;
 use rashomon_live::FILTER_THREAD;
+use rashomon_results::RunFolder;
 
+use crate::interpreter::Monitor;
 use crate::verdict::Deadline;
+use crate::{Plan, RunWorld, SystemKind};
 
 /// The length of one sleep.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -39,14 +42,14 @@ const THREADS_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_DELAYS: usize = 100_000;
 
 /// Measures the delays of the CPUs and of the disk, each in a thread, until it is dropped.
-pub(crate) struct Monitor {
+pub(crate) struct MachineMonitor {
     gauges: Vec<Gauge>,
     run_queue: Gauge,
 }
 
-impl Monitor {
+impl MachineMonitor {
     /// Also measures the disk of `folder`, if there is one.
-    pub(crate) fn start(folder: Option<&Path>) -> Monitor {
+    pub(crate) fn start(folder: Option<&Path>) -> MachineMonitor {
         let mut gauges = vec![Gauge::start(INTERVAL + SLACK, || thread::sleep(INTERVAL))];
         match folder.map(unnamed_file) {
             Some(Ok(mut file)) => gauges.push(Gauge::start(SYNC_INTERVAL + SYNC_SLACK, move || {
@@ -68,11 +71,11 @@ impl Monitor {
             gauge.samples().add(Instant::now(), delay);
             before = times;
         });
-        Monitor { gauges, run_queue }
+        MachineMonitor { gauges, run_queue }
     }
 
     /// Also measures the waits for these servers of disks, and for the filters of the nodes.
-    pub(crate) fn with_disk_servers(mut self, servers: Vec<i32>) -> Monitor {
+    pub(crate) fn with_disk_servers(mut self, servers: Vec<i32>) -> MachineMonitor {
         let mut helpers = Helpers { servers, times: BTreeMap::new() };
         self.gauges.push(Gauge::repeat(move |gauge| {
             let nodes = gauge.samples().nodes.clone();
@@ -83,28 +86,40 @@ impl Monitor {
         self
     }
 
-    /// Sets the processes of the system under test.
-    pub(crate) fn set_nodes(&self, pids: &[i32]) {
-        self.gauges.iter().chain([&self.run_queue]).for_each(|gauge| gauge.samples().nodes = pids.to_vec());
-    }
-
-    /// The largest total delay in any window of the deadline during the last `period`. One stall may show in
-    /// several threads, so their delays do not add up.
-    pub(crate) fn delay(&self, period: Duration, deadline: Deadline) -> Duration {
-        let run_queue = matches!(deadline, Deadline::Start(_)).then_some(&self.run_queue);
-        let gauges = self.gauges.iter().chain(run_queue);
-        gauges.map(|gauge| gauge.delay(period, deadline.window())).max().unwrap_or_default()
-    }
-
     /// A monitor that has measured these delays, each at a number of seconds.
     #[cfg(test)]
-    pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> Monitor {
+    pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> MachineMonitor {
         // Samples in the future stay recent, however long the test takes.
         let start = Instant::now() + Duration::from_hours(1);
         let delays = delays.iter().map(|(at, delay)| (start + Duration::from_secs(*at), *delay)).collect();
         let gauges = vec![Gauge(Arc::new(Mutex::new(Samples { delays, ..Samples::default() })))];
-        Monitor { gauges, run_queue: Gauge(Arc::default()) }
+        MachineMonitor { gauges, run_queue: Gauge(Arc::default()) }
     }
+}
+
+impl Monitor for MachineMonitor {
+    fn set_nodes(&self, pids: &[i32]) {
+        self.gauges.iter().chain([&self.run_queue]).for_each(|gauge| gauge.samples().nodes = pids.to_vec());
+    }
+
+    /// One stall may show in several threads, so their delays do not add up.
+    fn delay(&self, period: Duration, deadline: Deadline) -> Duration {
+        let run_queue = matches!(deadline, Deadline::Start(_)).then_some(&self.run_queue);
+        let gauges = self.gauges.iter().chain(run_queue);
+        gauges.map(|gauge| gauge.delay(period, deadline.window())).max().unwrap_or_default()
+    }
+}
+
+/// Starts the monitor that fits the system of a plan.
+pub(super) fn start_monitor(plan: &Plan, folder: &RunFolder, world: &dyn RunWorld) -> Box<dyn Monitor> {
+    Box::new(match plan.system.kind {
+        SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) => {
+            MachineMonitor::start(Some(folder.path()))
+        }
+        // A program could excuse itself by saturating the host's disk.
+        SystemKind::Program { .. } => MachineMonitor::start(None).with_disk_servers(world.disk_servers()),
+        SystemKind::Maelstrom | SystemKind::Service => MachineMonitor::start(None),
+    })
 }
 
 fn cpus() -> f64 {
@@ -261,16 +276,18 @@ mod tests {
 
     #[test]
     fn delays_add_up_only_within_a_window() {
-        let monitor = Monitor::with_delays(&[(0, INTERVAL), (10, INTERVAL), (11, INTERVAL), (20, INTERVAL)]);
+        let monitor =
+            MachineMonitor::with_delays(&[(0, INTERVAL), (10, INTERVAL), (11, INTERVAL), (20, INTERVAL)]);
         let delay = |window| monitor.delay(Duration::MAX, Deadline::Timeout(Duration::from_secs(window)));
         assert_eq!([delay(2), delay(30)], [INTERVAL * 2, INTERVAL * 4]);
     }
 
     #[test]
     fn the_slower_of_cpu_and_disk_counts() {
-        let gauges =
-            [1, 3].into_iter().flat_map(|factor| Monitor::with_delays(&[(0, INTERVAL * factor)]).gauges);
-        let monitor = Monitor { gauges: gauges.collect(), ..Monitor::with_delays(&[]) };
+        let gauges = [1, 3]
+            .into_iter()
+            .flat_map(|factor| MachineMonitor::with_delays(&[(0, INTERVAL * factor)]).gauges);
+        let monitor = MachineMonitor { gauges: gauges.collect(), ..MachineMonitor::with_delays(&[]) };
         assert_eq!(monitor.delay(Duration::MAX, Deadline::Timeout(Duration::MAX)), INTERVAL * 3);
     }
 
@@ -285,8 +302,8 @@ mod tests {
 
     #[test]
     fn waiting_for_a_cpu_counts_only_for_a_start() {
-        let run_queue = Monitor::with_delays(&[(0, INTERVAL)]).gauges.remove(0);
-        let monitor = Monitor { gauges: Vec::new(), run_queue };
+        let run_queue = MachineMonitor::with_delays(&[(0, INTERVAL)]).gauges.remove(0);
+        let monitor = MachineMonitor { gauges: Vec::new(), run_queue };
         let delays =
             [Deadline::Start, Deadline::Timeout].map(|kind| monitor.delay(Duration::MAX, kind(INTERVAL)));
         assert_eq!(delays, [INTERVAL, Duration::ZERO]);
@@ -310,7 +327,7 @@ mod tests {
 
     #[test]
     fn a_suspension_counts_before_the_thread_has_woken_up() {
-        let monitor = Monitor::with_delays(&[]);
+        let monitor = MachineMonitor::with_delays(&[]);
         monitor.gauges[0].samples().due = Instant::now().checked_sub(INTERVAL * 10);
         assert_eq!(monitor.delay(INTERVAL, Deadline::Timeout(INTERVAL)), INTERVAL);
     }

@@ -1,0 +1,72 @@
+//! The worlds of real processes as [`RunWorld`]s.
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{DataOutside, NodeId, WorldError};
+use rashomon_live::maelstrom::MaelstromWorld;
+use rashomon_live::{JournalSummary, LiveWorld, LogFindings};
+use rashomon_results::{Network, NodeReport};
+
+use super::{Finished, RunWorld};
+
+impl RunWorld for LiveWorld {
+    fn unconfirmed_starts(&self) -> &[NodeId] {
+        LiveWorld::unconfirmed_starts(self)
+    }
+
+    fn disk_servers(&self) -> Vec<i32> {
+        LiveWorld::disk_servers(self)
+    }
+
+    fn check(&self) -> Result<(), WorldError> {
+        self.check_disks().and_then(|()| self.check_jobs())
+    }
+
+    fn data_outside_disk(&mut self, node: NodeId) -> Option<DataOutside> {
+        LiveWorld::data_outside_disk(self, node).unwrap_or_else(|error| {
+            Some(DataOutside::Elsewhere(format!("the files of {node} could not be listed: {error}")))
+        })
+    }
+
+    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        LiveWorld::logs(self)
+    }
+
+    fn finish(&mut self) -> Result<Finished, WorldError> {
+        self.shutdown().map(report)
+    }
+}
+
+impl RunWorld for MaelstromWorld {
+    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
+        MaelstromWorld::logs(self)
+    }
+
+    fn finish(&mut self) -> Result<Finished, WorldError> {
+        self.shutdown().map(report)
+    }
+}
+
+/// Converts the counters of real processes to their stored form.
+fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finished {
+    let (starts, machines) = (counts.starts, counts.machines);
+    let nodes = counts
+        .nodes
+        .into_iter()
+        .map(|(node, counters)| NodeReport {
+            bad_checksum: counters.damaged + machines.get(&node).map_or(0, |machine| machine.damaged),
+            foreign: counters.foreign + counters.misaddressed + counters.stale,
+            starts: starts.get(&node).copied().unwrap_or(0),
+            ..NodeReport::new(node)
+        })
+        .collect();
+    let unsent =
+        machines.iter().map(|(node, machine)| (*node, machine.unsent)).filter(|(_, unsent)| *unsent > 0);
+    let network = Network {
+        unjournaled: journal.left_out,
+        unsent: unsent.collect(),
+        calls: counts.calls,
+        ..Network::new(counts.links, nodes)
+    };
+    Finished { network, service_messages: counts.service_messages }
+}

@@ -1,0 +1,46 @@
+//! Adds the findings in the output of real processes to the record of their run.
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{Class, NodeId};
+use rashomon_live::{LogFindings, LogMatches};
+use rashomon_results::{Note, NoteKind};
+
+use crate::interpreter::{Failure, Record};
+
+/// Reports the fatal lines of the logs, and points out the suspicious ones.
+pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
+    // Show each excerpt once, even if a crash report or another node's log has the same lines.
+    let unseen = |matches: LogMatches, record: &Record| {
+        let failures = record.observations.iter().filter(|_| record.has_failed).map(|seen| &seen.anomaly);
+        let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);
+        let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
+        let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
+        if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
+    };
+    for (node, LogFindings { fatal, suspicious, .. }) in logs {
+        let file = format!("nodes/{node}/stderr.log");
+        if fatal.count > 0 {
+            let text = format!("{file} matches `fatal-log` {}", times(fatal.count));
+            let mut anomaly = Failure::new(Class::Assertion, "fatal-log", &text).anomaly;
+            anomaly.details.extend(fatal.at.map(|at| ("time".to_owned(), at.0.into())));
+            anomaly.evidence = unseen(fatal, record);
+            record.add_anomaly("logs", Class::Assertion, anomaly);
+        }
+        if suspicious.count > 0 {
+            let text = format!(
+                "{file} reports a panic, a segmentation fault, a data race or a sanitizer's finding {}",
+                times(suspicious.count)
+            );
+            record.notes.push(Note {
+                kind: NoteKind::SuspiciousLog,
+                text,
+                excerpt: unseen(suspicious, record),
+            });
+        }
+    }
+}
+
+fn times(count: u64) -> String {
+    if count == 1 { "once".to_owned() } else { format!("{count} times") }
+}

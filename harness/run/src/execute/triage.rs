@@ -1,0 +1,72 @@
+//! Decides the verdict with the means that only real processes need: `[[known]]` entries and control runs.
+
+use std::sync::atomic::AtomicBool;
+
+use rashomon_core::{FaultKind, History, Time, Verdict};
+use rashomon_results::{RunFolder, RunVerdict};
+use rashomon_system_file::KnownEntry;
+
+use super::evidence::RunEvidence;
+use super::{Performed, RunError, Settings, experiment};
+use crate::nemesis::Avoidance;
+use crate::progress::Observer;
+use crate::verdict::{Guarantees, Triage, decide};
+
+/// The results of the checkers of a run.
+pub(super) struct Checked<'a> {
+    pub(super) verdicts: Vec<Verdict>,
+    pub(super) history: &'a History,
+    /// Whether `history` is only a part of a long history.
+    pub(super) is_excerpt: bool,
+    pub(super) guarantees: Guarantees,
+}
+
+impl Checked<'_> {
+    /// Returns the verdict. If a known failure has cut the run short, `run` learns to avoid its faults.
+    pub(super) fn decide(
+        self,
+        run: &mut Performed,
+        folder: &RunFolder,
+        settings: &Settings,
+        observer: &mut dyn Observer,
+        interrupted: &AtomicBool,
+    ) -> Result<RunVerdict, RunError> {
+        let Performed { plan, record, roles, rules, logs, repeats, .. } = &*run;
+        let entries = settings.known(plan);
+        let again = (!self.is_excerpt).then_some(settings.limits(plan));
+        let triage = Triage {
+            entries,
+            faults: &record.faults,
+            silent: &record.silent,
+            checkpoints: &record.checkpoints,
+            history: self.history,
+            names: &plan.system.names(),
+            roles,
+            nodes: plan.nodes,
+            start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
+            is_complete: record.is_complete,
+            evidence: &RunEvidence::new(folder.path(), plan, rules.as_ref(), logs, again),
+        };
+        let conclude = |experiment: Option<&RunVerdict>| {
+            let verdict = decide(self.verdicts.clone(), record.clone(), self.guarantees, experiment);
+            if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
+        };
+        let mut verdict = conclude(None);
+        if *repeats > 0
+            && let Some(control) = experiment::plan(plan, &verdict, &record.trials, folder)?
+        {
+            match experiment::run(&control, *repeats, &verdict, folder, settings, observer, interrupted) {
+                Ok(second) => verdict = conclude(Some(&second)),
+                Err(note) => verdict.notes.push(note),
+            }
+        }
+        if verdict.is_cut_short {
+            let is_used =
+                |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
+            let kinds: Vec<FaultKind> =
+                entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
+            run.learned.avoided = Avoidance::of_run(&record.faults, &kinds);
+        }
+        Ok(verdict)
+    }
+}

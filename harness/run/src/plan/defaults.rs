@@ -1,0 +1,125 @@
+//! The `[defaults]` of a system file, and the plans that such a file rules out.
+
+use rashomon_core::{Disruption, FabricKind, FaultKind, Value};
+use rashomon_system_file::{PlanDefault, ProgramError};
+use serde_json::json;
+
+use super::schema::WITHOUT_DEFAULT;
+use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds, plain};
+use crate::System;
+
+impl From<ProgramError> for PlanError {
+    fn from(error: ProgramError) -> PlanError {
+        PlanError { origin: error.origin, line: error.line, reason: error.reason }
+    }
+}
+
+/// Fills in the unset fields of a plan from the system file, if there is one.
+pub(super) fn complete(
+    mut asked: PlanFile,
+    system: &System,
+    faults: &mut Faults,
+) -> Result<PlanFile, PlanError> {
+    let refuse = |reason: &str| Err(PlanError::of_flags(format!("{} {reason}", system.name)));
+    let Some(program) = system.kind.program() else {
+        return Ok(asked);
+    };
+    let (custom, mut interval) = (program.custom_faults(), None);
+    for default in &program.defaults {
+        let wrong = |reason: String| error(default, &reason);
+        let value = match (default.name.as_str(), &default.value) {
+            (name, _) if WITHOUT_DEFAULT.contains(&name) => {
+                return Err(wrong("it cannot have a default".to_owned()));
+            }
+            ("nemesis-interval", time) => {
+                interval = humantime_serde::deserialize(time).map_err(|error| wrong(error.to_string()))?;
+                continue;
+            }
+            ("nemesis", kinds @ (Value::String(_) | Value::Array(_))) => {
+                let list =
+                    parse_kinds(&list_text(kinds), &custom).map_err(|error| wrong(error.to_string()))?;
+                if asked.nemesis.is_none() {
+                    faults.kinds.get_or_insert(list);
+                }
+                continue;
+            }
+            (_, value) => value.clone(),
+        };
+        let field = serde_json::from_str(&json!({ "version": 1, &default.name: value }).to_string());
+        asked = overlay(field.map_err(|error| wrong(plain(&error.to_string())))?, asked);
+    }
+    if faults.kinds.is_some()
+        || asked
+            .nemesis
+            .as_ref()
+            .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval().is_none()))
+    {
+        faults.interval = faults.interval.or(interval);
+    }
+    let has_clients = program.custom_workloads.iter().all(|workload| !workload.operations.is_empty());
+    let has_scenarios = !asked.scenarios.is_empty() || [asked.liveness, asked.failover].contains(&Some(true));
+    if !has_clients && (has_scenarios || asked.measure.is_some()) {
+        return refuse("has only [tests]; scenarios and measurements need the requests of a [client]");
+    }
+    if let Some(nemesis) = &mut asked.nemesis {
+        prefer_custom(nemesis, &custom);
+    }
+    if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
+        return refuse("has `hosts`, which cannot be reached from the tun fabric");
+    }
+    if !program.capabilities().loopback && faults.environment == Environment::Processes {
+        if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {
+            return refuse("has images, which run only on the tun fabric");
+        }
+        if let Err(error) = rashomon_live::check_tun(program.has_user()) {
+            return refuse(&format!("has images, which need the tun fabric: {error}; see `rashomon doctor`"));
+        }
+    }
+    if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {
+        return refuse("is a program; only reference systems can be simulated");
+    }
+    Ok(asked)
+}
+
+/// A string or an array of faults, in the form that `--nemesis` takes.
+fn list_text(kinds: &Value) -> String {
+    match kinds {
+        Value::String(text) => text.clone(),
+        Value::Array(names) if names.is_empty() => "none".to_owned(),
+        Value::Array(names) => names.iter().map(list_text).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
+    }
+}
+
+/// A fault of `hosts` may have the name of a built-in one.
+fn prefer_custom(nemesis: &mut Nemesis, custom: &[FaultKind]) {
+    let own = |kind: FaultKind| custom.iter().copied().find(|own| own.name() == kind.name()).unwrap_or(kind);
+    match nemesis {
+        Nemesis::Random(random) => random.kinds.iter_mut().for_each(|kind| *kind = own(*kind)),
+        Nemesis::Recorded(faults) => {
+            for fault in faults {
+                if let Disruption::Operational { kind, .. } = &mut fault.disruption {
+                    *kind = own(*kind);
+                }
+            }
+        }
+        Nemesis::Script(_) => {}
+    }
+}
+
+fn error(default: &PlanDefault, reason: &str) -> PlanError {
+    PlanError { reason: format!("`{}`: {reason}", default.name), ..default.place.clone().into() }
+}
+
+/// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
+/// field.
+pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
+    let (token, asked) = (token.split('#').next().unwrap_or_default().trim_matches('"'), json!(asked));
+    let has_token = |default: &&PlanDefault| {
+        cause.line.is_none()
+            && asked[&default.name].is_null()
+            && (default.name == token || default.value.to_string().contains(token))
+    };
+    let default = system.kind.program().and_then(|program| program.defaults.iter().find(has_token));
+    default.map(|default| error(default, &cause.reason)).unwrap_or(cause)
+}

@@ -1,0 +1,14 @@
+//! Rashomon in `cargo test`: [`simulate`] tests a state machine, and [`drive`] tests async code.
+//!
+//! Neither uses global state or the arguments of the process, so tests can run in parallel.
+
+mod simulation;
+mod driver;
+mod outcome;
+
+mod environment;
+mod validation;
+
+pub use driver::{Driver, RequestError, Service, drive};
+pub use outcome::{Failure, TestError, TestOutcome};
+pub use simulation::{Simulation, simulate};

@@ -1,0 +1,147 @@
+//! Messages, settings and extensions of simulations.
+
+use std::process::Command;
+use std::time::Duration;
+
+use rashomon_checkers::{Budget, Checker};
+use rashomon_core::{History, Validity, Verdict};
+use rashomon_run::registry::ExternalChecker;
+use rashomon_run::testing::simulate;
+use rashomon_systems::raft::Raft;
+use rashomon_workloads::{Echo, WorkloadInfo};
+
+use crate::mirror::{Behaviour, Replies, test};
+use crate::{assert_contains, assert_reported};
+
+struct Correct;
+
+impl Behaviour for Correct {}
+
+struct Wrong;
+
+impl Behaviour for Wrong {
+    fn replies() -> Replies {
+        Replies::Wrongly
+    }
+}
+
+struct Custom;
+
+impl Behaviour for Custom {
+    const WORKLOADS: &[&str] = &["mine"];
+}
+
+/// A checker that accepts every history, or gives up on it.
+struct Judge(Validity);
+
+impl Checker for Judge {
+    fn name(&self) -> &'static str {
+        "judge"
+    }
+
+    fn check(&self, _: &History, _: &Budget<'_>) -> Verdict {
+        Verdict { valid: self.0, ..Verdict::valid("judge", "the judge has decided") }
+    }
+}
+
+const MINE: WorkloadInfo = WorkloadInfo { name: "mine", checkers: &["judge"], ..Echo::INFO };
+const ACCEPTS: ExternalChecker =
+    ExternalChecker { name: "judge", summary: "", make: || Box::new(Judge(Validity::Valid)) };
+const GIVES_UP: ExternalChecker = ExternalChecker { make: || Box::new(Judge(Validity::Unknown)), ..ACCEPTS };
+
+#[test]
+fn a_failure_has_its_anomaly_faults_report_and_command() {
+    let plan = r#"{"version": 1, "simulation": {}, "both-sides": true,
+        "nemesis": {"script": [{"at": "1s", "do": {"fault": "partition", "shape": "leader"}}]}}"#;
+    let test = simulate::<Raft>().bug("local-read").nodes(3).rate(50).plan(plan).jobs(1);
+    let outcome = test.time_limit(Duration::from_secs(3)).shrink_time(Duration::from_mins(5)).run().unwrap();
+    assert!(assert_reported(&outcome, Validity::Invalid).original().is_dir());
+    assert_eq!(outcome.nondeterminism, None);
+    assert_eq!(outcome.failures[0].report, outcome.report);
+
+    let panic = std::panic::catch_unwind(|| outcome.assert_valid()).unwrap_err();
+    let seed = format!("RASHOMON_SEED={} cargo test", outcome.failures[0].seeds[0]);
+    let name = "--exact simulation::a_failure_has_its_anomaly_faults_report_and_command";
+    let parts = ["stale-read", "shrunk  faults", "partition from", &seed, name];
+    assert_contains(panic.downcast_ref::<String>().unwrap(), &parts);
+}
+
+#[test]
+#[should_panic(expected = "INVALID")]
+fn a_violation_panics() {
+    test::<Wrong>().assert_valid();
+}
+
+#[test]
+fn the_variable_selects_one_seed() {
+    let output = |seed| {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", "simulation::a_violation_panics", "--nocapture"]).env("RASHOMON_SEED", seed);
+        String::from_utf8(command.output().unwrap().stderr).unwrap()
+    };
+    assert_contains(&output("77"), &["1 case", "RASHOMON_SEED=77 "]);
+    assert_contains(&output("x"), &["RASHOMON_SEED is `x`"]);
+}
+
+#[test]
+fn a_sweep_ends_with_its_first_failure_unless_it_keeps_going() {
+    let test = test::<Wrong>().seeds(0..4).shrink_time(Duration::ZERO);
+    assert_eq!(test.run().unwrap().failures[0].seeds, [0]);
+    assert_eq!(test.keep_going().run().unwrap().failures[0].seeds.len(), 4);
+}
+
+#[test]
+#[should_panic(expected = "UNKNOWN")]
+fn runs_that_prove_nothing_are_no_pass() {
+    struct Silent;
+    impl Behaviour for Silent {
+        fn replies() -> Replies {
+            Replies::Never
+        }
+    }
+    test::<Silent>().seeds(0..3).assert_valid();
+}
+
+#[test]
+fn each_test_has_its_own_workload_and_checker() {
+    let test = test::<Custom>().with_workload(MINE);
+    test.clone().with_checker(ACCEPTS).assert_valid();
+    let outcome = test.with_checker(GIVES_UP).run().unwrap();
+    assert_reported(&outcome, Validity::Unknown);
+    assert_contains(&outcome.failures[0].summary, &["the judge has decided"]);
+}
+
+#[test]
+fn a_failure_of_an_own_workload_is_shrunk() {
+    struct WrongAndCustom;
+    impl Behaviour for WrongAndCustom {
+        const WORKLOADS: &[&str] = &["mine"];
+
+        fn replies() -> Replies {
+            Replies::Wrongly
+        }
+    }
+    let echo = ExternalChecker { make: || rashomon_checkers::by_name("echo").unwrap(), ..ACCEPTS };
+    let outcome = test::<WrongAndCustom>().with_workload(MINE).with_checker(echo).run().unwrap();
+    assert_eq!(assert_reported(&outcome, Validity::Invalid).shrunk().unwrap().unwrap().after.ops, 1);
+}
+
+#[test]
+fn wrong_settings_are_errors() {
+    let correct = test::<Correct>;
+    for (test, expected) in [
+        (correct().seeds(3..3), "no seed"),
+        (correct().nodes(0), "0 nodes"),
+        (correct().faults("kil"), "kill"),
+        (correct().option("speed", 1), "speed"),
+        (correct().plan("version = 1\nnods = 3"), "the plan:2"),
+        (correct().with_workload(Echo::INFO), "two workloads"),
+        (correct().with_workload(MINE), "never run"),
+        (correct().with_checker(ACCEPTS), "never run"),
+        (correct().with_checker(ExternalChecker { name: "echo", ..ACCEPTS }), "two checkers"),
+        (test::<Custom>(), "with_workload"),
+        (test::<Custom>().with_workload(MINE), "with_checker"),
+    ] {
+        assert_contains(&test.run().unwrap_err().to_string(), &[expected]);
+    }
+}
