@@ -37,7 +37,7 @@ impl Register {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "register",
         summary: "read, write and compare-and-set registers",
-        notes: "If the register has another value than `from`, the answer to a `cas` is the error 22. That is evidence too: it must not be the answer if `from` was there all the time.",
+        notes: "If the register has another value than `from`, the answer to a `cas` is the error 22. That is evidence too: it must not be the answer if `from` was there all the time. A register that was never written has the value `null`. A read returns that, and a `cas` with `from: null` expects it.",
         ops: &["read", "write", "cas"],
         requests: &[
             RequestExample {

@@ -104,6 +104,8 @@ pub enum ReasonKind {
     Aborted,
     /// The request does not fit the data, as after a conflict of transactions. A healthy system answers so.
     Declined,
+    /// A node does not understand the request: it is malformed or not supported.
+    Rejected,
 }
 
 impl From<String> for Reason {
@@ -303,7 +305,8 @@ impl Attempts {
                     });
                 }
                 Meaning::Rejected if self.doubt.is_none() => {
-                    self.finished = Some(Outcome::Fail(format!("{node}: {error}").into()));
+                    let reason = Reason { kind: ReasonKind::Rejected, text: format!("{node}: {error}") };
+                    self.finished = Some(Outcome::Fail(reason));
                 }
                 Meaning::Answered | Meaning::Rejected => {}
                 Meaning::NotStarted => {

@@ -35,6 +35,7 @@ mod system;
 
 pub mod erased;
 mod gate;
+mod links;
 mod timers;
 
 pub mod switch;
@@ -77,6 +78,7 @@ pub use generator::{Generator, Next};
 pub use history::{History, HistoryError};
 pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use invariant::{Invariant, Violation};
+pub use links::Links;
 pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op};

@@ -20,10 +20,9 @@ use crate::{BugInfo, NodeId, Probe, Rng, Time};
 /// The types that the nodes of one system exchange.
 ///
 /// Messages and records are JSON on the wire and on disk, so that people can read a message journal and a
-/// log. An encoded message must stay below 8 KiB: a default socket buffer silently drops what is larger than
-/// a few packets. A protocol therefore sends large state in chunks.
+/// log. The system's [`Links`](crate::Links) say how large a message may be, and how it is delivered.
 pub trait Protocol: Sized + 'static {
-    /// A message between nodes. It may be lost, duplicated, delayed and reordered.
+    /// A message between nodes.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send;
     /// The name of a timer. Setting a timer again reschedules it.
     type Timer: Clone + Debug + Ord + Send;
@@ -147,7 +146,7 @@ impl<'a, P: Protocol> Context<'a, P> {
         self.emit(Effect::Checkpoint(records));
     }
 
-    /// Sends a message, which may be lost, duplicated, delayed and reordered.
+    /// Sends a message, with the guarantees of the system's [`Links`](crate::Links).
     pub fn send(&mut self, to: NodeId, message: P::Message) {
         assert_ne!(to, self.me, "a node does not send to itself");
         self.emit(Effect::Send(to, message));
@@ -200,6 +199,9 @@ pub trait Node<P: Protocol>: Send {
     fn on_start(&mut self, _cx: &mut Context<'_, P>) {}
     /// A message arrives.
     fn on_message(&mut self, _from: NodeId, _message: P::Message, _cx: &mut Context<'_, P>) {}
+    /// A new connection to `peer` is open, and earlier messages in either direction may be lost. Only
+    /// [`Links::Tcp`](crate::Links::Tcp) has connections. After a restart, this is called for each peer.
+    fn on_reconnect(&mut self, _peer: NodeId, _cx: &mut Context<'_, P>) {}
     /// A timer fires.
     fn on_timer(&mut self, _timer: P::Timer, _cx: &mut Context<'_, P>) {}
     /// The current state of the node, for [invariants about recovery](crate::Invariant::once_recovered).

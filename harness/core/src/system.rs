@@ -8,7 +8,8 @@ use serde_json::{Map, Value};
 use thiserror::Error;
 
 use crate::{
-    AnyProbe, FaultKind, Invariant, Node, NodeId, Protocol, Recovery, RoleInfo, Roles, Scenario, StateView,
+    AnyProbe, FaultKind, Invariant, Links, Node, NodeId, Protocol, Recovery, RoleInfo, Roles, Scenario,
+    StateView,
 };
 
 /// Where a seeded bug can be found.
@@ -387,6 +388,9 @@ pub struct BootError(pub String);
 pub trait System: Send + Sync + 'static {
     /// The types of its messages, timers, records, requests, replies and probes.
     type Protocol: Protocol;
+
+    /// What the links between its nodes guarantee.
+    const LINKS: Links = Links::Datagrams;
 
     /// The static description of the system.
     fn info() -> SystemInfo;

@@ -57,6 +57,8 @@ impl fmt::Display for Class {
 pub enum Cause {
     /// Too little happened to show anything.
     Vacuous,
+    /// A node rejected a request of the workload as malformed or not supported.
+    Rejected,
     /// A limit of time or memory was reached.
     Budget,
     /// The system failed, possibly because of a fault that it is not required to survive.

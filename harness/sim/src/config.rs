@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The configuration of a simulated run.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub struct Config {
     /// Number of nodes.
     pub nodes: u16,
@@ -39,6 +40,8 @@ pub struct Config {
     pub trace: usize,
     /// The trace keeps nothing before this instant.
     pub trace_from: Time,
+    /// Whether to keep what nodes write through `tracing` and `log`.
+    pub logs: bool,
 }
 
 /// The fate of one message.
@@ -69,6 +72,7 @@ impl Config {
             overrides: BTreeMap::new(),
             trace: 0,
             trace_from: Time::ZERO,
+            logs: false,
         }
     }
 }

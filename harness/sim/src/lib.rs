@@ -20,10 +20,13 @@ mod disk;
 mod queue;
 mod stale_duplicates;
 
+mod logs;
 mod machine;
+mod panics;
 mod trace;
 mod world;
 
 pub use config::{Config, Override, Timing, TimingError};
+pub use logs::with_node_log;
 pub use machine::NodeCounters;
 pub use world::{Network, SimWorld};

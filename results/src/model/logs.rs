@@ -86,6 +86,12 @@ pub(crate) struct Focus {
     pub(crate) faults: Vec<Time>,
 }
 
+/// The line that [`split`] reads as this time and text, with its line break.
+pub(crate) fn stamped(time: Time, text: &str) -> String {
+    let elapsed = time.since(Time::ZERO);
+    format!("[{:4}.{:06}] {text}\n", elapsed.as_secs(), elapsed.subsec_micros())
+}
+
 /// Splits a line such as `[   4.123456] text` into its time, if it has one, and its text.
 pub fn split(line: &str) -> (Option<Time>, &str) {
     let parse = || {

@@ -5,7 +5,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{History, NodeId, NodeNames, RecordedView, Trace};
+use rashomon_core::{History, NodeId, NodeNames, RecordedView, Time, Trace};
 use serde_json::Value;
 
 use super::{
@@ -186,6 +186,16 @@ impl RunFolder {
     /// `nodes/<id>/stderr.log`
     pub fn stderr_file(&self, node: NodeId) -> PathBuf {
         self.node(node).join("stderr.log")
+    }
+
+    /// Writes the [log](RunFolder::stderr_file) of a simulated node. An entry may have several lines.
+    pub fn write_node_log(&self, node: NodeId, entries: &[(Time, String)]) -> Result<(), StoreError> {
+        self.create_node(node)?;
+        let mut log = String::new();
+        for (time, entry) in entries {
+            log.extend(entry.lines().map(|line| crate::logs::stamped(*time, line)));
+        }
+        document::write_whole(&self.stderr_file(node), log.as_bytes())
     }
 
     /// Starts `history.jsonl`.

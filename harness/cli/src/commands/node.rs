@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use rashomon_live::reference_node;
 use rashomon_run::registry;
+use rashomon_sim::with_node_log;
 
 use crate::exit::{Exit, fail};
 
@@ -19,7 +20,10 @@ pub(crate) struct NodeArguments {
 }
 
 pub(crate) fn run(arguments: &NodeArguments) -> Exit {
-    match registry::system(&arguments.system).map(|system| reference_node::run(&system, &arguments.config)) {
+    let serve = |system| {
+        with_node_log(|line| eprintln!("{line}"), || reference_node::run(&system, &arguments.config))
+    };
+    match registry::system(&arguments.system).map(serve) {
         Ok(Ok(())) => Exit::Valid,
         Ok(Err(error)) => fail(Exit::Harness, &error),
         Err(error) => fail(Exit::Usage, &error),

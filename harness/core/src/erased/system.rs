@@ -2,9 +2,11 @@
 
 use super::node::TypedNode;
 use super::{AnyNode, AnyValue, Codec};
+use crate::links::{ConnectedNode, OverConnections};
 use crate::rpc::{Body, RpcError, parse_request};
 use crate::{
-    AnyProbe, BootError, Invariant, ProbeKind, ProbeRecord, Protocol, Setup, StateView, System, SystemInfo,
+    AnyProbe, BootError, Invariant, Links, ProbeKind, ProbeRecord, Protocol, Setup, StateView, System,
+    SystemInfo,
 };
 
 /// Reads a probe of one system.
@@ -16,14 +18,14 @@ pub type RequestParser = fn(Body) -> Result<AnyValue, RpcError>;
 /// Makes the views of a system's state for one run.
 pub type StateViews = fn(&Setup) -> Vec<StateView<AnyProbe>>;
 
-type Boot = fn(&Setup, Vec<AnyValue>) -> Result<Box<dyn AnyNode>, BootError>;
+type Boot = fn(&Setup, u32, Vec<AnyValue>) -> Result<Box<dyn AnyNode>, BootError>;
 
 /// A type-erased [`System`].
 #[derive(Clone, Copy, Debug)]
 pub struct AnySystem {
     /// The name, workloads, roles and other properties.
     pub info: SystemInfo,
-    /// Starts a node from the records of its log.
+    /// Starts a node from its setup, its incarnation (1 for the first start) and the records of its log.
     pub boot: Boot,
     /// The encoding of its messages.
     pub messages: Codec,
@@ -46,11 +48,20 @@ impl AnySystem {
     pub fn of<S: System>() -> AnySystem {
         AnySystem {
             info: S::info(),
-            boot: |setup, records| {
+            boot: |setup, incarnation, records| {
                 let node = S::boot(setup, records.into_iter().map(AnyValue::take).collect())?;
+                // The condition is constant, so connections are compiled only for systems that use them.
+                if const { matches!(S::LINKS, Links::Tcp) } {
+                    let node = Box::new(ConnectedNode::new(node, setup, incarnation));
+                    return Ok(Box::new(TypedNode { node, effects: Vec::new() }));
+                }
                 Ok(Box::new(TypedNode { node, effects: Vec::new() }))
             },
-            messages: Codec::of::<<S::Protocol as Protocol>::Message>(),
+            messages: if const { matches!(S::LINKS, Links::Tcp) } {
+                Codec::of::<<OverConnections<S::Protocol> as Protocol>::Message>()
+            } else {
+                Codec::of::<<S::Protocol as Protocol>::Message>()
+            },
             records: Codec::of::<<S::Protocol as Protocol>::Record>(),
             parse_request: |body| {
                 parse_request::<<S::Protocol as Protocol>::Request>(body).map(AnyValue::new)

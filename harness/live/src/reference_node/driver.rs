@@ -97,7 +97,7 @@ impl Driver {
         let peers = Peers::open(&config, &poller, PEERS)?;
         let server = Server::open(config.clients, &poller, CLIENTS)?;
         let setup = Setup::new(&system.info, config.nodes, config.bugs, config.options)?.of(config.me);
-        let node = (system.boot)(&setup, records)?;
+        let node = (system.boot)(&setup, config.incarnation, records)?;
         let mut driver = Driver {
             system: *system,
             me: config.me,

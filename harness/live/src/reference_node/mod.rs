@@ -62,7 +62,10 @@ pub enum NodeError {
         reason: String,
     },
     /// A message does not fit into a frame.
-    #[error("a message of {bytes} bytes to {to} is too large for a frame of 8 KiB: it begins {beginning}")]
+    #[error(
+        "a message of {bytes} bytes to {to} is too large for a frame of 8 KiB, and needs `Links::Tcp`: \
+         it begins {beginning}"
+    )]
     TooLarge {
         /// The size of its JSON.
         bytes: usize,

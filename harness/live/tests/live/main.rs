@@ -30,6 +30,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Trial};
+use rashomon_core::AnySystem;
 use rashomon_live::{DiskKind, FabricKind, Subprocess};
 
 /// The name of a test, a function that panics if it fails, and the checks of its requirements.
@@ -58,19 +59,16 @@ fn run_node(system: &str, config: &Path) -> ExitCode {
         std::io::stdin().read_to_end(&mut Vec::new()).expect("standard input can be read");
         ExitCode::SUCCESS
     };
-    match system {
-        "test" => {
-            match rashomon_live::reference_node::run(
-                &rashomon_core::AnySystem::of::<test_system::TestSystem>(),
-                config,
-            ) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => {
-                    eprintln!("{error}");
-                    ExitCode::from(101)
-                }
-            }
+    let serve = |system: AnySystem| match rashomon_live::reference_node::run(&system, config) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::from(101)
         }
+    };
+    match system {
+        "test" => serve(AnySystem::of::<test_system::TestSystem>()),
+        "tcp" => serve(AnySystem::of::<test_system::TcpSystem>()),
         "exits" => {
             eprintln!("the disk is missing");
             ExitCode::from(3)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::client::Outcome;
 use rashomon_core::switch::LinkRule;
-use rashomon_core::{Counter, Event, FaultKind, Link, NodeId, Value, World};
+use rashomon_core::{Counter, Event, FaultActions, FaultKind, Link, NodeId, Value, World};
 use rashomon_live::NodeCounters;
 use serde_json::json;
 
@@ -18,6 +18,8 @@ tests![
     a_delayed_message_is_overtaken,
     messages_of_other_programs_are_dropped: check_loopback,
     a_message_that_is_too_large_ends_the_node,
+    a_connection_carries_megabytes_in_order,
+    a_restart_breaks_a_connection,
     the_journal_has_the_fate_of_each_message,
 ];
 
@@ -150,6 +152,49 @@ fn a_message_that_is_too_large_ends_the_node() {
         _ => None,
     });
     assert!(report.contains("too large for a frame"), "{report}");
+}
+
+fn connected_pair() -> TestCluster {
+    let mut cluster = TestCluster::with(2, |config| {
+        "tcp".clone_into(&mut config.system);
+        config.policy = config.policy.times(20);
+    });
+    cluster.ok(1, &json!({"type": "ping_all"}));
+    cluster
+}
+
+/// Waits for the next probe of this name from a node, and returns one of its fields.
+fn next_probe(cluster: &mut TestCluster, from: u16, name: &str, field: &str) -> Value {
+    cluster.wait(name, |event| match event {
+        Event::Probe { node, probe, .. } if node.0 == from && probe.record().probe == name => {
+            Some(probe.record().fields[field].clone())
+        }
+        _ => None,
+    })
+}
+
+fn a_connection_carries_megabytes_in_order() {
+    let mut cluster = connected_pair();
+    let rule = LinkRule { duplicate: 30, reorder: 30, ..LinkRule::default() };
+    cluster.inject(&around(1, 2, FaultKind::Reorder, rule));
+    let sizes = [1, 2, 3, 2 << 20, 4, 5, 6];
+    for bytes in sizes {
+        cluster.ok(1, &json!({"type": "broadcast_large", "bytes": bytes}));
+    }
+    for bytes in sizes {
+        assert_eq!(next_probe(&mut cluster, 2, "received", "value"), bytes.to_string());
+    }
+}
+
+fn a_restart_breaks_a_connection() {
+    let mut cluster = connected_pair();
+    cluster.world.kill_process(NodeId(2), false).unwrap();
+    cluster.ok(1, &json!({"type": "broadcast", "value": "to the old process"}));
+    cluster.world.start_process(NodeId(2)).unwrap();
+    assert_eq!(next_probe(&mut cluster, 1, "reconnected", "peer"), "n2");
+    assert_eq!(next_probe(&mut cluster, 2, "reconnected", "peer"), "n1");
+    cluster.ok(1, &json!({"type": "broadcast", "value": "to the new process"}));
+    assert_eq!(next_probe(&mut cluster, 2, "received", "value"), "to the new process");
 }
 
 fn the_journal_has_the_fate_of_each_message() {

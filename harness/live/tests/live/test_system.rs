@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{BootError, Context, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket};
+use rashomon_core::{BootError, Context, Links, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket};
 use serde::{Deserialize, Serialize};
 
 /// The system and its protocol.
@@ -18,6 +18,8 @@ pub(crate) const TIMER: &str = "timer";
 pub(crate) enum Message {
     /// A text, which the receiver reports.
     Text(String),
+    /// A long text, whose length the receiver reports.
+    Large(String),
     /// Asks for a [`Message::Pong`] with the same number.
     Ping(u64),
     /// Answers a [`Message::Ping`].
@@ -54,6 +56,11 @@ pub(crate) enum Request {
     WriteAndBroadcast {
         /// The text.
         value: String,
+    },
+    /// Send a [`Message::Large`] to all other nodes, then reply.
+    BroadcastLarge {
+        /// Its length.
+        bytes: usize,
     },
     /// Ping all other nodes, and reply when all have answered.
     PingAll,
@@ -104,6 +111,7 @@ pub(crate) enum Reply {
 pub(crate) enum Probe {
     Started { records: usize },
     Received { value: String, from: NodeId },
+    Reconnected { peer: NodeId },
     Timer { now: u64 },
 }
 
@@ -138,6 +146,7 @@ impl Node<TestSystem> for TestNode {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, TestSystem>) {
         match message {
             Message::Text(value) => cx.probe(Probe::Received { value, from }),
+            Message::Large(text) => cx.probe(Probe::Received { value: text.len().to_string(), from }),
             Message::Ping(number) => cx.send(from, Message::Pong(number)),
             Message::Pong(number) => {
                 if let Some(position) = self.pings.iter().position(|pings| pings.number == number) {
@@ -148,6 +157,10 @@ impl Node<TestSystem> for TestNode {
                 }
             }
         }
+    }
+
+    fn on_reconnect(&mut self, peer: NodeId, cx: &mut Context<'_, TestSystem>) {
+        cx.probe(Probe::Reconnected { peer });
     }
 
     fn on_timer(&mut self, value: String, cx: &mut Context<'_, TestSystem>) {
@@ -179,6 +192,10 @@ impl Node<TestSystem> for TestNode {
                 self.log.push(value.clone());
                 cx.persist(value.clone());
                 cx.set_timer(value, Duration::ZERO);
+            }
+            Request::BroadcastLarge { bytes } => {
+                cx.broadcast(&self.nodes, &Message::Large("x".repeat(bytes)));
+                cx.reply(ticket, Reply::Done);
             }
             Request::PingAll => {
                 self.last_ping += 1;
@@ -213,5 +230,22 @@ impl System for TestSystem {
 
     fn boot(setup: &Setup, log: Vec<String>) -> Result<Box<dyn Node<TestSystem>>, BootError> {
         Ok(Box::new(TestNode { nodes: setup.nodes.clone(), log, pings: Vec::new(), last_ping: 0 }))
+    }
+}
+
+/// The same nodes, with connections.
+pub(crate) struct TcpSystem;
+
+impl System for TcpSystem {
+    type Protocol = TestSystem;
+
+    const LINKS: Links = Links::Tcp;
+
+    fn info() -> SystemInfo {
+        TestSystem::info()
+    }
+
+    fn boot(setup: &Setup, records: Vec<String>) -> Result<Box<dyn Node<TestSystem>>, BootError> {
+        TestSystem::boot(setup, records)
     }
 }

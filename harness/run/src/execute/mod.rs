@@ -346,7 +346,7 @@ fn perform(
     untested.extend(crate::verdict::untested_data(&mut record, !names.is_empty(), world.as_mut()));
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
     let connections = world.connections();
-    write_trace(world.as_mut(), folder)?;
+    write_trace_and_logs(world.as_mut(), folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
     let finished = world.finish();
@@ -508,10 +508,13 @@ fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Resu
     Ok(Plan { nemesis: Nemesis::Recorded(faults), time_limit, ..plan })
 }
 
-fn write_trace(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<(), StoreError> {
+fn write_trace_and_logs(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<(), StoreError> {
     let trace = world.take_trace();
     if !trace.events.is_empty() {
         folder.write_trace(trace)?;
+    }
+    for (node, entries) in world.take_node_logs() {
+        folder.write_node_log(node, &entries)?;
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ pub fn simulated(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path| plan.system.simulate(config(source));
+    let start = |_: &Path| plan.system.simulate(Config { logs: true, ..config(source) });
     execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
 }
 
@@ -59,7 +59,7 @@ pub fn scheduled_in(
     let source = Source::Schedule(schedule);
     let subject = Subject::of(&schedule.script(), true);
     execute(source, subject, folder, settings, observer, interrupted, |_| {
-        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+        schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{NodeId, Trace, World, WorldError};
+use rashomon_core::{NodeId, Time, Trace, World, WorldError};
 use rashomon_live::maelstrom::MaelstromWorld;
 use rashomon_live::{DataOutside, JournalSummary, LiveWorld, LogFindings};
 use rashomon_results::{Network, NodeReport};
@@ -20,6 +20,11 @@ pub trait RunWorld: World {
     /// Takes the events traced since the last call. Empty if the world does not trace.
     fn take_trace(&mut self) -> Trace {
         Trace::default()
+    }
+
+    /// Takes the log of each node, with the time of each line. Empty if the world writes the logs itself.
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        BTreeMap::new()
     }
 
     /// Whether its time is real, so that a busy machine slows its nodes down.
@@ -65,6 +70,10 @@ impl std::fmt::Debug for dyn RunWorld {
 impl RunWorld for SimWorld {
     fn take_trace(&mut self) -> Trace {
         SimWorld::take_trace(self)
+    }
+
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        SimWorld::take_node_logs(self)
     }
 
     fn is_real(&self) -> bool {

@@ -19,6 +19,7 @@ use rashomon_core::{
 };
 
 use crate::config::Config;
+use crate::logs::LogRecorder;
 use crate::machine::{ClientRequest, Envelope, Machine, NodeCounters, ProcessState};
 use crate::queue::Queue;
 use crate::stale_duplicates::StaleDuplicates;
@@ -89,6 +90,7 @@ pub struct SimWorld {
     /// Whether restarts are reported as events.
     reports_restarts: bool,
     tracer: Tracer,
+    logs: LogRecorder,
     /// A reused buffer, empty between steps.
     effects: Vec<AnyEffect>,
     /// A reused buffer for arrival times.
@@ -136,6 +138,7 @@ impl SimWorld {
             record_kinds: None,
             reports_restarts: false,
             tracer: Tracer::new(config.trace, config.trace_from),
+            logs: LogRecorder::new(config.logs),
             effects: Vec::new(),
             arrivals: Vec::new(),
             config,
@@ -164,6 +167,12 @@ impl SimWorld {
     /// one.
     pub fn take_trace(&mut self) -> Trace {
         self.tracer.take()
+    }
+
+    /// Removes and returns what each node has logged, with the virtual time of each entry. Empty unless the
+    /// configuration asks for logs.
+    pub fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        self.logs.take()
     }
 
     /// How many inputs the nodes have handled: starts, messages, timers and requests.

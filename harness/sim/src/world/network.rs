@@ -38,7 +38,10 @@ impl SimWorld {
             let text = || String::from_utf8_lossy(&bytes);
             if bytes.len() > MAX_MESSAGE {
                 let beginning: String = text().chars().take(60).collect();
-                return Err(format!("a message of {} bytes to {to} is too large: {beginning}", bytes.len()));
+                return Err(format!(
+                    "a message of {} bytes to {to} is too large without `Links::Tcp`: {beginning}",
+                    bytes.len()
+                ));
             }
             (self.system.messages.decode)(&bytes).map_err(|error| {
                 format!("a message does not survive its own encoding: {error}: {}", text())

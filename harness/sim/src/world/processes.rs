@@ -5,6 +5,7 @@ use rashomon_core::{AnyProbe, Event, NodeId, ProbeKind, Seed, TraceEvent};
 
 use super::{Scheduled, SimWorld};
 use crate::machine::{Input, ProcessState};
+use crate::panics;
 
 impl SimWorld {
     /// Starts a process, which serves a while later.
@@ -59,9 +60,11 @@ impl SimWorld {
         } else {
             machine.disk.records().to_vec()
         };
-        match (self.system.boot)(&setup, records) {
+        let at = self.now;
+        let incarnation = self.machine(node).incarnation;
+        let boot = || (self.system.boot)(&setup, incarnation, records).map_err(|error| error.to_string());
+        match self.logs.record(node, at, || panics::catch(boot)).flatten() {
             Ok(state) => {
-                let (at, incarnation) = (self.now, self.machine(node).incarnation);
                 self.tracer.record(at, || TraceEvent::Boot { at, node, incarnation });
                 self.machine_mut(node).process = ProcessState::Running(state);
                 self.step(node, NodeInput::Start);
@@ -73,7 +76,7 @@ impl SimWorld {
                     }
                 }
             }
-            Err(error) => self.crash(node, error.to_string()),
+            Err(report) => self.crash(node, report),
         }
     }
 

@@ -1,6 +1,5 @@
 //! One input of a state machine, and its effects.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use rashomon_core::erased::{AnyEffect, Environment, NodeInput, VisibleEffect};
@@ -9,7 +8,7 @@ use rashomon_core::{Event, NodeId, SyncBegins, TraceEvent};
 use super::{Scheduled, SimWorld};
 use crate::disk::Write;
 use crate::machine::ProcessState;
-use crate::trace;
+use crate::{panics, trace};
 
 /// Maximum number of steps per millisecond. A node that exceeds it is in an endless loop.
 const MAX_STEPS: u32 = 100_000;
@@ -35,7 +34,8 @@ impl SimWorld {
             rng: &mut machine.rng,
         };
         // A node that panics is a process that crashed. Its state machine is never called again.
-        let end = catch_unwind(AssertUnwindSafe(|| state.step(input, environment, &mut effects)));
+        let end =
+            self.logs.record(node, now, || panics::catch(|| state.step(input, environment, &mut effects)));
         let sends = |effect: &AnyEffect| {
             matches!(effect, AnyEffect::Visible(VisibleEffect::Send(..) | VisibleEffect::Reply(..)))
         };
@@ -47,7 +47,7 @@ impl SimWorld {
                 .drain(..)
                 .try_for_each(|effect| self.carry_out(node, effect))
                 .and(end.map_err(|error| error.to_string())),
-            Err(panic) => Err(panic_message(panic.as_ref())),
+            Err(report) => Err(report),
         };
         effects.clear();
         self.effects = effects;
@@ -188,11 +188,4 @@ impl SimWorld {
             self.queue.push(at, Scheduled::WakeUp(node));
         }
     }
-}
-
-/// The message of a panic.
-fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let message =
-        panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    format!("it panicked: {}", message.unwrap_or("no message"))
 }

@@ -36,7 +36,9 @@ fn crash(mut cluster: TestCluster, how: &str) -> String {
 
 #[test]
 fn a_node_that_breaks_the_protocol_has_crashed() {
-    assert_eq!(crash(cluster(), "panic"), "it panicked: a client asked for this");
+    let report = crash(cluster(), "panic");
+    assert!(report.starts_with("it panicked at harness/sim/tests/sim/test_system.rs:"), "{report}");
+    assert!(report.ends_with(": a client asked for this"), "{report}");
     assert!(crash(cluster(), "send to itself").contains("does not send to itself"));
     assert!(crash(cluster(), "send to an unknown node").contains("sends to n99"));
     assert_eq!(crash(cluster(), "reply twice"), "it answered a request twice");
@@ -148,4 +150,11 @@ fn time_stands_still_if_nothing_can_happen() {
     let mut cluster = cluster();
     while cluster.world.poll(Time::MAX).is_some() {}
     assert_eq!(cluster.world.now(), Time::ZERO);
+}
+
+#[test]
+fn a_panic_during_boot_does_not_end_the_harness() {
+    let config = Config { bugs: vec!["boot-panics".to_owned()], ..config(1) };
+    let Err(error) = SimWorld::start(&AnySystem::of::<TestSystem>(), config) else { panic!("it started") };
+    assert!(error.to_string().contains("it panicked at "), "{error}");
 }

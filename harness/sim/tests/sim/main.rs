@@ -6,5 +6,7 @@ mod clients;
 mod clocks;
 mod faults;
 mod invalid;
+mod links;
+mod logs;
 mod replay;
 mod traces;

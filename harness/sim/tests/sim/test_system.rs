@@ -6,7 +6,7 @@ use rand::RngExt;
 use rashomon_core::client::Policy;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{
-    AnySystem, BootError, BugInfo, Call, Context, Event, FoundIn, Node, NodeId, OptionInfo, Outcome,
+    AnySystem, BootError, BugInfo, Call, Context, Event, FoundIn, Links, Node, NodeId, OptionInfo, Outcome,
     ProbeRecord, Protocol, Seed, Setup, System, SystemInfo, Ticket, Time, Unit, Value, World,
 };
 use rashomon_sim::{Config, SimWorld};
@@ -30,6 +30,7 @@ impl Protocol for TestSystem {
 pub(crate) enum Probe {
     Started { records: u64 },
     Received { from: u64, text: String },
+    Reconnected { peer: NodeId },
     Timer { number: u64, wall: u64 },
     Written { value: u64 },
 }
@@ -104,9 +105,18 @@ impl Node<TestSystem> for TestNode {
         cx.probe(Probe::Received { from: from.0.into(), text: message.text });
     }
 
+    fn on_reconnect(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        cx.probe(Probe::Reconnected { peer });
+    }
+
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
         match timer {
-            Timer::Numbered(number) => cx.probe(Probe::Timer { number, wall: cx.now().0 }),
+            Timer::Numbered(number) => {
+                tracing::info_span!("timer", number)
+                    .in_scope(|| tracing::debug!(target: "test", late = false, "fires"));
+                log::warn!(target: "test", "has fired");
+                cx.probe(Probe::Timer { number, wall: cx.now().0 });
+            }
             Timer::Gossip => {
                 let text = self.log.last().map_or_else(|| "nothing".to_owned(), u64::to_string);
                 cx.broadcast(&self.nodes, &Message { text, fraction: 0.5 });
@@ -167,7 +177,10 @@ impl TestNode {
     fn misbehave(&mut self, ticket: Ticket, how: &str, cx: &mut Cx<'_>) {
         let empty = Message { text: String::new(), fraction: 0.0 };
         match how {
-            "panic" => panic!("a client asked for this"),
+            "panic" => {
+                tracing::error!(target: "test", "last words");
+                panic!("a client asked for this")
+            }
             "send to itself" => cx.send(self.me, empty),
             "send to an unknown node" => cx.send(NodeId(99), empty),
             "reply with a list" => cx.reply(ticket, json!([1, 2])),
@@ -198,6 +211,7 @@ const fn bug(name: &'static str) -> BugInfo {
 const NO_START: BugInfo = bug("no-start");
 /// No node starts a second time.
 const NO_RESTART: BugInfo = bug("no-restart");
+const BOOT_PANICS: BugInfo = bug("boot-panics");
 const EVERY: OptionInfo =
     OptionInfo { name: "every", summary: "", unit: Unit::Count, default: 0, range: (0, 0) };
 
@@ -209,12 +223,13 @@ impl System for TestSystem {
             name: "test",
             nodes: 3,
             options: &[EVERY],
-            bugs: &[NO_START, NO_RESTART],
+            bugs: &[NO_START, NO_RESTART, BOOT_PANICS],
             ..SystemInfo::DEFAULT
         }
     }
 
     fn boot(setup: &Setup, records: Vec<u64>) -> Result<Box<dyn Node<TestSystem>>, BootError> {
+        assert!(!setup.has(BOOT_PANICS));
         if setup.has(NO_START) && setup.me == NodeId(2) {
             return Err(BootError("n2 never starts".to_owned()));
         }
@@ -229,6 +244,23 @@ impl System for TestSystem {
             log: records,
             every: Duration::from_nanos(every),
         }))
+    }
+}
+
+/// The same nodes, with connections.
+pub(crate) struct TcpSystem;
+
+impl System for TcpSystem {
+    type Protocol = TestSystem;
+
+    const LINKS: Links = Links::Tcp;
+
+    fn info() -> SystemInfo {
+        TestSystem::info()
+    }
+
+    fn boot(setup: &Setup, records: Vec<u64>) -> Result<Box<dyn Node<TestSystem>>, BootError> {
+        TestSystem::boot(setup, records)
     }
 }
 
@@ -251,8 +283,12 @@ pub(crate) fn config(seed: u64) -> Config {
 
 impl TestCluster {
     pub(crate) fn new(config: Config) -> TestCluster {
+        TestCluster::of::<TestSystem>(config)
+    }
+
+    pub(crate) fn of<S: System>(config: Config) -> TestCluster {
         TestCluster {
-            world: SimWorld::start(&AnySystem::of::<TestSystem>(), config).unwrap(),
+            world: SimWorld::start(&AnySystem::of::<S>(), config).unwrap(),
             events: Vec::new(),
             processes: 0,
         }

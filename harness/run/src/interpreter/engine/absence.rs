@@ -140,7 +140,10 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn observe_absence_in_request(&mut self, completed: &Completed) {
-        let is_error = matches!(completed.failure, Some(ReasonKind::Unavailable | ReasonKind::Aborted));
+        let is_error = matches!(
+            completed.failure,
+            Some(ReasonKind::Unavailable | ReasonKind::Aborted | ReasonKind::Rejected)
+        );
         self.add_absence_sample(Source::Requests, completed.open.invoked..completed.op.time, is_error);
         if let Some(wait) =
             self.workload.inner_mut().backlog().and_then(rashomon_workloads::Backlog::take_wait)

@@ -1,7 +1,9 @@
 //! Turns an invocation into a request, and passes its completion to the parts that observe operations.
 
 use rashomon_core::generator::{Generator, Invocation};
-use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Value};
+use rashomon_core::{
+    AnyProbe, Call, Cause, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
+};
 use rashomon_results::measurement::stall;
 
 use super::Interpreter;
@@ -90,6 +92,12 @@ impl Interpreter<'_> {
         } else {
             None
         };
+        if let Outcome::Fail(reason) = &outcome
+            && reason.kind == ReasonKind::Rejected
+            && !self.is_by_hand
+        {
+            self.report_rejection(&open.invocation, &reason.text);
+        }
         let (op, malformed) =
             clients::completion_of(self.workload(), self.world.now(), process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
@@ -204,6 +212,17 @@ impl Interpreter<'_> {
         for failure in self.baseline.selectors.record_match(f) {
             self.fail("replies", failure);
         }
+    }
+
+    /// Reports the first request that a node did not understand. Checkers ignore failed operations, so they
+    /// would pass a system that serves only a part of the workload.
+    fn report_rejection(&mut self, invocation: &Invocation, error: &str) {
+        if self.reporter.record.problems.iter().any(|problem| problem.cause == Cause::Rejected) {
+            return;
+        }
+        let request = Value::Object(self.workload.inner().request(invocation).body).to_string();
+        let text = format!("rejected: the workload's request {request:.200} was not understood by {error}");
+        self.reporter.problem(Cause::Rejected, &text);
     }
 
     fn report_reply(&mut self, is_damaged: bool, open: &Open, op: &Op, reason: &str) -> Fallible {

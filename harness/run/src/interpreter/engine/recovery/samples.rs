@@ -83,7 +83,7 @@ impl Interpreter<'_> {
                     || custom::has_rules(self.plan)
                     || registry::has_transactions(&self.plan.workload)
             }
-            Some(ReasonKind::Unavailable | ReasonKind::Throttled) => false,
+            Some(ReasonKind::Unavailable | ReasonKind::Throttled | ReasonKind::Rejected) => false,
         }
     }
 

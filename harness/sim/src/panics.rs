@@ -1,0 +1,75 @@
+//! Catches the panic of a node, with its file and line.
+//!
+//! Only a panic hook gets the location. Ours is installed once, and passes all other panics to the hook that
+//! was there before.
+
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
+
+thread_local! {
+    static IS_IN_NODE: Cell<bool> = const { Cell::new(false) };
+    /// The location of the latest panic of a node on this thread.
+    static LOCATION: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+/// Runs code of a node. If that panics, the error is the report of the crash.
+pub(crate) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(install_hook);
+    IS_IN_NODE.set(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(code));
+    IS_IN_NODE.set(false);
+    result.map_err(|panic| {
+        let formatted = panic.downcast_ref::<String>().map(String::as_str);
+        let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+        match LOCATION.take() {
+            Some(location) => format!("it panicked at {location}: {message}"),
+            // The program has replaced the hook.
+            None => format!("it panicked: {message}"),
+        }
+    })
+}
+
+fn install_hook() {
+    // Shrinking repeats a panic hundreds of times, so it is printed only if the verdict cannot replace that.
+    let wants_backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    let prints_all = wants_backtrace || cfg!(panic = "abort");
+    let previous = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if IS_IN_NODE.get() {
+            LOCATION.set(info.location().map(|at| format!("{}:{}", without_registry(at.file()), at.line())));
+        }
+        if prints_all || !IS_IN_NODE.get() {
+            previous(info);
+        }
+    }));
+}
+
+/// Removes the folder into which Cargo has unpacked a crate, which differs between machines.
+fn without_registry(file: &str) -> &str {
+    let Some((_, in_sources)) = file.split_once("/registry/src/") else { return file };
+    match in_sources.split_once('/') {
+        Some((_, in_registry)) if file.starts_with('/') => in_registry,
+        _ => file,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_has_its_file_and_line() {
+        let report = catch(|| panic!("term {}", line!())).unwrap_err();
+        let line = line!() - 1;
+        assert_eq!(report, format!("it panicked at {}:{line}: term {line}", file!()));
+    }
+
+    #[test]
+    fn the_file_of_a_dependency_begins_with_its_crate() {
+        let file = "/home/a/.cargo/registry/src/index-1949/raft-0.7.0/src/raft.rs";
+        assert_eq!(without_registry(file), "raft-0.7.0/src/raft.rs");
+        assert_eq!(without_registry("crates/registry/src/a/b.rs"), "crates/registry/src/a/b.rs");
+    }
+}
