@@ -35,7 +35,7 @@ pub fn simulated(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path| plan.system.simulate(config(source));
+    let start = |_: &Path| plan.system.simulate(Config { logs: true, ..config(source) });
     seeded(plan.seed, || {
         execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
     })
@@ -65,7 +65,7 @@ pub fn scheduled_in(
     seeded(schedule.plan.seed, || {
         let subject = Subject::of(&schedule.script(), true);
         execute(source, subject, folder, settings, observer, interrupted, |_| {
-            schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config(source) })
+            schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })
         })
     })
 }

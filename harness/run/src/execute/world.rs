@@ -1,9 +1,8 @@
 //! The operations that a run needs in addition to those of [`World`].
 
-#[cfg(feature = "live")]
 use std::collections::BTreeMap;
 
-use rashomon_core::{DataOutside, NodeId, Trace, World, WorldError};
+use rashomon_core::{DataOutside, NodeId, Time, Trace, World, WorldError};
 #[cfg(feature = "live")]
 use rashomon_live::LogFindings;
 use rashomon_results::{Network, NodeReport};
@@ -21,6 +20,11 @@ pub trait RunWorld: World {
     /// Takes the events traced since the last call. Empty if the world does not trace.
     fn take_trace(&mut self) -> Trace {
         Trace::default()
+    }
+
+    /// Takes the log of each node, with the time of each line. Empty if the world writes the logs itself.
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        BTreeMap::new()
     }
 
     /// Whether its time is real, so that a busy machine slows its nodes down.
@@ -67,6 +71,10 @@ impl std::fmt::Debug for dyn RunWorld {
 impl RunWorld for SimWorld {
     fn take_trace(&mut self) -> Trace {
         SimWorld::take_trace(self)
+    }
+
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        SimWorld::take_node_logs(self)
     }
 
     fn is_real(&self) -> bool {

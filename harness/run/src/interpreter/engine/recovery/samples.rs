@@ -82,7 +82,7 @@ impl Interpreter<'_> {
                     || self.plan.has_custom_rules()
                     || self.plan.system.has_transactions(&self.plan.workload)
             }
-            Some(ReasonKind::Unavailable | ReasonKind::Throttled) => false,
+            Some(ReasonKind::Unavailable | ReasonKind::Throttled | ReasonKind::Rejected) => false,
         }
     }
 
