@@ -32,7 +32,9 @@ pub use engine::Interpreter;
 use engine::interface::{Clients, Watcher, until};
 pub use measure::STEADY_MARGIN;
 pub(crate) use observation::events::event_view;
-pub(crate) use record::failure::{Failure, RECOVERY_CHECK};
+pub(crate) use record::failure::Failure;
+#[cfg(feature = "live")]
+pub(crate) use record::failure::RECOVERY_CHECK;
 use record::failure::{Halt, Step};
 pub(crate) use record::reporter::Monitor;
 use record::reporter::Report;
