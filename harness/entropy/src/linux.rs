@@ -119,6 +119,14 @@ mod tests {
         seeded(Seed(1), || assert_ne!(bytes::<32>(), bytes::<32>()));
     }
 
+    /// It looks the function up at run time, so the executable must export ours.
+    #[test]
+    fn the_crate_getrandom_follows_the_seed() {
+        let draw = |seed| seeded(Seed(seed), || getrandom::u64().unwrap());
+        assert_eq!(draw(1), draw(1));
+        assert_ne!(draw(1), draw(2));
+    }
+
     #[test]
     fn a_request_of_another_length_changes_nothing() {
         let after_another = || {

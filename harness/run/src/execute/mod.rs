@@ -384,11 +384,7 @@ fn perform(
         });
     }
 
-    let mut untested = plan.impossible_faults.clone();
-    if let Nemesis::Random(random) = &plan.nemesis {
-        untested.extend(random.learned.avoided.untested());
-    }
-    untested.extend(crate::verdict::untested_data(&mut record, !names.is_empty(), world.as_mut()));
+    let untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
     let connections = world.connections();
     write_trace_and_logs(world.as_mut(), folder)?;
@@ -505,6 +501,16 @@ pub(crate) fn in_world(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let subject = Subject::of(plan, false);
     execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |_| Ok(world))
+}
+
+/// The faults that the run has left out, or that could not reach all data.
+fn untested_faults(plan: &Plan, record: &mut Record, world: &mut dyn RunWorld) -> Vec<UntestedFault> {
+    let mut untested = plan.impossible_faults.clone();
+    if let Nemesis::Random(random) = &plan.nemesis {
+        untested.extend(random.learned.avoided.untested());
+    }
+    untested.extend(crate::verdict::untested_data(record, !plan.system.names().is_empty(), world));
+    untested
 }
 
 fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {

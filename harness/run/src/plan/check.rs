@@ -13,6 +13,24 @@ use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
 pub(crate) const LEAST_LATE: Duration = Duration::from_millis(100);
+const MAX_NODES: u16 = 32;
+const MAX_CONCURRENCY: usize = 1000;
+
+/// Checks that so many nodes can run, and fill the roles of the system.
+pub(super) fn cluster_size(nodes: u16, system: &System) -> Result<(), String> {
+    if !(1..=MAX_NODES).contains(&nodes) {
+        return Err(format!("{nodes} nodes; from 1 to {MAX_NODES} can be run"));
+    }
+    let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
+    roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
+}
+
+pub(super) fn concurrency(clients: usize) -> Result<(), String> {
+    if !(1..=MAX_CONCURRENCY).contains(&clients) {
+        return Err(format!("a concurrency of {clients}; from 1 to {MAX_CONCURRENCY} can be run"));
+    }
+    Ok(())
+}
 
 /// Checks how long clients run.
 pub(super) fn time_limit(limit: Duration) -> Result<(), String> {

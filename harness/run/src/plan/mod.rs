@@ -36,8 +36,7 @@ use std::time::Duration;
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    DiskKind, FabricKind, Fault, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance,
-    Unit, Value,
+    DiskKind, FabricKind, Fault, FaultKind, FoundIn, Map, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
 };
 
 use rashomon_results::UntestedFault;
@@ -74,8 +73,6 @@ pub const DEFAULT_KINDS: [FaultKind; 4] =
     [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::PowerOff];
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
 const DEFAULT_RATE: u32 = 500;
-const MAX_NODES: u16 = 32;
-const MAX_CONCURRENCY: usize = 1000;
 
 /// The nemesis flags, and the environment that determines which faults are possible.
 #[derive(Clone, Debug, Default)]
@@ -445,16 +442,9 @@ impl Plan {
         }
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
-        if !(1..=MAX_NODES).contains(&nodes) {
-            return Err(wrong("\"nodes\"", format!("{nodes} nodes; from 1 to {MAX_NODES} can be run")));
-        }
-        Roles::assign(&system.roles, &NodeId::first(nodes))
-            .map_err(|error| wrong("\"nodes\"", format!("{}: {error}", system.name)))?;
+        check::cluster_size(nodes, &system).map_err(|reason| wrong("\"nodes\"", reason))?;
         let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
-        if !(1..=MAX_CONCURRENCY).contains(&concurrency) {
-            let reason = format!("a concurrency of {concurrency}; from 1 to {MAX_CONCURRENCY} can be run");
-            return Err(wrong("\"concurrency\"", reason));
-        }
+        check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
         let world = Capabilities::of(faults.environment, choice.fabric, choice.disk);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         faults

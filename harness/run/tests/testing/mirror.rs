@@ -16,7 +16,7 @@ pub(crate) enum Replies {
     Never,
 }
 
-pub(crate) trait Behaviour: 'static {
+pub(crate) trait Behaviour: Send + Sync + 'static {
     const WORKLOADS: &[&str] = &["echo"];
 
     /// Called once per run.

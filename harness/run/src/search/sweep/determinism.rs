@@ -129,7 +129,7 @@ impl Difference {
         drop(writer);
         let written = std::fs::read(&file).map_err(StoreError::io(&file, "reading"))?;
         let [one, other] =
-            [&expected, &written].map(|text| Vec::from_iter(text.split(|byte| *byte == b'\n')));
+            [&expected, &written].map(|text| text.split(|byte| *byte == b'\n').collect::<Vec<_>>());
         let first = Mismatch::find("histories", [&one, &other], |line| String::from_utf8_lossy(line).into())
             .or_else(|| Mismatch::of_findings([&run.verdict, &stored.verdict]));
         Ok(first.map(|first| Difference::new(plan, first)))
