@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::rand::RngExt;
-use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{Context, Invariant, NodeId, Protocol, SystemInfo, Ticket, Tolerance};
+use rashomon::core::rand::RngExt;
+use rashomon::core::rpc::{ErrorCode, RpcError};
+use rashomon::core::{Context, Invariant, NodeId, Protocol, SystemInfo, Ticket, Tolerance};
 use serde::{Deserialize, Serialize};
 
 /// The requests of the workload `register`, and of the fault `membership`.

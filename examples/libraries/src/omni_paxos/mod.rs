@@ -10,7 +10,7 @@ use std::time::Duration;
 use omnipaxos::messages::Message;
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
-use rashomon_core::{
+use rashomon::core::{
     BootError, Context, Invariant, Links, Node, NodeId, Protocol, RoleInfo, Setup, System, SystemInfo, Ticket,
 };
 

@@ -6,7 +6,7 @@ mod storage;
 mod mutants;
 mod replica;
 
-use rashomon_core::{
+use rashomon::core::{
     BootError, Invariant, Links, Node, OptionInfo, Protocol, Setup, System, SystemInfo, Unit,
 };
 

@@ -1,6 +1,6 @@
 //! Mistakes that a user of raft-rs can make. A test enables one with `.bug(NAME)`.
 
-use rashomon_core::{BugInfo, FoundIn};
+use rashomon::core::{BugInfo, FoundIn};
 
 pub const SEND_BEFORE_PERSIST: BugInfo =
     mutant("send-before-persist", "sends `persisted_messages` before the write");

@@ -6,9 +6,9 @@ use std::time::Duration;
 use protobuf::Message as _;
 use raft::StateRole;
 use raft::prelude::*;
-use rashomon_core::rand::RngExt;
-use rashomon_core::rpc::{ErrorCode, RpcError};
-use rashomon_core::{BootError, Context, Node, NodeId, Setup, Ticket};
+use rashomon::core::rand::RngExt;
+use rashomon::core::rpc::{ErrorCode, RpcError};
+use rashomon::core::{BootError, Context, Node, NodeId, Setup, Ticket};
 use slog::Drain;
 
 use super::mutants::{
