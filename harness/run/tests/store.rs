@@ -2,14 +2,18 @@
 //! one is valid, and a server that answers before its record is on disk is found out.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
 
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{
     BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket,
     Validity, Value,
 };
-use rashomon_run::testing::{Simulation, simulate};
+use rashomon_results::RunVerdict;
+use rashomon_run::in_memory;
+use rashomon_run::plan::{Faults, Plan, parse};
+use rashomon_run::registry::{Extensions, extend};
+use rashomon_run::verdict::check::Limits;
 use serde_json::json;
 
 /// One durable node, whose log is the list of requests that changed something.
@@ -200,19 +204,25 @@ fn push(value: &mut Value, element: Value) -> usize {
     }
 }
 
-fn test(workload: &str) -> Simulation {
-    let plan =
-        r#"{"version": 1, "simulation": {}, "nemesis": {"kinds": ["power-off"], "interval": "300ms"}}"#;
-    let test = simulate::<Store>().workload(workload).plan(plan).scenario("none");
-    test.time_limit(Duration::from_secs(3)).rate(300).concurrency(6)
+fn verdict(workload: &str, bugs: &str, seed: u64) -> RunVerdict {
+    let plan = format!(
+        r#"{{"version":1,"system":"store","workload":"{workload}","bugs":{bugs},"time-limit":"3s","rate":300,"concurrency":6,"seed":{seed},
+            "nemesis":{{"kinds":["power-off"],"interval":"300ms"}}}}"#
+    );
+    let file = parse("test", &plan).unwrap();
+    let plan = Plan::assemble(file, None, None, Faults::default(), 0).unwrap();
+    in_memory(&plan, Limits::default(), &AtomicBool::new(false)).unwrap()
 }
 
 #[test]
 fn lost_writes_are_found_by_every_workload() {
+    extend(Extensions::default().system::<Store>()).unwrap();
     for workload in Store::info().workloads {
-        test(workload).seeds(0..5).assert_valid();
-        let early =
-            test(workload).bug("early-answer").seeds(0..10).shrink_time(Duration::ZERO).run().unwrap();
-        assert_eq!(early.validity, Validity::Invalid, "{workload}: {early}");
+        for seed in 0..5 {
+            let verdict = verdict(workload, "[]", seed);
+            assert_eq!(verdict.valid, Validity::Valid, "{workload}, seed {seed}: {}", verdict.summary);
+        }
+        let is_found = |seed| verdict(workload, r#"["early-answer"]"#, seed).valid == Validity::Invalid;
+        assert!((0..10).any(is_found), "{workload}: no lost write was found");
     }
 }

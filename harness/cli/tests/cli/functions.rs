@@ -59,6 +59,19 @@ fn the_page_shows_the_examples_and_their_output() {
 }
 
 #[test]
+fn a_simulation_with_a_global_counter_does_not_repeat_and_keeps_its_failure() {
+    for seeds in ["", "--seeds 1"] {
+        let folder = folder();
+        let flags = format!("--seed 1 {seeds} --time-limit 3s --scenario none");
+        let ended =
+            run(folder.path(), &format!("cargo run --example mistakes -- sim numbered-lines {flags}"));
+        ended.exits(1).prints("two runs of seed 1 differ").prints("not shrunk");
+        let verdict = fs::read_to_string(folder.path().join("runs/latest/verdict.json")).unwrap();
+        assert_eq!(verdict.parse::<serde_json::Value>().unwrap()["status"], "invalid");
+    }
+}
+
+#[test]
 fn jobs_can_be_typed() {
     let scripts = blocks("sh").filter(|block| block.contains("<<END"));
     for (block, result) in scripts.zip(["[be,[1,2]]", "[be,sleep]"]) {

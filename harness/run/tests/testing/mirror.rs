@@ -13,7 +13,6 @@ pub(crate) enum Replies {
     Correctly,
     AfterSync,
     Wrongly,
-    Never,
 }
 
 pub(crate) trait Behaviour: Send + Sync + 'static {
@@ -53,10 +52,9 @@ impl Node<Replies> for Replies {
         match self {
             Replies::Correctly => {}
             Replies::AfterSync => cx.persist(()),
-            Replies::Wrongly => request["value"] = "wrong".into(),
-            Replies::Never => return,
+            Replies::Wrongly => request["echo"] = "wrong".into(),
         }
-        cx.reply(ticket, json!({"type": "echo_ok", "value": request["value"]}));
+        cx.reply(ticket, json!({"type": "echo_ok", "echo": request["echo"]}));
     }
 }
 

@@ -31,23 +31,27 @@ impl Behaviour for Custom {
     const WORKLOADS: &[&str] = &["mine"];
 }
 
-/// A checker that accepts every history, or gives up on it.
-struct Judge(Validity);
+/// A checker that gives the same verdict on every history.
+struct Constant(Verdict);
 
-impl Checker for Judge {
+impl Checker for Constant {
     fn name(&self) -> &'static str {
-        "judge"
+        "constant"
     }
 
     fn check(&self, _: &History, _: &Budget<'_>) -> Verdict {
-        Verdict { valid: self.0, ..Verdict::valid("judge", "the judge has decided") }
+        self.0.clone()
     }
 }
 
-const MINE: WorkloadInfo = WorkloadInfo { name: "mine", checkers: &["judge"], ..Echo::INFO };
-const ACCEPTS: ExternalChecker =
-    ExternalChecker { name: "judge", summary: "", make: || Box::new(Judge(Validity::Valid)) };
-const GIVES_UP: ExternalChecker = ExternalChecker { make: || Box::new(Judge(Validity::Unknown)), ..ACCEPTS };
+const MINE: WorkloadInfo = WorkloadInfo { name: "mine", checkers: &["constant"], ..Echo::INFO };
+const ACCEPTS: ExternalChecker = ExternalChecker {
+    name: "constant",
+    summary: "",
+    make: || Box::new(Constant(Verdict::valid("constant", "fine"))),
+};
+const GIVES_UP: ExternalChecker =
+    ExternalChecker { make: || Box::new(Constant(Verdict::unknown("constant", "out of ideas"))), ..ACCEPTS };
 
 #[test]
 fn a_failure_has_its_anomaly_faults_report_and_command() {
@@ -67,7 +71,7 @@ fn a_failure_has_its_anomaly_faults_report_and_command() {
 }
 
 #[test]
-#[should_panic(expected = "INVALID")]
+#[should_panic(expected = "found by echo")]
 fn a_violation_panics() {
     test::<Wrong>().assert_valid();
 }
@@ -93,13 +97,11 @@ fn a_sweep_ends_with_its_first_failure_unless_it_keeps_going() {
 #[test]
 #[should_panic(expected = "UNKNOWN")]
 fn runs_that_prove_nothing_are_no_pass() {
-    struct Silent;
-    impl Behaviour for Silent {
-        fn replies() -> Replies {
-            Replies::Never
-        }
-    }
-    test::<Silent>().seeds(0..3).assert_valid();
+    let vacuous = ExternalChecker {
+        make: || Box::new(Constant(Verdict::vacuous("constant", "no evidence"))),
+        ..ACCEPTS
+    };
+    test::<Custom>().with_workload(MINE).with_checker(vacuous).seeds(0..3).assert_valid();
 }
 
 #[test]
@@ -108,7 +110,7 @@ fn each_test_has_its_own_workload_and_checker() {
     test.clone().with_checker(ACCEPTS).assert_valid();
     let outcome = test.with_checker(GIVES_UP).run().unwrap();
     assert_reported(&outcome, Validity::Unknown);
-    assert_contains(&outcome.failures[0].summary, &["the judge has decided"]);
+    assert_contains(&outcome.failures[0].summary, &["out of ideas"]);
 }
 
 #[test]
