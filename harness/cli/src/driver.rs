@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rashomon_core::FabricKind;
 use rashomon_results::RunInfo;
 use rashomon_run::plan::Environment;
-use rashomon_run::progress::Observer;
+use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FinishedRun, Plan, RunError, Settings, side_by_side};
 
 use crate::exit::CommandError;
@@ -123,18 +123,20 @@ impl Driver {
         format!("{command}{flag}")
     }
 
-    /// Runs one plan, and writes its folder.
+    /// Runs one plan, and writes its folder. Only real processes show their progress to `observer`.
     pub(crate) fn run(
         &self,
         plan: &Plan,
         command: &str,
         observer: &mut dyn Observer,
     ) -> Result<FinishedRun, RunError> {
-        let run = match self.environment {
-            Environment::Simulation => rashomon_run::simulated,
-            Environment::Processes => rashomon_run::live,
-        };
-        run(plan, &self.settings(plan, command), observer, &self.interrupted)
+        let settings = &self.settings(plan, command);
+        match self.environment {
+            Environment::Simulation => {
+                rashomon_run::simulated(plan, settings, &mut NoObserver, &self.interrupted)
+            }
+            Environment::Processes => rashomon_run::live(plan, settings, observer, &self.interrupted),
+        }
     }
 
     /// Calls `work` for the items in parallel, and `collect` for one result at a time.

@@ -73,7 +73,7 @@ pub enum Event<'a> {
 }
 
 /// Receives the events of a run.
-pub trait Observer: Send {
+pub trait Observer {
     /// Receives the next event.
     fn event(&mut self, event: &Event<'_>);
 

@@ -30,7 +30,7 @@ const MAX_RESERVED_OPS: usize = 100_000;
 pub fn simulated(
     plan: &Plan,
     settings: &Settings,
-    observer: &mut dyn Observer,
+    observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
@@ -45,7 +45,7 @@ pub fn simulated(
 pub fn scheduled(
     schedule: &Schedule,
     settings: &Settings,
-    observer: &mut dyn Observer,
+    observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &schedule.plan.system.name)?;
@@ -57,7 +57,7 @@ pub fn scheduled_in(
     folder: RunFolder,
     schedule: &Schedule,
     settings: &Settings,
-    observer: &mut dyn Observer,
+    observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
     folder.write_shrunk(&schedule.to_text())?;
@@ -114,7 +114,7 @@ pub(crate) fn simulate(
     source: Source<'_>,
     limits: Limits,
     trace_from: Option<Time>,
-    observer: &mut dyn Observer,
+    observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
     seeded(source.plan().seed, || simulate_in_this_thread(source, limits, trace_from, observer, interrupted))
@@ -129,7 +129,7 @@ fn simulate_in_this_thread(
     source: Source<'_>,
     limits: Limits,
     trace_from: Option<Time>,
-    observer: &mut dyn Observer,
+    observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
     let plan = source.interpreter_plan();
