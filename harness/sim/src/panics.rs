@@ -4,8 +4,9 @@
 //! was there before.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
+use std::sync::{Mutex, Once};
 
 thread_local! {
     static IS_IN_NODE: Cell<bool> = const { Cell::new(false) };
@@ -32,15 +33,17 @@ pub(crate) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
 }
 
 fn install_hook() {
-    // Shrinking repeats a panic hundreds of times, so it is printed only if the verdict cannot replace that.
     let wants_backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
-    let prints_all = wants_backtrace || cfg!(panic = "abort");
+    let printed = Mutex::new(BTreeSet::new());
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        if IS_IN_NODE.get() {
-            LOCATION.set(info.location().map(|at| format!("{}:{}", without_registry(at.file()), at.line())));
+        if !IS_IN_NODE.get() || cfg!(panic = "abort") {
+            return previous(info);
         }
-        if prints_all || !IS_IN_NODE.get() {
+        let location = info.location().map(|at| format!("{}:{}", without_registry(at.file()), at.line()));
+        LOCATION.set(location.clone());
+        // Shrinking repeats a panic hundreds of times, so each location gets only one backtrace.
+        if wants_backtrace && printed.lock().is_ok_and(|mut printed| printed.insert(location)) {
             previous(info);
         }
     }));

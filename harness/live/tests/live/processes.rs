@@ -160,6 +160,7 @@ fn a_node_that_panics_has_crashed_and_stays_down() {
         report.contains("exited with status 101") && report.contains("a client asked for this panic"),
         "{report}"
     );
+    assert!(report.contains("panicked at harness/live/tests/live/test_system.rs:"), "{report}");
     assert_eq!(cluster.world.running(), nodes(&[1]));
     let fault = cluster.inject(&kill(&[2]));
     assert!(!cluster.heal(fault).took_effect);
