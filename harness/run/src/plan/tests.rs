@@ -1,3 +1,4 @@
+use rashomon_core::{NodeId, Roles};
 use serde_json::json;
 
 use super::*;
