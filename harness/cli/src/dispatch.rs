@@ -43,7 +43,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
 }
 
 /// Adds the systems that come with Rashomon.
-fn with_builtin(extensions: Extensions) -> Extensions {
+pub(crate) fn with_builtin(extensions: Extensions) -> Extensions {
     extensions.systems(rashomon_systems::systems()).files(rashomon_systems::FILES)
 }
 

@@ -131,7 +131,7 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 #[test]
 fn wrong_settings_are_errors() {
     let correct = test::<Correct>;
-    for (test, expected) in [
+    for (test, expected) in vec![
         (correct().seeds(3..3), "no seed"),
         (correct().nodes(0), "0 nodes"),
         (correct().faults("kil"), "kill"),

@@ -175,7 +175,9 @@ mod tests {
 
     fn systems() -> impl Iterator<Item = rashomon_core::SystemInfo> {
         static REGISTER: std::sync::Once = std::sync::Once::new();
-        REGISTER.call_once(|| registry::extend(crate::with_builtin(crate::Extensions::default())).unwrap());
+        REGISTER.call_once(|| {
+            registry::extend(crate::dispatch::with_builtin(crate::Extensions::default())).unwrap()
+        });
         registry::systems().into_iter().map(|entry| entry.info)
     }
 
