@@ -187,7 +187,7 @@ impl Simulation {
         }
     }
 
-    /// Runs the test and returns its verdict. An error is a wrong setting, or a folder that cannot be written.
+    /// Runs the test. An error is a wrong setting, or a folder that cannot be written.
     pub fn run(&self) -> Result<TestOutcome, TestError> {
         let begun = Instant::now();
         check_names(&self.system)?;

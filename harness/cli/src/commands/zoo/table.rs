@@ -176,7 +176,7 @@ mod tests {
     fn systems() -> impl Iterator<Item = rashomon_core::SystemInfo> {
         static REGISTER: std::sync::Once = std::sync::Once::new();
         REGISTER.call_once(|| {
-            registry::extend(crate::dispatch::with_builtin(crate::Extensions::default())).unwrap()
+            registry::extend(crate::dispatch::with_builtin(crate::Extensions::default())).unwrap();
         });
         registry::systems().into_iter().map(|entry| entry.info)
     }
