@@ -37,3 +37,36 @@ fn a_removed_leader_that_stays_panics_and_the_report_has_its_log() {
     let report = std::fs::read_to_string(failure.report.unwrap()).unwrap();
     assert!(report.contains("became leader at term"));
 }
+
+#[test]
+fn a_message_before_its_write_is_found() {
+    violation(simulate::<RaftRs>().bug("send-before-persist"));
+}
+
+#[test]
+fn a_reply_to_the_wrong_client_is_found() {
+    violation(simulate::<RaftRs>().bug("reply-by-index"));
+}
+
+#[test]
+fn a_local_read_is_found() {
+    let failure = violation(simulate::<RaftRs>().bug("local-read"));
+    assert!(failure.anomaly.contains("linearizable-register"), "{failure:?}");
+}
+
+#[test]
+fn a_duplicated_proposal_is_found() {
+    let failure = violation(simulate::<RaftRsOverDatagrams>().bug("forward"));
+    assert!(failure.anomaly.contains("linearizable-register"), "{failure:?}");
+}
+
+#[test]
+fn a_forgotten_vote_is_found() {
+    let failure = violation(simulate::<RaftRsOverDatagrams>().bug("forget-vote"));
+    assert!(failure.anomaly.contains("one-leader"), "{failure:?}");
+}
+
+#[test]
+fn an_unreported_snapshot_is_found() {
+    violation(simulate::<RaftRsOverDatagrams>().bug("no-report-snapshot"));
+}
