@@ -35,6 +35,7 @@ mod system;
 
 pub mod erased;
 mod gate;
+mod links;
 mod timers;
 
 pub mod switch;
@@ -44,11 +45,13 @@ mod fault;
 
 pub mod generator;
 pub mod recovery;
+mod machine;
 mod trace;
 mod world;
 
 mod backtrace;
 mod errors;
+mod excerpt;
 mod exit;
 mod parse_error;
 mod plain;
@@ -66,6 +69,7 @@ pub use client::{Fallback, Outcome, Reason, ReasonKind};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
+pub use excerpt::excerpt;
 pub use exit::ProcessExit;
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
@@ -77,6 +81,8 @@ pub use generator::{Generator, Next};
 pub use history::{History, HistoryError};
 pub use id::{FaultId, Link, NodeId, Process, RunId};
 pub use invariant::{Invariant, Violation};
+pub use links::Links;
+pub use machine::{DataOutside, DiskKind, FabricKind};
 pub use membership::MembershipChange;
 pub use names::NodeNames;
 pub use op::{Kind, Op};

@@ -5,7 +5,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_core::{History, NodeId, NodeNames, RecordedView, Trace};
+use rashomon_core::{History, NodeId, NodeNames, RecordedView, Time, Trace};
 use serde_json::Value;
 
 use super::{
@@ -69,9 +69,19 @@ impl RunFolder {
 
     /// Moves the folder of the unshrunk run into this folder, as `original`.
     pub fn adopt(&self, original: &RunFolder) -> Result<RunFolder, StoreError> {
-        let path = self.path.join("original");
+        let path = self.original();
         fs::rename(&original.path, &path).map_err(StoreError::io(&path, "moving the original run"))?;
         Ok(RunFolder { path })
+    }
+
+    /// The folder of the unshrunk run, if this run was shrunk.
+    pub fn original(&self) -> PathBuf {
+        self.path.join("original")
+    }
+
+    /// Deletes the folder with all its files.
+    pub fn remove(self) -> Result<(), StoreError> {
+        fs::remove_dir_all(&self.path).map_err(StoreError::io(&self.path, "deleting the run"))
     }
 
     /// Points the link `latest` beside this folder to it.
@@ -186,6 +196,16 @@ impl RunFolder {
     /// `nodes/<id>/stderr.log`
     pub fn stderr_file(&self, node: NodeId) -> PathBuf {
         self.node(node).join("stderr.log")
+    }
+
+    /// Writes the [log](RunFolder::stderr_file) of a simulated node. An entry may have several lines.
+    pub fn write_node_log(&self, node: NodeId, entries: &[(Time, String)]) -> Result<(), StoreError> {
+        self.create_node(node)?;
+        let mut log = String::new();
+        for (time, entry) in entries {
+            log.extend(entry.lines().map(|line| crate::logs::stamped(*time, line)));
+        }
+        document::write_whole(&self.stderr_file(node), log.as_bytes())
     }
 
     /// Starts `history.jsonl`.

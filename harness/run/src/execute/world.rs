@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{NodeId, Trace, World, WorldError};
-use rashomon_live::maelstrom::MaelstromWorld;
-use rashomon_live::{DataOutside, JournalSummary, LiveWorld, LogFindings};
+use rashomon_core::{DataOutside, NodeId, Time, Trace, World, WorldError};
+#[cfg(feature = "live")]
+use rashomon_live::LogFindings;
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
 
@@ -20,6 +20,11 @@ pub trait RunWorld: World {
     /// Takes the events traced since the last call. Empty if the world does not trace.
     fn take_trace(&mut self) -> Trace {
         Trace::default()
+    }
+
+    /// Takes the log of each node, with the time of each line. Empty if the world writes the logs itself.
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        BTreeMap::new()
     }
 
     /// Whether its time is real, so that a busy machine slows its nodes down.
@@ -38,6 +43,7 @@ pub trait RunWorld: World {
     }
 
     /// The findings in the output of each node.
+    #[cfg(feature = "live")]
     fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
         BTreeMap::new()
     }
@@ -67,6 +73,10 @@ impl RunWorld for SimWorld {
         SimWorld::take_trace(self)
     }
 
+    fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
+        SimWorld::take_node_logs(self)
+    }
+
     fn is_real(&self) -> bool {
         false
     }
@@ -84,66 +94,4 @@ impl RunWorld for SimWorld {
             .collect();
         Ok(Finished { network: Network::new(counts.links, nodes), service_messages: None })
     }
-}
-
-impl RunWorld for LiveWorld {
-    fn unconfirmed_starts(&self) -> &[NodeId] {
-        LiveWorld::unconfirmed_starts(self)
-    }
-
-    fn disk_servers(&self) -> Vec<i32> {
-        LiveWorld::disk_servers(self)
-    }
-
-    fn check(&self) -> Result<(), WorldError> {
-        self.check_disks().and_then(|()| self.check_jobs())
-    }
-
-    fn data_outside_disk(&mut self, node: NodeId) -> Option<DataOutside> {
-        LiveWorld::data_outside_disk(self, node).unwrap_or_else(|error| {
-            Some(DataOutside::Elsewhere(format!("the files of {node} could not be listed: {error}")))
-        })
-    }
-
-    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        LiveWorld::logs(self)
-    }
-
-    fn finish(&mut self) -> Result<Finished, WorldError> {
-        self.shutdown().map(report)
-    }
-}
-
-impl RunWorld for MaelstromWorld {
-    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        MaelstromWorld::logs(self)
-    }
-
-    fn finish(&mut self) -> Result<Finished, WorldError> {
-        self.shutdown().map(report)
-    }
-}
-
-/// Converts the counters of real processes to their stored form.
-fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finished {
-    let (starts, machines) = (counts.starts, counts.machines);
-    let nodes = counts
-        .nodes
-        .into_iter()
-        .map(|(node, counters)| NodeReport {
-            bad_checksum: counters.damaged + machines.get(&node).map_or(0, |machine| machine.damaged),
-            foreign: counters.foreign + counters.misaddressed + counters.stale,
-            starts: starts.get(&node).copied().unwrap_or(0),
-            ..NodeReport::new(node)
-        })
-        .collect();
-    let unsent =
-        machines.iter().map(|(node, machine)| (*node, machine.unsent)).filter(|(_, unsent)| *unsent > 0);
-    let network = Network {
-        unjournaled: journal.left_out,
-        unsent: unsent.collect(),
-        calls: counts.calls,
-        ..Network::new(counts.links, nodes)
-    };
-    Finished { network, service_messages: counts.service_messages }
 }

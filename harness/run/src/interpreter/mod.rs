@@ -32,10 +32,12 @@ pub use engine::Interpreter;
 use engine::interface::{Clients, Watcher, until};
 pub use measure::STEADY_MARGIN;
 pub(crate) use observation::events::event_view;
-pub(crate) use record::failure::{Failure, RECOVERY_CHECK};
+pub(crate) use record::failure::Failure;
+#[cfg(feature = "live")]
+pub(crate) use record::failure::RECOVERY_CHECK;
 use record::failure::{Halt, Step};
+pub(crate) use record::reporter::Monitor;
 use record::reporter::Report;
-pub(crate) use record::starvation::Monitor;
 pub use record::state::StateRecorder;
 pub use record::{Files, Record, Sink};
 pub(crate) use shell::Shell;

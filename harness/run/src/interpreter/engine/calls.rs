@@ -1,7 +1,9 @@
 //! Turns an invocation into a request, and passes its completion to the parts that observe operations.
 
 use rashomon_core::generator::{Generator, Invocation};
-use rashomon_core::{AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, Value};
+use rashomon_core::{
+    AnyProbe, Call, Cause, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
+};
 use rashomon_results::measurement::stall;
 
 use super::Interpreter;
@@ -23,7 +25,7 @@ impl Interpreter<'_> {
         let is_pinned = self.workload.inner().is_pinned(&invocation);
         let roles = &self.faults.roles;
         let mut home = self.pool.home(thread);
-        if crate::custom::is_unchecked(self.plan) && thread < self.pool.concurrency() {
+        if self.plan.is_unchecked() && thread < self.pool.concurrency() {
             // `recovery` may have a single client, which must sample every copy of a service.
             let servers = serving(roles, &request.body);
             home = servers[(thread + sequence as usize) % servers.len()];
@@ -44,7 +46,7 @@ impl Interpreter<'_> {
         if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
             meter.sent(process, op.time, self.workload.inner().is_write(&invocation));
         }
-        if let Some((size, _)) = self.plan.value_size() {
+        if let Some(size) = self.plan.value_size() {
             size.encode(&mut request.body);
         }
         let (read_only, body) = (request.read_only, request.body);
@@ -65,7 +67,7 @@ impl Interpreter<'_> {
         }
         self.pool.begin(process, open);
         // `recovery` counts failed requests, which another attempt would hide.
-        let fallback = if crate::custom::is_unchecked(self.plan) { Fallback::Never } else { fallback };
+        let fallback = if self.plan.is_unchecked() { Fallback::Never } else { fallback };
         self.world.call(Call { process, sequence, nodes, read_only, body, fallback, reserved });
         Ok(())
     }
@@ -81,7 +83,7 @@ impl Interpreter<'_> {
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.
-        let is_refused = is_mismatch && self.load.is_unrecorded && crate::custom::of(self.plan).is_some();
+        let is_refused = is_mismatch && self.load.is_unrecorded && self.plan.custom_workload().is_some();
         let is_success = matches!(outcome, Outcome::Ok(..)) || is_refused;
         let answered =
             if let Outcome::Ok(node, _) | Outcome::Mismatch(node, _) = outcome { Some(node) } else { None };
@@ -90,6 +92,12 @@ impl Interpreter<'_> {
         } else {
             None
         };
+        if let Outcome::Fail(reason) = &outcome
+            && reason.kind == ReasonKind::Rejected
+            && !self.is_by_hand
+        {
+            self.report_rejection(&open.invocation, &reason.text);
+        }
         let (op, malformed) =
             clients::completion_of(self.workload(), self.world.now(), process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
@@ -115,7 +123,7 @@ impl Interpreter<'_> {
         self.observe_completion(&completed)?;
         if let Some(meter) = &mut self.meter {
             meter.observe_node(&completed, &**self.workload.inner());
-            if is_mismatch && crate::custom::of(self.plan).is_some() {
+            if is_mismatch && self.plan.custom_workload().is_some() {
                 // A refusal may be the only correct answer for the rest of the run, so it counts as service.
                 meter.ended(process, &Op { kind: Kind::Ok, ..completed.op.clone() }, false);
             } else {
@@ -204,6 +212,17 @@ impl Interpreter<'_> {
         for failure in self.baseline.selectors.record_match(f) {
             self.fail("replies", failure);
         }
+    }
+
+    /// Reports the first request that a node did not understand. Checkers ignore failed operations, so they
+    /// would pass a system that serves only a part of the workload.
+    fn report_rejection(&mut self, invocation: &Invocation, error: &str) {
+        if self.reporter.record.problems.iter().any(|problem| problem.cause == Cause::Rejected) {
+            return;
+        }
+        let request = Value::Object(self.workload.inner().request(invocation).body).to_string();
+        let text = format!("rejected: the workload's request {request:.200} was not understood by {error}");
+        self.reporter.problem(Cause::Rejected, &text);
     }
 
     fn report_reply(&mut self, is_damaged: bool, open: &Open, op: &Op, reason: &str) -> Fallible {
