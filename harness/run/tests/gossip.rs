@@ -2,13 +2,17 @@
 //! correct, so no run may call it invalid.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{
     BootError, Context, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_run::testing::{Simulation, simulate};
+use rashomon_run::in_memory;
+use rashomon_run::plan::{Faults, Plan, parse};
+use rashomon_run::registry::{Extensions, extend};
+use rashomon_run::verdict::check::Limits;
 use serde_json::json;
 
 /// What was added, by the node that accepted it and its number there. So an amount that arrives twice counts
@@ -99,16 +103,27 @@ impl<const SETTLES: bool> System for Gossip<SETTLES> {
     }
 }
 
-fn test<const SETTLES: bool>(workload: &str) -> Simulation {
-    let test = simulate::<Gossip<SETTLES>>().workload(workload).scenario("none").seeds(0..10);
-    test.time_limit(Duration::from_secs(2)).rate(100)
+/// The verdicts on some seeds.
+fn verdicts(system: &str, workload: &str, faults: &str) -> Vec<Validity> {
+    let verdict = |seed| {
+        let plan = format!(
+            r#"{{"version":1,"system":"{system}","workload":"{workload}","time-limit":"2s","rate":100,"seed":{seed},
+                "nemesis":{{"kinds":[{faults}]}}}}"#
+        );
+        let file = parse("test", &plan).unwrap();
+        let plan = Plan::assemble(file, None, None, Faults::default(), 0).unwrap();
+        in_memory(&plan, Limits::default(), &AtomicBool::new(false)).unwrap().valid
+    };
+    (0..10).map(verdict).collect()
 }
 
 #[test]
 fn final_reads_wait_until_the_system_has_settled() {
+    extend(Extensions::default().system::<Gossip<true>>().system::<Gossip<false>>()).unwrap();
     for workload in Gossip::<true>::info().workloads {
-        test::<true>(workload).faults("partition").assert_valid();
-        let hasty = test::<false>(workload).faults("none").shrink_time(Duration::ZERO).run().unwrap();
-        assert_eq!(hasty.validity, Validity::Invalid, "{workload} without a settle time: {hasty}");
+        let settled = verdicts("gossip", workload, r#""partition""#);
+        assert_eq!(settled, [Validity::Valid; 10], "{workload}");
+        let hasty = verdicts("hasty-gossip", workload, "");
+        assert!(hasty.contains(&Validity::Invalid), "{workload} without a settle time: {hasty:?}");
     }
 }
