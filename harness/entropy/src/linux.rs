@@ -93,6 +93,7 @@ unsafe extern "C" fn syscall(
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "the tests check what other threads get")]
 mod tests {
     use std::hash::{BuildHasher, RandomState};
 
