@@ -41,7 +41,8 @@ impl CurrentTest {
     pub(super) fn settings(&self, seed: u64) -> Settings {
         let mut words = vec![format!("{SEED}={seed} cargo test")];
         words.extend(env::var("CARGO_PKG_NAME").map(|package| format!("-p {package}")));
-        words.extend(self.name.iter().map(|name| format!("-- --exact {name}")));
+        // Long sweeps are often marked `#[ignore]`. The command would then run nothing, and pass.
+        words.extend(self.name.iter().map(|name| format!("-- --include-ignored --exact {name}")));
         Settings {
             out: self.out.clone(),
             command: words.join(" "),

@@ -65,7 +65,7 @@ fn a_failure_has_its_anomaly_faults_report_and_command() {
 
     let panic = std::panic::catch_unwind(|| outcome.assert_valid()).unwrap_err();
     let seed = format!("RASHOMON_SEED={} cargo test", outcome.failures[0].seeds[0]);
-    let name = "--exact simulation::a_failure_has_its_anomaly_faults_report_and_command";
+    let name = "--include-ignored --exact simulation::a_failure_has_its_anomaly_faults_report_and_command";
     let parts = ["stale-read", "shrunk  faults", "partition from", &seed, name];
     assert_contains(panic.downcast_ref::<String>().unwrap(), &parts);
 }
