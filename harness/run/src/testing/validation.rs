@@ -9,6 +9,11 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
     if system.name.is_empty() || system.workloads.is_empty() {
         return wrong("the system's `SystemInfo` needs a `name` and `workloads`".to_owned());
     }
+    // Only a failure gets a folder with this name. An error at that point would hide the failure.
+    let name = &system.name;
+    if name.starts_with('.') || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+        return wrong(format!("`{name}` cannot name a system: use letters, digits, `-` and `_`"));
+    }
     let mut workloads: Vec<&str> = rashomon_workloads::all().iter().map(|info| info.name).collect();
     for name in system.own_workloads.iter().map(|info| info.name) {
         if workloads.contains(&name) {

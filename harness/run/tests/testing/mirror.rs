@@ -16,6 +16,7 @@ pub(crate) enum Replies {
 }
 
 pub(crate) trait Behaviour: Send + Sync + 'static {
+    const NAME: &str = "mirror";
     const WORKLOADS: &[&str] = &["echo"];
 
     /// Called once per run.
@@ -62,7 +63,7 @@ impl<B: Behaviour> System for Mirror<B> {
     type Protocol = Replies;
 
     fn info() -> SystemInfo {
-        SystemInfo { name: "mirror", nodes: 1, workloads: B::WORKLOADS, ..SystemInfo::DEFAULT }
+        SystemInfo { name: B::NAME, nodes: 1, workloads: B::WORKLOADS, ..SystemInfo::DEFAULT }
     }
 
     fn boot(_: &Setup, _: Vec<()>) -> Result<Box<dyn Node<Replies>>, BootError> {

@@ -130,6 +130,10 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 
 #[test]
 fn wrong_settings_are_errors() {
+    struct Misnamed;
+    impl Behaviour for Misnamed {
+        const NAME: &str = "My Raft";
+    }
     let correct = test::<Correct>;
     for (test, expected) in vec![
         (correct().seeds(3..3), "no seed"),
@@ -141,6 +145,7 @@ fn wrong_settings_are_errors() {
         (correct().with_workload(MINE), "never run"),
         (correct().with_checker(ACCEPTS), "never run"),
         (correct().with_checker(ExternalChecker { name: "echo", ..ACCEPTS }), "two checkers"),
+        (test::<Misnamed>(), "cannot name a system"),
         (test::<Custom>(), "with_workload"),
         (test::<Custom>().with_workload(MINE), "with_checker"),
     ] {
