@@ -19,6 +19,8 @@ enum Fault {
     Refuses,
     LosesReplies,
     Resets,
+    OmitsType,
+    RepliesWithNull,
     /// Only the final reads can show this.
     LosesDataWhenHealed,
     StaysReadOnly,
@@ -63,6 +65,12 @@ impl Service for Registers {
         }
         if self.has(Fault::Resets) {
             return Err(std::io::Error::other("reset").into());
+        }
+        if self.has(Fault::OmitsType) {
+            return Ok(json!({"value": reply["value"]}));
+        }
+        if self.has(Fault::RepliesWithNull) {
+            return Ok(Value::Null);
         }
         Ok(reply)
     }
@@ -123,6 +131,15 @@ fn the_service_must_keep_its_data_and_recover() {
         let outcome = run(fault).unwrap();
         assert_reported(&outcome, Validity::Invalid);
         assert_contains(&outcome.failures[0].anomaly, &[expected]);
+    }
+}
+
+#[test]
+fn a_malformed_reply_is_no_pass() {
+    for fault in [Fault::OmitsType, Fault::RepliesWithNull] {
+        let outcome = run(fault).unwrap();
+        assert_reported(&outcome, Validity::Invalid);
+        assert_contains(&outcome.failures[0].anomaly, &["malformed-reply"]);
     }
 }
 

@@ -136,9 +136,9 @@ fn attempt_of(reply: Option<Result<Value, RequestError>>) -> Attempt {
         Some(Ok(Value::Object(body))) => match parse_reply(body) {
             Ok(Ok(body)) => Attempt::Reply(body),
             Ok(Err(error)) => Attempt::Error(error),
-            Err(error) => Attempt::Indeterminate(error.to_string()),
+            Err(error) => Attempt::Malformed(error.to_string()),
         },
-        Some(Ok(_)) => Attempt::Indeterminate("a reply that is not a JSON object".to_owned()),
+        Some(Ok(_)) => Attempt::Malformed("the reply is not a JSON object".to_owned()),
         Some(Err(RequestError::NotSent)) => Attempt::Refused,
         Some(Err(RequestError::Indeterminate(reason))) => Attempt::Indeterminate(reason),
         None => Attempt::Indeterminate("timeout".to_owned()),
