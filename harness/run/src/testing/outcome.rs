@@ -24,6 +24,10 @@ pub enum TestError {
     /// The system did not start, or the results could not be written.
     #[error(transparent)]
     Run(#[from] RunError),
+    /// Code outside the inputs of a node has panicked, such as a workload or the destructor of a node. The
+    /// text is the command that repeats the seed.
+    #[error("a simulation has panicked, with the message above. To repeat it: {0}")]
+    Panic(String),
 }
 
 impl From<PlanError> for TestError {

@@ -1,6 +1,7 @@
 //! A sweep of simulated seeds as a test.
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -187,7 +188,7 @@ impl Simulation {
         }
     }
 
-    /// Runs the test and returns its verdict. An error is a wrong setting, or a folder that cannot be written.
+    /// Runs the test and returns its verdict, or the reason why it has none.
     pub fn run(&self) -> Result<TestOutcome, TestError> {
         let begun = Instant::now();
         check_names(&self.system)?;
@@ -235,18 +236,23 @@ impl Simulation {
         let first = *seeds.start();
         let results = Mutex::new(Ok(SeedResults::default()));
         side_by_side(seeds, self.jobs, &AtomicBool::new(false), |seed| {
-            let run =
-                self.plan_of(seed).map(|plan| SeedRun::new(plan, self.test.settings(seed), seed == first));
+            let run = self.run_seed(seed, seed == first);
             let goes_on = run.as_ref().is_ok_and(|run| self.keeps_going || !run.has_failed());
             let mut results = results.lock().expect("adding a result does not panic");
             match (&mut *results, run) {
                 (Ok(results), Ok(run)) => results.add(run),
-                (Ok(_), Err(error)) => *results = Err(TestError::Usage(format!("seed {seed}: {error}"))),
+                (Ok(_), Err(error)) => *results = Err(error),
                 (Err(_), _) => {}
             }
             if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         results.into_inner().expect("adding a result does not panic")
+    }
+
+    fn run_seed(&self, seed: u64, is_first: bool) -> Result<SeedRun, TestError> {
+        let plan = self.plan_of(seed).map_err(|error| TestError::Usage(format!("seed {seed}: {error}")))?;
+        let run = AssertUnwindSafe(|| SeedRun::new(plan, self.test.settings(seed), is_first));
+        catch_unwind(run).map_err(|_| TestError::Panic(self.test.settings(seed).command))
     }
 
     fn shrink(&self, plan: &Plan, settings: &Settings, original: FinishedRun) -> Result<Kept, RunError> {

@@ -13,6 +13,13 @@ pub(crate) enum Replies {
     Correctly,
     AfterSync,
     Wrongly,
+    AndPanicsInDrop,
+}
+
+impl Drop for Replies {
+    fn drop(&mut self) {
+        assert!(!matches!(self, Replies::AndPanicsInDrop), "it was dropped");
+    }
 }
 
 pub(crate) trait Behaviour: Send + Sync + 'static {
@@ -51,7 +58,7 @@ impl Node<Replies> for Replies {
 
     fn on_request(&mut self, ticket: Ticket, mut request: Body, cx: &mut Context<'_, Replies>) {
         match self {
-            Replies::Correctly => {}
+            Replies::Correctly | Replies::AndPanicsInDrop => {}
             Replies::AfterSync => cx.persist(()),
             Replies::Wrongly => request["echo"] = "wrong".into(),
         }

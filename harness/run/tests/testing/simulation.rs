@@ -129,6 +129,18 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 }
 
 #[test]
+fn a_panic_in_a_destructor_names_its_seed() {
+    struct Fragile;
+    impl Behaviour for Fragile {
+        fn replies() -> Replies {
+            Replies::AndPanicsInDrop
+        }
+    }
+    let test = test::<Fragile>().nodes(1).seeds(7..9);
+    assert_contains(&test.run().unwrap_err().to_string(), &["panicked", "RASHOMON_SEED=7 "]);
+}
+
+#[test]
 fn wrong_settings_are_errors() {
     struct Misnamed;
     impl Behaviour for Misnamed {
