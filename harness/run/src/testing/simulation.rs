@@ -271,7 +271,11 @@ impl Simulation {
         let Some(case) = unknown.min_by_key(|case| case.vacuous) else { return Ok(()) };
         let seed = case.info.seed.expect("each case is a seed");
         let never = AtomicBool::new(false);
-        let run = simulated(&self.plan_of(seed)?, &self.test.settings(seed), &mut NoObserver, &never)?;
+        let run = match simulated(&self.plan_of(seed)?, &self.test.settings(seed), &mut NoObserver, &never) {
+            // Such a run has no report. Its case has the same reason, and also the seed.
+            Err(RunError::Start { .. }) => return Ok(()),
+            result => result?,
+        };
         case.info.run.clone_from(&run.verdict.info.run);
         sweep.kept.push(Kept::unshrunk(run, NotShrunk::Disabled));
         Ok(())

@@ -141,6 +141,19 @@ fn a_panic_in_a_destructor_names_its_seed() {
 }
 
 #[test]
+fn a_system_that_does_not_start_names_its_seed() {
+    struct Broken;
+    impl Behaviour for Broken {
+        fn replies() -> Replies {
+            panic!("no quorum")
+        }
+    }
+    let outcome = test::<Broken>().seeds(7..9).run().unwrap();
+    assert_eq!(outcome.validity, Validity::Unknown);
+    assert_contains(&outcome.to_string(), &["did not start", "quorum", "RASHOMON_SEED=7 "]);
+}
+
+#[test]
 fn wrong_settings_are_errors() {
     struct Misnamed;
     impl Behaviour for Misnamed {
