@@ -13,9 +13,17 @@ pub(crate) enum Replies {
     Correctly,
     AfterSync,
     Wrongly,
+    AndPanicsInDrop,
+}
+
+impl Drop for Replies {
+    fn drop(&mut self) {
+        assert!(!matches!(self, Replies::AndPanicsInDrop), "it was dropped");
+    }
 }
 
 pub(crate) trait Behaviour: Send + Sync + 'static {
+    const NAME: &str = "mirror";
     const WORKLOADS: &[&str] = &["echo"];
 
     /// Called once per run.
@@ -50,7 +58,7 @@ impl Node<Replies> for Replies {
 
     fn on_request(&mut self, ticket: Ticket, mut request: Body, cx: &mut Context<'_, Replies>) {
         match self {
-            Replies::Correctly => {}
+            Replies::Correctly | Replies::AndPanicsInDrop => {}
             Replies::AfterSync => cx.persist(()),
             Replies::Wrongly => request["echo"] = "wrong".into(),
         }
@@ -62,7 +70,7 @@ impl<B: Behaviour> System for Mirror<B> {
     type Protocol = Replies;
 
     fn info() -> SystemInfo {
-        SystemInfo { name: "mirror", nodes: 1, workloads: B::WORKLOADS, ..SystemInfo::DEFAULT }
+        SystemInfo { name: B::NAME, nodes: 1, workloads: B::WORKLOADS, ..SystemInfo::DEFAULT }
     }
 
     fn boot(_: &Setup, _: Vec<()>) -> Result<Box<dyn Node<Replies>>, BootError> {

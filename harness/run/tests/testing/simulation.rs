@@ -65,7 +65,7 @@ fn a_failure_has_its_anomaly_faults_report_and_command() {
 
     let panic = std::panic::catch_unwind(|| outcome.assert_valid()).unwrap_err();
     let seed = format!("RASHOMON_SEED={} cargo test", outcome.failures[0].seeds[0]);
-    let name = "--exact simulation::a_failure_has_its_anomaly_faults_report_and_command";
+    let name = "--include-ignored --exact simulation::a_failure_has_its_anomaly_faults_report_and_command";
     let parts = ["stale-read", "shrunk  faults", "partition from", &seed, name];
     assert_contains(panic.downcast_ref::<String>().unwrap(), &parts);
 }
@@ -129,7 +129,36 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 }
 
 #[test]
+fn a_panic_in_a_destructor_names_its_seed() {
+    struct Fragile;
+    impl Behaviour for Fragile {
+        fn replies() -> Replies {
+            Replies::AndPanicsInDrop
+        }
+    }
+    let test = test::<Fragile>().nodes(1).seeds(7..9);
+    assert_contains(&test.run().unwrap_err().to_string(), &["panicked", "RASHOMON_SEED=7 "]);
+}
+
+#[test]
+fn a_system_that_does_not_start_names_its_seed() {
+    struct Broken;
+    impl Behaviour for Broken {
+        fn replies() -> Replies {
+            panic!("no quorum")
+        }
+    }
+    let outcome = test::<Broken>().seeds(7..9).run().unwrap();
+    assert_eq!(outcome.validity, Validity::Unknown);
+    assert_contains(&outcome.to_string(), &["did not start", "quorum", "RASHOMON_SEED=7 "]);
+}
+
+#[test]
 fn wrong_settings_are_errors() {
+    struct Misnamed;
+    impl Behaviour for Misnamed {
+        const NAME: &str = "My Raft";
+    }
     let correct = test::<Correct>;
     for (test, expected) in vec![
         (correct().seeds(3..3), "no seed"),
@@ -141,6 +170,7 @@ fn wrong_settings_are_errors() {
         (correct().with_workload(MINE), "never run"),
         (correct().with_checker(ACCEPTS), "never run"),
         (correct().with_checker(ExternalChecker { name: "echo", ..ACCEPTS }), "two checkers"),
+        (test::<Misnamed>(), "cannot name a system"),
         (test::<Custom>(), "with_workload"),
         (test::<Custom>().with_workload(MINE), "with_checker"),
     ] {
