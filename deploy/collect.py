@@ -17,7 +17,7 @@ ALLOWED = {
     "run": (
         r"""(plan|verdict|network|state|system|trace|shrunk)\.json (history|schedule|recovery)\.jsonl messages\.jsonl\.gz
         report\.html junit\.xml (harness|setup|load|verify)\.log (script|input|counts)\.txt continued""",
-        {"nodes": "nodes", "original": "run", "experiment|shrunk": "runs"},
+        {"nodes": "nodes", "original": "run", "control-run|shrunk": "runs"},
     ),
     "nodes": (r"names\.json", {r"n\d+|clients": "node"}),
     "node": (r"(stderr|stdout|client|commands)\.log sdk\.jsonl config\.json", {"crashes": "crashes"}),

@@ -19,7 +19,7 @@ pub use model::points::{PointCoverage, Tries};
 pub use model::suite::{Case, SearchSpace, Shard, Suite};
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{
-    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, Totals, UsedExcuse,
+    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, ToleratedFailure, Totals,
     UsedImage,
 };
 pub use model::{assertions, comparison, logs, measurement, services, trials, untested, verdict};

@@ -132,7 +132,7 @@ fn plan(system: &Value, speed: Speed, nemesis: &str, arguments: &Arguments) -> V
     });
     let kinds = [&OUTAGES[..], &["slow-disk"]].concat();
     plan["nemesis"] = match nemesis {
-        "search" => json!({"kinds": kinds, "closed-loop": true, "search": true}),
+        "search" => json!({"kinds": kinds, "adaptive": true, "search": true}),
         interval => json!({"kinds": kinds, "interval": interval}),
     };
     if speed == Speed::Slow {

@@ -72,8 +72,8 @@ pub use errors::{ErrorCount, ErrorTally};
 pub use excerpt::excerpt;
 pub use exit::ProcessExit;
 pub use fault::{
-    Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Excuse, ExcuseSpec, Family, Fault,
-    FaultKind, FaultName, FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target,
+    Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
+    FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, Tolerance, ToleranceSpec,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;

@@ -73,8 +73,8 @@ impl<'a> PlanView<'a> {
         }
         let every = nemesis.get("interval").and_then(Value::as_str);
         let every = every.map(|every| format!(", one every {every} on average"));
-        let every = every.as_deref().unwrap_or(if nemesis["closed-loop"] == true {
-            ", in a closed loop"
+        let every = every.as_deref().unwrap_or(if nemesis["adaptive"] == true {
+            ", with the adaptive nemesis"
         } else {
             ""
         });

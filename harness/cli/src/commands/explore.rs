@@ -78,7 +78,7 @@ struct Results {
     highlights: Highlights,
     /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
-    /// `None` without a closed loop, which counts them.
+    /// `None` without the adaptive nemesis, which counts them.
     failovers: Option<u64>,
     restarts: u64,
     /// The kinds of fault that have taken effect.

@@ -23,7 +23,7 @@ pub(crate) fn list_roles(plan: &Plan) {
 
 /// An observer that writes to standard error.
 pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
-    let has_trials = plan.system.kind.is_program() && plan.nemesis.closed_loop().is_some();
+    let has_trials = plan.system.kind.is_program() && plan.nemesis.adaptive().is_some();
     let status = Status { limit: plan.time_limit, has_trials, ..Status::default() };
     let bugs =
         if plan.bugs.is_empty() { String::new() } else { format!(", with bug {}", plan.bugs.join(", ")) };
@@ -46,7 +46,7 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
         plan.seed
     );
     list_roles(plan);
-    if plan.nemesis.closed_loop().is_some_and(|random| random.at_least.is_some() && random.only.is_empty()) {
+    if plan.nemesis.adaptive().is_some_and(|random| random.at_least.is_some() && random.only.is_empty()) {
         errln!("runs until each service has had its trials, for at most {} s", plan.time_limit.as_secs());
     }
     if !shows_bars() {

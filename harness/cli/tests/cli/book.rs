@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::{Excuse, ExcuseSpec, FaultKind, SystemInfo};
+use rashomon_core::{FaultKind, SystemInfo, Tolerance, ToleranceSpec};
 use regex_lite::{Captures, Regex};
 
 pub(crate) fn root() -> PathBuf {
@@ -119,22 +119,27 @@ fn the_tables_list_each_system() {
 }
 
 #[test]
-fn the_reference_lists_every_excuse() {
-    let mut faults = BTreeMap::from([(Excuse::RestartPolicy, Vec::new()), (Excuse::Starvation, Vec::new())]);
-    faults.insert(Excuse::FailedHeal, vec!["those of the system file".to_owned()]);
+fn the_reference_lists_every_tolerance() {
+    let mut faults =
+        BTreeMap::from([(Tolerance::RestartPolicy, Vec::new()), (Tolerance::Starvation, Vec::new())]);
+    faults.insert(Tolerance::FailedHeal, vec!["those of the system file".to_owned()]);
     for kind in FaultKind::builtin() {
-        for excuse in kind.spec().excuses {
-            faults.entry(*excuse).or_default().push(format!("`{kind}`"));
+        for tolerance in kind.spec().tolerances {
+            faults.entry(*tolerance).or_default().push(format!("`{kind}`"));
         }
     }
     let mut table =
-        "\n\n| excuse | faults | what it covers | when | result |\n|---|---|---|---|---|\n".to_owned();
-    for (excuse, faults) in faults {
-        let ExcuseSpec { allows, covers, span, .. } = excuse.spec();
+        "\n\n| tolerance | faults | what it covers | when | result |\n|---|---|---|---|---|\n".to_owned();
+    for (tolerance, faults) in faults {
+        let ToleranceSpec { allows, covers, span, .. } = tolerance.spec();
         let result = if allows { "allowed" } else { "inconclusive" };
-        writeln!(table, "| `{excuse}` | {} | {covers} | {span} | {result} |", faults.join(", ")).unwrap();
+        writeln!(table, "| `{tolerance}` | {} | {covers} | {span} | {result} |", faults.join(", ")).unwrap();
     }
-    assert_part_current("docs/reference/verdicts.md", ["<!-- excuses -->", "\n<!-- /excuses -->"], &table);
+    assert_part_current(
+        "docs/reference/verdicts.md",
+        ["<!-- tolerances -->", "\n<!-- /tolerances -->"],
+        &table,
+    );
 }
 
 /// The keys of these tables, as Markdown. With several tables, each key says which of them have it.

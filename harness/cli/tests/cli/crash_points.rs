@@ -56,7 +56,7 @@ fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
 
 #[test]
 fn a_search_counts_its_points_and_reports_no_correct_store() {
-    let folder = folder("", &json!({"kinds": ["kill"], "closed-loop": true, "crash-points": true}));
+    let folder = folder("", &json!({"kinds": ["kill"], "adaptive": true, "crash-points": true}));
     let Some(Outcome { ended, verdicts }) = test(&folder, "--time-limit 6s -v") else { return };
     ended.exits(0).prints("crash points seen");
     let coverage = &verdicts[0]["points"];

@@ -55,7 +55,7 @@ fn other_panics_are_no_segmentation_faults() {
     for (log, status) in [("go-panic", 2), ("go-recovered", 1)] {
         let verdict = verdict(log, status, "always");
         assert_eq!(verdict["status"], "valid", "{log}");
-        assert_eq!(verdict["excuses"][0]["excuse"], "restart-policy", "{log}");
+        assert_eq!(verdict["tolerated_failures"][0]["tolerance"], "restart-policy", "{log}");
     }
 }
 

@@ -115,7 +115,7 @@ fn a_system_need_not_recover_from_a_fault_whose_heal_has_failed() {
     let outcome =
         store::run(&mut command(&folder, "test store.toml --nemesis drain --fabric loopback --seed 1"));
     outcome.ended.exits(2);
-    assert_eq!(outcome.verdicts[0]["excuses"][0]["excuse"], "failed-heal");
+    assert_eq!(outcome.verdicts[0]["tolerated_failures"][0]["tolerance"], "failed-heal");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::support::store::{self, Outcome};
 use crate::support::{command, run};
 
 const TRIALS: &str =
-    r#"{"version": 1, "seed": 1, "nemesis": {"kinds": ["kill"], "closed-loop": true, "at-least": "1s"}}"#;
+    r#"{"version": 1, "seed": 1, "nemesis": {"kinds": ["kill"], "adaptive": true, "at-least": "1s"}}"#;
 const KILL: &str = r#"{"version": 1, "seed": 1, "time-limit": "1s",
     "nemesis": {"script": [{"at": "100ms", "do": {"fault": "kill"}, "for": "100ms"}]}}"#;
 const NO_CLIENT: &str = "client = false\nworkloads = false\nworkload = false\n";
@@ -53,7 +53,7 @@ fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
     fs::write(&failures, "FAILED e2e.py::read - lost\n").unwrap();
     let Some(Outcome { ended, verdicts }) = test(&folder) else { return };
     ended.exits(1).prints("after `kill n1`").prints("FAILED e2e.py::read - lost");
-    assert_eq!(verdicts[0]["ended"], "violation", "a checkpoint shows it");
+    assert_eq!(verdicts[0]["ended"], "violation", "a recovery check shows it");
     fs::write(&plan, KILL).unwrap();
     let entry = verdicts[0]["findings"][0]["entry"].as_str().unwrap();
     fs::write(&file, fs::read_to_string(&file).unwrap() + entry).unwrap();

@@ -23,7 +23,7 @@ pub(crate) struct Cell {
     pub(crate) row: &'static Row,
     pub(crate) column: Column,
     pub(crate) workload: &'static str,
-    /// `test` runs a script, and `explore` a closed loop.
+    /// `test` runs a script, and `explore` the adaptive nemesis.
     pub(crate) command: &'static str,
     /// Whether there are three nodes even if the faults need only one.
     pub(crate) prefers_cluster: bool,
@@ -128,17 +128,17 @@ impl Cell {
             return plan;
         }
         let kinds: Vec<FaultKind> = self.faults().collect();
-        let is_closed_loop = self.command == "explore" && !kinds.is_empty();
+        let is_adaptive = self.command == "explore" && !kinds.is_empty();
         let seconds = match self.row.law {
             Law::Flawed { trigger: None, .. } => 7,
             // The violation ends the run earlier.
-            Law::Flawed { .. } if is_closed_loop => 20,
-            Law::Correct if is_closed_loop => 6,
+            Law::Flawed { .. } if is_adaptive => 20,
+            Law::Correct if is_adaptive => 6,
             _ => 2 * kinds.len().max(1) + 1,
         };
         plan["time-limit"] = json!(format!("{seconds}s"));
-        if is_closed_loop {
-            plan["nemesis"] = json!({"kinds": kinds, "closed-loop": true, "late": "200ms"});
+        if is_adaptive {
+            plan["nemesis"] = json!({"kinds": kinds, "adaptive": true, "late": "200ms"});
         } else {
             let step = |(index, kind)| {
                 let at = format!("{}s", 2 * index + 1);

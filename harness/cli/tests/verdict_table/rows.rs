@@ -25,7 +25,7 @@ pub(crate) enum Law {
     Flawed { trigger: Option<FaultKind>, reasons: &'static [&'static str] },
 }
 
-/// A closed loop notices an outage before the checks at the end of the run do.
+/// The adaptive nemesis notices an outage before the checks at the end of the run do.
 const UNREADABLE: &[&str] = &["liveness/unreadable", "liveness/slow-recovery"];
 const UNWRITABLE: &[&str] = &["liveness/unwritable", "liveness/slow-recovery"];
 const NOT_READY: &[&str] = &["liveness/not-ready", "liveness/slow-recovery"];

@@ -7,7 +7,7 @@
 
 mod cluster;
 mod disruption;
-mod excuse;
+mod tolerance;
 mod impact;
 mod spec;
 mod kind;
@@ -20,10 +20,10 @@ use serde::{Deserialize, Serialize};
 use crate::{Link, NodeId, Skew};
 pub use cluster::Cluster;
 pub use disruption::Disruption;
-pub use excuse::{Excuse, ExcuseSpec};
 pub use impact::{Counter, Counts, Impact};
 pub use kind::{FaultKind, FaultName};
 pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
+pub use tolerance::{Tolerance, ToleranceSpec};
 
 /// Which nodes a fault targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

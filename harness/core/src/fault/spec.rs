@@ -2,7 +2,7 @@
 //!
 //! Plans, nemeses, worlds, verdicts and reports read a [`FaultSpec`] instead of listing kinds themselves.
 
-use super::{Counter, Excuse, FaultKind};
+use super::{Counter, FaultKind, Tolerance};
 
 /// The properties of a kind of fault.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub struct FaultSpec {
     /// Why a correctly injected fault can have no effect on a program. `None` if it must take effect.
     pub idle_reason: Option<&'static str>,
     /// The excuses that the fault can provide, in the order in which a verdict tries them.
-    pub excuses: &'static [Excuse],
+    pub tolerances: &'static [Tolerance],
 }
 
 /// The part of a machine that a fault acts on.
@@ -133,7 +133,7 @@ const MESSAGES: FaultSpec = FaultSpec {
     evidence: &[Counter::Messages],
     // A fault that changes only some messages may have missed them all by chance.
     idle_reason: None,
-    excuses: &[],
+    tolerances: &[],
 };
 const EVERY_MESSAGE: FaultSpec = FaultSpec { idle_reason: Some("no message used its links"), ..MESSAGES };
 const KILL: FaultSpec = FaultSpec {
@@ -160,7 +160,7 @@ const STOP: FaultSpec = FaultSpec {
     group: Some(SearchGroup::Maintenance),
     evidence: &[Counter::Stops],
     idle_reason: None,
-    excuses: &[Excuse::AskedToStop],
+    tolerances: &[Tolerance::AskedToStop],
     ..KILL
 };
 const DAMAGE: FaultSpec = FaultSpec {
@@ -169,7 +169,7 @@ const DAMAGE: FaultSpec = FaultSpec {
     destroys: DataLoss::PartOfFile,
     group: None,
     evidence: &[Counter::DamagedFiles],
-    excuses: &[Excuse::RefusedDamagedFile, Excuse::DamagedFile],
+    tolerances: &[Tolerance::RefusedDamagedFile, Tolerance::DamagedFile],
     ..STOP
 };
 const CONNECTION: FaultSpec = FaultSpec {
@@ -261,7 +261,7 @@ impl FaultKind {
                 needs: Need::Space,
                 evidence: &[Counter::FullDisks],
                 idle_reason: Some("its nodes needed no more space"),
-                excuses: &[Excuse::FullDisk],
+                tolerances: &[Tolerance::FullDisk],
                 ..SYNCS
             },
             FaultKind::Clock => FaultSpec {
@@ -273,7 +273,7 @@ impl FaultKind {
                 group: Some(SearchGroup::Clock),
                 evidence: &[Counter::Clocks],
                 idle_reason: Some("its nodes were not seen to read the wall clock"),
-                excuses: &[Excuse::ClockSetBack],
+                tolerances: &[Tolerance::ClockSetBack],
                 ..KILL
             },
             FaultKind::Membership => FaultSpec {
@@ -283,7 +283,7 @@ impl FaultKind {
                 min_nodes: 3,
                 is_operational: false,
                 evidence: &[Counter::Changes],
-                excuses: &[Excuse::LeftCluster],
+                tolerances: &[Tolerance::LeftCluster],
                 ..STOP
             },
             FaultKind::SlowNode => FaultSpec {
@@ -337,7 +337,7 @@ impl FaultKind {
                 destroys: DataLoss::Unsynced,
                 is_operational: true,
                 evidence: &[Counter::FailedSyncs],
-                excuses: &[Excuse::FailedSync],
+                tolerances: &[Tolerance::FailedSync],
                 ..SYNCS
             },
             FaultKind::KillChild => FaultSpec {
@@ -347,7 +347,7 @@ impl FaultKind {
                 group: Some(SearchGroup::Child),
                 evidence: &[Counter::Children],
                 idle_reason: Some("its nodes had no process left"),
-                excuses: &[Excuse::ChildKilled],
+                tolerances: &[Tolerance::ChildKilled],
                 ..STOP
             },
             FaultKind::Reset => FaultSpec {
@@ -371,7 +371,7 @@ impl FaultKind {
                 downtime: Downtime::Unreachable,
                 group: None,
                 evidence: &[Counter::Commands],
-                excuses: &[Excuse::FailedHeal],
+                tolerances: &[Tolerance::FailedHeal],
                 ..STOP
             },
         }

@@ -124,7 +124,7 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     random.learned.add(&last.learned);
     random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
     let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
-    if let Pacing::ClosedLoop(options) = &mut random.pacing {
+    if let Pacing::Adaptive(options) = &mut random.pacing {
         options.at_least = options.at_least.map(|time| time.saturating_sub(tested));
     }
     let seed = Seed(plan.seed.split("continuation").0 % 1_000_000);

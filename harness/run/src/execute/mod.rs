@@ -7,7 +7,7 @@ mod clusters;
 #[cfg(feature = "live")]
 mod evidence;
 #[cfg(feature = "live")]
-mod experiment;
+mod control_run;
 #[cfg(feature = "live")]
 mod follow;
 #[cfg(feature = "live")]
@@ -87,7 +87,7 @@ pub struct FinishedRun {
     pub history: History,
     /// The error that stopped the harness before the end of the run, if any.
     pub failure: Option<InterpreterError>,
-    /// The observations of a closed loop, for the next runs of a search.
+    /// The observations of the adaptive nemesis, for the next runs of a search.
     pub learned: Learned,
 }
 

@@ -24,9 +24,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     }
     let advice = match &plan.nemesis {
         _ if plan.kinds().is_empty() => "Try a lower --rate, or a longer timeout of the clients".to_owned(),
-        Nemesis::Random(random) if random.closed_loop().is_some() => {
-            "Give it a longer --time-limit".to_owned()
-        }
+        Nemesis::Random(random) if random.adaptive().is_some() => "Give it a longer --time-limit".to_owned(),
         Nemesis::Random(random) => {
             let seconds = (4 * random.interval().unwrap_or_default()).as_secs().max(2);
             let limit = (10 * seconds).max(tested.as_secs());

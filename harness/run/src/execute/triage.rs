@@ -7,7 +7,7 @@ use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_system_file::KnownEntry;
 
 use super::evidence::RunEvidence;
-use super::{Performed, RunError, Settings, experiment};
+use super::{Performed, RunError, Settings, control_run};
 use crate::nemesis::Avoidance;
 use crate::progress::Observer;
 use crate::verdict::{Guarantees, Triage, decide};
@@ -38,7 +38,7 @@ impl Checked<'_> {
             entries,
             faults: &record.faults,
             silent: &record.silent,
-            checkpoints: &record.checkpoints,
+            recovery_checks: &record.recovery_checks,
             history: self.history,
             names: &plan.system.names(),
             roles,
@@ -47,15 +47,15 @@ impl Checked<'_> {
             is_complete: record.is_complete,
             evidence: &RunEvidence::new(folder.path(), plan, rules.as_ref(), logs, again),
         };
-        let conclude = |experiment: Option<&RunVerdict>| {
-            let verdict = decide(self.verdicts.clone(), record.clone(), self.guarantees, experiment);
-            if plan.system.kind.is_program() { triage.apply(verdict, experiment) } else { verdict }
+        let conclude = |control_run: Option<&RunVerdict>| {
+            let verdict = decide(self.verdicts.clone(), record.clone(), self.guarantees, control_run);
+            if plan.system.kind.is_program() { triage.apply(verdict, control_run) } else { verdict }
         };
         let mut verdict = conclude(None);
         if *repeats > 0
-            && let Some(control) = experiment::plan(plan, &verdict, &record.trials, folder)?
+            && let Some(control) = control_run::plan(plan, &verdict, &record.trials, folder)?
         {
-            match experiment::run(&control, *repeats, &verdict, folder, settings, observer, interrupted) {
+            match control_run::run(&control, *repeats, &verdict, folder, settings, observer, interrupted) {
                 Ok(second) => verdict = conclude(Some(&second)),
                 Err(note) => verdict.notes.push(note),
             }

@@ -86,7 +86,7 @@ impl Choices {
             changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
             late: plan.late,
             // The leases of our own systems last seconds. Those of an unknown program may last many minutes.
-            doublings: if plan.closed_loop().is_some() { 16 } else { 8 },
+            doublings: if plan.adaptive().is_some() { 16 } else { 8 },
             last: Vec::new(),
         };
         if plan.max_down == MaxDown::All {

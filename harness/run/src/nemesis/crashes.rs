@@ -1,4 +1,4 @@
-//! The search for crash points in a closed loop.
+//! The search for crash points with the adaptive nemesis.
 //!
 //! A crash waits for several points that its kind has tried least, and takes the first that comes. So common
 //! points cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but
@@ -78,7 +78,7 @@ pub(crate) struct CrashSearch {
 impl CrashSearch {
     pub(super) fn new(plan: &Random) -> CrashSearch {
         let mut kinds = vec![FaultKind::Kill, FaultKind::PowerOff, FaultKind::PowerOff];
-        let is_wanted = plan.closed_loop().is_some_and(|options| options.crash_points);
+        let is_wanted = plan.adaptive().is_some_and(|options| options.crash_points);
         kinds.retain(|kind| is_wanted && plan.kinds.contains(kind));
         CrashSearch {
             has_other_kinds: plan.kinds.iter().any(|kind| !kinds.contains(kind)),
@@ -319,7 +319,7 @@ mod tests {
     use rashomon_core::{RoleInfo, Roles, Seed};
 
     use super::*;
-    use crate::plan::LoopOptions;
+    use crate::plan::AdaptiveOptions;
 
     #[test]
     fn only_frequent_classes_are_skipped() {
@@ -341,10 +341,10 @@ mod tests {
             {"point": {"operation": "rare"}, "kills": 1},
             {"point": {"operation": "gone"}, "power-offs": 9},
             {"point": {"operation": "first", "during": "first-start"}}]}}"#;
-        let options = LoopOptions { crash_points: true, ..LoopOptions::default() };
+        let options = AdaptiveOptions { crash_points: true, ..AdaptiveOptions::default() };
         let mut search = CrashSearch::new(&Random {
             learned: serde_json::from_str(learned).unwrap(),
-            ..Random::in_closed_loop(vec![FaultKind::Kill], options)
+            ..Random::new_adaptive(vec![FaultKind::Kill], options)
         });
         let nodes = &NodeId::first(1);
         let roles = &Roles::assign(&[RoleInfo::PEER], nodes).unwrap();

@@ -103,7 +103,7 @@ pub(super) struct Executor {
 impl Executor {
     /// An executor in the first trial, which has no fault.
     pub(super) fn new(plan: &Random, timeouts: Timeouts, deadlines: Deadlines) -> Executor {
-        let steps = [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::Checkpoint].into();
+        let steps = [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::RecoveryCheck].into();
         Executor {
             timeouts,
             trial: Running { steps, deadlines, ..Running::default() },
@@ -127,8 +127,8 @@ impl Executor {
     }
 
     pub(super) fn begin(&mut self, now: Time, steps: Vec<Step>, round: Option<Round>, deadlines: Deadlines) {
-        assert!(self.is_idle(), "the last trial has not passed its checkpoint");
-        assert!(matches!(steps.last(), Some(Step::Checkpoint)), "a trial ends with a checkpoint");
+        assert!(self.is_idle(), "the last trial has not passed its recovery check");
+        assert!(matches!(steps.last(), Some(Step::RecoveryCheck)), "a trial ends with a recovery check");
         self.trial = Running { start: now, steps: steps.into(), round, deadlines, ..Running::default() };
         self.stalls.begin_trial();
         self.since = now;
@@ -139,13 +139,13 @@ impl Executor {
         self.trial.steps.is_empty()
     }
 
-    pub(super) fn is_at_checkpoint(&self) -> bool {
-        matches!(self.trial.steps.front(), Some(Step::Checkpoint))
+    pub(super) fn is_at_recovery_check(&self) -> bool {
+        matches!(self.trial.steps.front(), Some(Step::RecoveryCheck))
     }
 
-    /// Ends the trial, and returns how long its checkpoint took.
-    pub(super) fn pass_checkpoint(&mut self, now: Time) -> Duration {
-        assert!(self.is_at_checkpoint(), "no checkpoint is waiting");
+    /// Ends the trial, and returns how long its recovery check took.
+    pub(super) fn pass_recovery_check(&mut self, now: Time) -> Duration {
+        assert!(self.is_at_recovery_check(), "no recovery check is waiting");
         let took = now.since(self.since);
         self.next_step(now);
         took
@@ -292,7 +292,7 @@ impl Executor {
             }
             Step::Point(moment) => until = self.await_point(now, moment, cluster),
             Step::Recover => until = self.await_service(now, cluster),
-            Step::Checkpoint => until = Time::MAX,
+            Step::RecoveryCheck => until = Time::MAX,
         }
         if until > now {
             self.wake = until.min(now + POLL);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Avoidance;
 
-/// The observations of one or more runs with a closed loop.
+/// The observations of one or more runs with the adaptive nemesis.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Learned {

@@ -2,13 +2,13 @@
 //!
 //! A [`FaultScheduler`] does not know the world. It gets [`Observation`]s and the time, and returns
 //! [`FaultCommand`]s, which the interpreter carries out. So its decisions can be tested without a process.
-//! Behind it is one of four strategies: a timer, a script, a recording, or the closed loop.
+//! Behind it is one of four strategies: a timer, a script, a recording, or the adaptive nemesis.
 
 mod agenda;
 mod avoidance;
 mod bag;
 mod choices;
-mod closed_loop;
+mod adaptive;
 mod crashes;
 mod executor;
 mod learned;
@@ -32,9 +32,9 @@ use std::time::Duration;
 use rashomon_core::{Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
 
 use crate::plan::{MaxDown, Nemesis, Pacing};
+use adaptive::NewTrial;
+pub use adaptive::{AdaptiveNemesis, Timeouts};
 pub use avoidance::Avoidance;
-use closed_loop::NewTrial;
-pub use closed_loop::{ClosedLoop, Timeouts};
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use executor::Reached;
 pub use learned::{Learned, Reaction};
@@ -97,11 +97,13 @@ impl FaultScheduler {
     ///
     /// # Panics
     ///
-    /// If the plan has a closed loop, which needs [`Self::observing`].
+    /// If the plan has the adaptive nemesis, which needs [`Self::observing`].
     pub fn new(nemesis: &Nemesis, time_limit: Duration, rng: Rng) -> FaultScheduler {
         let strategy: Box<dyn Strategy> = match nemesis {
             Nemesis::Random(random) => {
-                let Pacing::Timed(timed) = random.pacing else { panic!("a closed loop needs the roles") };
+                let Pacing::Timed(timed) = random.pacing else {
+                    panic!("the adaptive nemesis needs the roles")
+                };
                 Box::new(RandomFaults::new(random, timed, time_limit))
             }
             Nemesis::Script(script) => Box::new(ScriptedFaults::new(script)),
@@ -110,13 +112,13 @@ impl FaultScheduler {
         FaultScheduler::with(strategy, nemesis, rng)
     }
 
-    /// Like [`Self::new`], but also supports a plan with a closed loop.
+    /// Like [`Self::new`], but also supports a plan with the adaptive nemesis.
     pub fn observing(nemesis: &Nemesis, roles: &Roles, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
-        let Some((random, options)) = nemesis.random().zip(nemesis.closed_loop()) else {
+        let Some((random, options)) = nemesis.random().zip(nemesis.adaptive()) else {
             return FaultScheduler::new(nemesis, timeouts.run, rng);
         };
-        let closed = ClosedLoop::new(random, options, roles, timeouts, &mut rng);
-        FaultScheduler::with(Box::new(closed), nemesis, rng)
+        let adaptive = AdaptiveNemesis::new(random, options, roles, timeouts, &mut rng);
+        FaultScheduler::with(Box::new(adaptive), nemesis, rng)
     }
 
     fn with(strategy: Box<dyn Strategy>, nemesis: &Nemesis, rng: Rng) -> FaultScheduler {
@@ -189,37 +191,37 @@ impl FaultScheduler {
         (self.strategy.as_mut() as &mut dyn Any).downcast_mut()
     }
 
-    /// The state of the closed loop, if the nemesis has one.
-    pub fn closed_loop(&self) -> Option<&ClosedLoop> {
+    /// The state of the adaptive nemesis, if the nemesis has one.
+    pub fn adaptive(&self) -> Option<&AdaptiveNemesis> {
         self.strategy()
     }
 
-    /// Makes the faults of a closed loop end at this time. The last run of a budget goes on until then.
+    /// Makes the faults of the adaptive nemesis end at this time. The last run of a budget goes on until then.
     pub(crate) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
         let deadline = self.elapsed(deadline);
-        if let Some(closed) = self.strategy_mut::<ClosedLoop>() {
-            closed.agenda.set_deadline(deadline, is_last_run);
+        if let Some(adaptive) = self.strategy_mut::<AdaptiveNemesis>() {
+            adaptive.agenda.set_deadline(deadline, is_last_run);
         }
     }
 
-    /// The names of the trials that a closed loop must still have.
+    /// The names of the trials that the adaptive nemesis must still have.
     pub(crate) fn remaining_trials(&self) -> Vec<String> {
-        self.closed_loop().map(|closed| closed.agenda.remaining()).unwrap_or_default()
+        self.adaptive().map(|adaptive| adaptive.agenda.remaining()).unwrap_or_default()
     }
 
-    /// The trial that a closed loop has begun since the last call.
+    /// The trial that the adaptive nemesis has begun since the last call.
     pub(crate) fn take_new_trial(&mut self) -> Option<NewTrial> {
-        self.strategy_mut::<ClosedLoop>()?.new_trial.take()
+        self.strategy_mut::<AdaptiveNemesis>()?.new_trial.take()
     }
 
-    /// Ends a closed loop early. Returns false for other faults.
+    /// Ends the adaptive nemesis early. Returns false for other faults.
     pub fn end_trials(&mut self) -> bool {
-        self.strategy_mut().is_some_and(ClosedLoop::end)
+        self.strategy_mut().is_some_and(AdaptiveNemesis::end)
     }
 
-    /// The search for crash points, if the nemesis has a closed loop.
+    /// The search for crash points, if the nemesis has the adaptive nemesis.
     pub(crate) fn crash_search(&mut self) -> Option<&mut CrashSearch> {
-        self.strategy_mut().map(ClosedLoop::crash_search)
+        self.strategy_mut().map(AdaptiveNemesis::crash_search)
     }
 
     /// Lets timed faults begin again at `now`, after all were healed. Returns false for other faults.

@@ -1,7 +1,7 @@
 //! A round: one kind of fault at many message points, the least tried first.
 //!
 //! Faults of different kinds erase each other: a kill ends a stalled connection, and repairs a hang. So a
-//! round has one kind, and ends with a checkpoint.
+//! round has one kind, and ends with a recovery check.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -48,7 +48,7 @@ pub(super) enum Step {
     /// as a start and a failover usually take.
     Serve,
     /// Waits until the system has passed its recovery check.
-    Checkpoint,
+    RecoveryCheck,
     /// Leaves the system alone for a moment.
     Rest,
     /// Restarts the nodes whose disks have failed.

@@ -33,7 +33,7 @@ pub enum Observation<'a> {
     Acknowledged(NodeId, Write<'a>),
     /// The system has served a request that was invoked at this time.
     Progress(Time),
-    /// The system has passed the recovery check at a checkpoint.
+    /// The system has passed a recovery check.
     Recovered,
     /// All runs of the search, including this one, have observed this so far.
     Search(&'a Learned),

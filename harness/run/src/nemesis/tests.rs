@@ -8,7 +8,7 @@ use rashomon_core::{
 use serde::{Deserialize, Serialize};
 
 use super::*;
-use crate::plan::{LoopOptions, Random, Script, ScriptStep, Timed};
+use crate::plan::{AdaptiveOptions, Random, Script, ScriptStep, Timed};
 
 /// How long the runs are.
 const RUN: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, Fault
     let mut commands = Vec::new();
     while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + until) {
         commands.extend(scheduler.due(now, &cluster()).into_iter().map(|order| (now, order)));
-        if scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint) {
+        if scheduler.adaptive().is_some_and(AdaptiveNemesis::is_at_recovery_check) {
             scheduler.observe(now, Observation::Recovered);
         }
     }
@@ -425,9 +425,9 @@ fn recorded_faults_target_the_same_nodes_at_the_same_times() {
 }
 
 #[test]
-fn a_closed_loop_restarts_every_node_whose_disk_has_failed_before_the_run_ends() {
+fn the_adaptive_nemesis_restarts_every_node_whose_disk_has_failed_before_the_run_ends() {
     let kinds = vec![FaultKind::FullDisk, FaultKind::FsyncError];
-    let plan = Nemesis::Random(Random::in_closed_loop(kinds, LoopOptions::default()));
+    let plan = Nemesis::Random(Random::new_adaptive(kinds, AdaptiveOptions::default()));
     for seconds in 11..40 {
         let run = Duration::from_secs(seconds);
         let timeouts = Timeouts { run, recovery: RUN, request: Duration::from_secs(1) };

@@ -14,7 +14,7 @@ use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{LoopOptions, MaxDown, Pacing, Random, Timed};
+use super::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use crate::nemesis::Learned;
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
@@ -209,9 +209,9 @@ impl Nemesis {
         }
     }
 
-    /// The options of the closed loop, if this nemesis is one.
-    pub fn closed_loop(&self) -> Option<&LoopOptions> {
-        self.random()?.closed_loop()
+    /// The options of the adaptive nemesis, if this nemesis is one.
+    pub fn adaptive(&self) -> Option<&AdaptiveOptions> {
+        self.random()?.adaptive()
     }
 }
 
@@ -267,7 +267,7 @@ struct NemesisFile {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retries: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    closed_loop: bool,
+    adaptive: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     at_least: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -297,21 +297,23 @@ impl TryFrom<NemesisFile> for Nemesis {
             delayed_messages: file.delayed_messages,
             retries: file.retries,
         };
-        let closed = LoopOptions {
+        let adaptive = AdaptiveOptions {
             at_least: file.at_least,
             search: file.search,
             crash_points: file.crash_points,
             only: file.only,
         };
-        if file.closed_loop && timed != Timed::default() {
-            return Err("a `closed-loop` times its faults itself, so it takes no `interval`, `at-once`, \
-                `triggered`, `delayed-messages` or `retries`");
+        if file.adaptive && timed != Timed::default() {
+            return Err(
+                "an `adaptive` nemesis times its faults itself, so it takes no `interval`, `at-once`, \
+                `triggered`, `delayed-messages` or `retries`",
+            );
         }
-        if !file.closed_loop && closed != LoopOptions::default() {
-            return Err("`at-least`, `search`, `crash-points` and `only` are for a `closed-loop`");
+        if !file.adaptive && adaptive != AdaptiveOptions::default() {
+            return Err("`at-least`, `search`, `crash-points` and `only` are for an `adaptive` nemesis");
         }
         let options = Random {
-            pacing: if file.closed_loop { Pacing::ClosedLoop(closed) } else { Pacing::Timed(timed) },
+            pacing: if file.adaptive { Pacing::Adaptive(adaptive) } else { Pacing::Timed(timed) },
             clients: file.clients,
             late: file.late,
             no_slow_disk: file.no_slow_disk,
@@ -345,8 +347,8 @@ impl From<Nemesis> for NemesisFile {
                     Pacing::Timed(Timed { interval, triggered, at_once, delayed_messages, retries }) => {
                         NemesisFile { interval, triggered, at_once, delayed_messages, retries, ..common }
                     }
-                    Pacing::ClosedLoop(LoopOptions { at_least, search, crash_points, only }) => {
-                        NemesisFile { closed_loop: true, at_least, search, crash_points, only, ..common }
+                    Pacing::Adaptive(AdaptiveOptions { at_least, search, crash_points, only }) => {
+                        NemesisFile { adaptive: true, at_least, search, crash_points, only, ..common }
                     }
                 }
             }

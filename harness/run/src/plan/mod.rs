@@ -61,7 +61,7 @@ pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use measure::Measure;
 pub(crate) use points::{is_first_start, is_removal, takes_crash_point};
-pub use random::{LoopOptions, MaxDown, Pacing, Random, Timed};
+pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 #[cfg(feature = "live")]
 pub use schema::{plan_schema, system_file_schema};
 pub(crate) use timetable::{SLOW_BEFORE_POWER_OFF, Timetable};
@@ -139,17 +139,17 @@ impl Faults {
         let has_options = random
             != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
-            random.pacing = Pacing::ClosedLoop(LoopOptions::default());
+            random.pacing = Pacing::Adaptive(AdaptiveOptions::default());
         }
         match &mut random.pacing {
             Pacing::Timed(timed) => timed.interval = Some(timetable.interval),
-            Pacing::ClosedLoop(_) if interval.is_some() || random.kinds.is_empty() => {
+            Pacing::Adaptive(_) if interval.is_some() || random.kinds.is_empty() => {
                 random.pacing = Pacing::Timed(Timed::every(timetable.interval));
             }
-            Pacing::ClosedLoop(options) if time_limit.is_none() => {
+            Pacing::Adaptive(options) if time_limit.is_none() => {
                 options.at_least.get_or_insert(DEFAULT_TIME_LIMIT);
             }
-            Pacing::ClosedLoop(_) => {}
+            Pacing::Adaptive(_) => {}
         }
         let late = random
             .late
@@ -158,10 +158,10 @@ impl Faults {
     }
 }
 
-/// The time limit of a plan that has none. A closed loop gets time to wait for a slow system, and usually
+/// The time limit of a plan that has none. The adaptive nemesis gets time to wait for a slow system, and usually
 /// ends much earlier.
 fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
-    nemesis.random().zip(nemesis.closed_loop()).map_or(DEFAULT_TIME_LIMIT, |(random, options)| {
+    nemesis.random().zip(nemesis.adaptive()).map_or(DEFAULT_TIME_LIMIT, |(random, options)| {
         let [timeout, settle] =
             [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
         let services = system.roles.iter().filter(|role| role.faults).count().max(1);
@@ -250,8 +250,8 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
 
 /// Fills in the unset fields of a plan with the values drawn from a seed.
 fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Faults) -> PlanFile {
-    if drawn.nemesis.as_ref().and_then(Nemesis::closed_loop).is_some() {
-        // Closed-loop values were already drawn to fit the requested plan.
+    if drawn.nemesis.as_ref().and_then(Nemesis::adaptive).is_some() {
+        // The values of the adaptive nemesis were already drawn to fit the requested plan.
         return overlay(drawn, asked);
     }
     let has_script = matches!(asked.nemesis, Some(Nemesis::Script(_) | Nemesis::Recorded(_)));
@@ -425,7 +425,7 @@ impl Plan {
         if bugs.len() < asked.bugs.len() {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
-        let is_search = base.as_ref().and_then(|base| base.nemesis.as_ref()?.closed_loop()).is_some();
+        let is_search = base.as_ref().and_then(|base| base.nemesis.as_ref()?.adaptive()).is_some();
         faults.kinds.iter_mut().filter(|_| is_search).for_each(KindList::make_pool);
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
@@ -470,7 +470,7 @@ impl Plan {
             time_limit,
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
-            both_sides: asked.both_sides.unwrap_or(nemesis.closed_loop().is_some()),
+            both_sides: asked.both_sides.unwrap_or(nemesis.adaptive().is_some()),
             keys,
             measure: asked.measure,
             seed,
@@ -534,7 +534,7 @@ impl Plan {
             time_limit: Some(self.time_limit),
             rate: Some(self.rate),
             concurrency: Some(self.concurrency),
-            both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.closed_loop().is_some()),
+            both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.adaptive().is_some()),
             black_box: self.system.kind.is_reference_as_black_box(),
             keys: self.keys,
             measure: self.measure,

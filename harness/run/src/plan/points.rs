@@ -26,7 +26,7 @@ impl Nemesis {
     pub(crate) fn has_crash_points(&self) -> bool {
         match self {
             Nemesis::Random(random) => {
-                random.closed_loop().is_some_and(|options| options.crash_points)
+                random.adaptive().is_some_and(|options| options.crash_points)
                     && random.kinds.iter().copied().any(takes_crash_point)
             }
             _ => self.named_points().iter().any(|(.., point)| point.file().is_some()),
@@ -66,9 +66,9 @@ impl Nemesis {
 }
 
 impl super::Random {
-    /// The kinds that a closed loop tries at message points, the cheapest first.
+    /// The kinds that the adaptive nemesis tries at message points, the cheapest first.
     pub(crate) fn round_kinds(&self) -> Vec<FaultKind> {
-        let Some(options) = self.closed_loop() else { return Vec::new() };
+        let Some(options) = self.adaptive() else { return Vec::new() };
         let is_selected = options.only.contains(&round_name(FaultKind::Kill));
         let has_rounds = options.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
         let all = [FaultKind::Reset, FaultKind::Stall, FaultKind::Kill, FaultKind::Blackhole];
@@ -100,7 +100,7 @@ pub(super) fn check(
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
     if let (true, Err(reason)) = (nemesis.has_crash_points(), &world.crash_points) {
-        let token = if nemesis.closed_loop().is_some() { "\"crash-points\"" } else { "\"point\"" };
+        let token = if nemesis.adaptive().is_some() { "\"crash-points\"" } else { "\"point\"" };
         return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
     }
     for (_, fault, point) in nemesis.named_points() {

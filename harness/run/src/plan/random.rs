@@ -34,7 +34,7 @@ pub enum Pacing {
     /// Faults follow a timer.
     Timed(Timed),
     /// Faults wait for the system to react and to recover.
-    ClosedLoop(LoopOptions),
+    Adaptive(AdaptiveOptions),
 }
 
 impl Default for Pacing {
@@ -69,9 +69,9 @@ impl Timed {
     }
 }
 
-/// The options of a closed loop.
+/// The options of the adaptive nemesis.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct LoopOptions {
+pub struct AdaptiveOptions {
     /// The run ends when each service has had its trials, but not before this time. By default it ends at the
     /// time limit.
     pub at_least: Option<Duration>,
@@ -100,17 +100,17 @@ impl Random {
         Random { kinds, pacing: Pacing::Timed(timed), ..Random::default() }
     }
 
-    /// Faults of these kinds in a closed loop.
-    pub fn in_closed_loop(kinds: Vec<FaultKind>, options: LoopOptions) -> Random {
-        Random { kinds, pacing: Pacing::ClosedLoop(options), ..Random::default() }
+    /// Faults of these kinds with the adaptive nemesis.
+    pub fn new_adaptive(kinds: Vec<FaultKind>, options: AdaptiveOptions) -> Random {
+        Random { kinds, pacing: Pacing::Adaptive(options), ..Random::default() }
     }
 
-    /// The options of the closed loop, if there is one.
-    pub fn closed_loop(&self) -> Option<&LoopOptions> {
-        if let Pacing::ClosedLoop(options) = &self.pacing { Some(options) } else { None }
+    /// The options of the adaptive nemesis, if there is one.
+    pub fn adaptive(&self) -> Option<&AdaptiveOptions> {
+        if let Pacing::Adaptive(options) = &self.pacing { Some(options) } else { None }
     }
 
-    /// See [`Timed::interval`]. A closed loop has none.
+    /// See [`Timed::interval`]. The adaptive nemesis has none.
     pub fn interval(&self) -> Option<Duration> {
         if let Pacing::Timed(timed) = &self.pacing { timed.interval } else { None }
     }

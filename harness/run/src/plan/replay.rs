@@ -29,8 +29,8 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
     // took to start.
     let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
-    if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::closed_loop)) {
-        // A closed loop ends before its limit.
+    if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::adaptive)) {
+        // The adaptive nemesis ends before its limit.
         let tested = totals.tested.since(Time::ZERO).saturating_sub(waited(&schedule.entries, Time::MAX))
             + Duration::from_secs(1);
         file.time_limit = file.time_limit.min(Some(tested));

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use rashomon_core::{NodeId, Roles};
 
-use super::{LoopOptions, Nemesis, Pacing, Plan, PlanError, Random};
+use super::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
 use crate::nemesis::selectable_trials;
 
 impl Plan {
     /// Whether this is a test of a program whose trials are known before the run.
     pub(crate) fn has_named_trials(&self) -> bool {
-        self.system.kind.is_program() && self.nemesis.closed_loop().is_some_and(|options| !options.search)
+        self.system.kind.is_program() && self.nemesis.adaptive().is_some_and(|options| !options.search)
     }
 
     /// The names of the trials that were selected. Empty if all run.
     pub(crate) fn selected_trials(&self) -> &[String] {
-        self.nemesis.closed_loop().map_or(&[], |options| &options.only)
+        self.nemesis.adaptive().map_or(&[], |options| &options.only)
     }
 
     /// Whether `--only` can select the trial with this name.
@@ -31,7 +31,7 @@ impl Plan {
             return Ok(self);
         }
         let wrong = |reason| PlanError { origin: "--only".to_owned(), line: None, reason };
-        let Nemesis::Random(random @ Random { pacing: Pacing::ClosedLoop(_), .. }) = &mut self.nemesis else {
+        let Nemesis::Random(random @ Random { pacing: Pacing::Adaptive(_), .. }) = &mut self.nemesis else {
             return Err(wrong("this plan has no trials: it has timed faults, or none".to_owned()));
         };
         let roles = Roles::assign(&self.system.roles, &NodeId::first(self.nodes))
@@ -51,8 +51,8 @@ impl Plan {
         }
         random.kinds.retain(|kind| selected.iter().any(|name| trials[*name] == *kind));
         let only = selected.into_iter().map(str::to_owned).collect();
-        let at_least = random.closed_loop().and_then(|options| options.at_least);
-        random.pacing = Pacing::ClosedLoop(LoopOptions { at_least, only, ..LoopOptions::default() });
+        let at_least = random.adaptive().and_then(|options| options.at_least);
+        random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, ..AdaptiveOptions::default() });
         // A trial that an earlier run has had must take place again.
         random.learned.trials.clear();
         Ok(self)

@@ -258,7 +258,7 @@ fn a_promised_isolation_level_is_for_transactions() {
 fn the_time_limit_does_not_select_the_nemesis() {
     for limit in ["2s", "10s", "11s"] {
         let text = format!(r#"{{"version":1,"system":"raft","black-box":true,"time-limit":"{limit}"}}"#);
-        assert!(assemble(&text).unwrap().nemesis.closed_loop().is_some(), "{limit}");
+        assert!(assemble(&text).unwrap().nemesis.adaptive().is_some(), "{limit}");
     }
 }
 
@@ -372,7 +372,7 @@ fn plans_with_every_key() -> Vec<Value> {
     let random = json!({"kinds": FaultKind::builtin().collect::<Vec<_>>(), "interval": "1s", "clients": true,
         "late": "1s", "triggered": true, "at-once": 1, "delayed-messages": true, "retries": true});
     let closed = json!({"kinds": ["kill"],
-        "closed-loop": true, "at-least": "1s", "no-slow-disk": true, "crash-points": true,
+        "adaptive": true, "at-least": "1s", "no-slow-disk": true, "crash-points": true,
         "learned": {"reactions": {"power-off": {"not-within": "1s"}},
             "points": {"points": [{"point": point, "power-offs": 1}]}}});
     let plan = |nemesis| {

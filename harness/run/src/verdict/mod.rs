@@ -5,14 +5,14 @@
 //! deadline is:
 //!
 //! - *allowed*, if an excuse covers it completely;
-//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the experiment, then tests
+//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the control run, then tests
 //!   that;
 //! - a *violation* in every other case.
 
 pub mod check;
 mod observation;
 
-mod excuses;
+mod tolerance;
 mod gaps;
 #[cfg(feature = "live")]
 mod known;
@@ -25,21 +25,21 @@ mod tests;
 use std::time::Duration;
 
 use rashomon_checkers::registry::{find, noun};
-use rashomon_core::{Anomaly, Cause, Excuse, FaultKind, Problem, Validity, Verdict};
-use rashomon_results::{Note, NoteKind, RunVerdict, Status, UsedExcuse, counted};
+use rashomon_core::{Anomaly, Cause, FaultKind, Problem, Tolerance, Validity, Verdict};
+use rashomon_results::{Note, NoteKind, RunVerdict, Status, ToleratedFailure, counted};
 
 use crate::interpreter::Record;
 use crate::plan::Plan;
-pub(crate) use excuses::excuse;
 pub(crate) use gaps::untested_data;
 #[cfg(feature = "live")]
 pub(crate) use known::{Evidence, Triage, add_run};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
+pub(crate) use tolerance::tolerate;
 
 /// The most anomalies of one checker and name that are matched one by one.
 pub(crate) const MAX_MATCHED: usize = 10_000;
 /// The row for the violations that only the repetition of a run has shown.
-const EXPERIMENT: &str = "experiment";
+const CONTROL_RUN: &str = "control-run";
 
 /// What a system promises, apart from its deadlines and its consistency model.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,37 +69,34 @@ impl Guarantees {
     }
 }
 
-/// The verdict on a run. `experiment` is the verdict on its repetition without the suspected causes of its
+/// The verdict on a run. `control-run` is the verdict on its repetition without the suspected causes of its
 /// failures.
 pub(crate) fn decide(
     mut checkers: Vec<Verdict>,
     mut record: Record,
     guarantees: Guarantees,
-    experiment: Option<&RunVerdict>,
+    control_run: Option<&RunVerdict>,
 ) -> RunVerdict {
     if let Some(fraction) = guarantees.availability {
         check::require_availability(&mut checkers, fraction);
     }
     observe_stuck_work(&mut checkers, &mut record, guarantees);
-    let mut excuses = Vec::new();
+    let mut tolerated_failures = Vec::new();
     for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
-        let used = excuse(&symptom, guarantees, record.totals.start, &record.faults).map(|used| UsedExcuse {
-            observed: anomaly.because.clone(),
-            count,
-            ..used
-        });
+        let used = tolerate(&symptom, guarantees, record.totals.start, &record.faults)
+            .map(|used| ToleratedFailure { observed: anomaly.because.clone(), count, ..used });
         match used {
-            Some(used) if used.excuse.spec().allows => {
-                excuses.push(used);
+            Some(used) if used.tolerance.spec().allows => {
+                tolerated_failures.push(used);
                 continue;
             }
             Some(used) => {
                 let Some((finding, needed)) =
-                    experiment.and_then(|experiment| settle(&used, &symptom, experiment))
+                    control_run.and_then(|control_run| settle(&used, &symptom, control_run))
                 else {
                     record.problems.push(inconclusive(&used, &symptom, &anomaly));
                     record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
-                    excuses.push(used);
+                    tolerated_failures.push(used);
                     continue;
                 };
                 anomaly.because = format!("{}. {finding}", anomaly.because);
@@ -110,24 +107,24 @@ pub(crate) fn decide(
         record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
         record.add_anomaly(&check, symptom.class(), anomaly);
     }
-    if let Some(experiment) = experiment {
-        report_experiment(experiment, &mut record);
+    if let Some(control_run) = control_run {
+        report_control_run(control_run, &mut record);
     }
     // A program can be refused a large allocation without using up the disk, so this is not proof of a crash.
-    let had_space = |used: &&UsedExcuse| {
-        used.excuse == Excuse::FullDisk
+    let had_space = |used: &&ToleratedFailure| {
+        used.tolerance == Tolerance::FullDisk
             && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
     };
-    if let Some(used) = excuses.iter().find(had_space) {
+    if let Some(used) = tolerated_failures.iter().find(had_space) {
         let text = format!("inconclusive: {}, but it was not seen to run out of space", used.observed);
         record.problems.push(Problem::new(Cause::Inconclusive, text));
     }
-    record.notes.extend(allowed_exits(&excuses));
+    record.notes.extend(allowed_exits(&tolerated_failures));
     gaps::report(&mut record, guarantees);
     checkers.extend(record.checks);
     let coverage = record.coverage.into_values().collect();
     RunVerdict {
-        excuses,
+        tolerated_failures,
         assertions: record.assertions,
         points: record.points,
         controls: record.controls,
@@ -144,7 +141,7 @@ pub(crate) fn decide(
 fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
     if let Symptom::Exit(exit) = symptom
         && exit.restarts
-        && !excuses::is_fatal(exit)
+        && !tolerance::is_fatal(exit)
     {
         anomaly.because += " (no fault explains that, so `restart` does not cover it)";
     }
@@ -158,34 +155,34 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
         let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
         let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
         let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
-        let is_excused = check::is_stuck(verdict)
-            && excuse(&symptom, guarantees, record.totals.start, &record.faults).is_some();
-        if is_excused {
+        let is_tolerated = check::is_stuck(verdict)
+            && tolerate(&symptom, guarantees, record.totals.start, &record.faults).is_some();
+        if is_tolerated {
             let (check, anomaly) = (verdict.checker.clone(), verdict.anomalies[0].clone());
             record.observations.push(Observation { check, symptom, anomaly, count: 1 });
         }
-        !is_excused
+        !is_tolerated
     });
 }
 
-/// Returns a sentence for the report if the experiment shows that an inconclusive failure is a violation.
+/// Returns a sentence for the report if the control run shows that an inconclusive failure is a violation.
 /// Also returns the fault, if the system fails only with it.
 fn settle(
-    used: &UsedExcuse,
+    used: &ToleratedFailure,
     symptom: &Symptom,
-    experiment: &RunVerdict,
+    control_run: &RunVerdict,
 ) -> Option<(String, Option<FaultKind>)> {
     let fails_again =
-        experiment.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let passes = experiment.status <= Status::Known || crate::search::sweep::is_vacuous(experiment);
+        control_run.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
+    let passes = control_run.status <= Status::Known || crate::search::sweep::is_vacuous(control_run);
     let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
         None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
         // A system need not recover from a fault that has never ended.
-        Some(_) if used.excuse == Excuse::FailedHeal => None,
+        Some(_) if used.tolerance == Tolerance::FailedHeal => None,
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
-        Some(fault) if passes && (hangs || used.excuse != Excuse::DamagedFile) => Some((
+        Some(fault) if passes && (hangs || used.tolerance != Tolerance::DamagedFile) => Some((
             format!("The system does not recover from `{fault}`: the same run passes without that fault"),
             Some(fault),
         )),
@@ -193,12 +190,12 @@ fn settle(
     }
 }
 
-fn inconclusive(used: &UsedExcuse, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
+fn inconclusive(used: &ToleratedFailure, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
     let (cause, detail) = match used.fault {
         Some(fault) => (Cause::Inconclusive, format!("{fault} at {}", used.from)),
         None => (Cause::Starved, delay(symptom).unwrap_or_default()),
     };
-    let reason = used.excuse.spec().reason;
+    let reason = used.tolerance.spec().reason;
     Problem::new(
         cause,
         format!("inconclusive: {reason} ({detail}), which may explain {}: {}", anomaly.name, anomaly.because),
@@ -210,15 +207,15 @@ fn delay(symptom: &Symptom) -> Option<String> {
     Some(format!("{} ms of delay in {} ms", late.delay?.as_millis(), late.deadline.window().as_millis()))
 }
 
-/// Notes the folder of the experiment, and reports the violation classes that only the experiment showed.
-fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
-    let folder = experiment.info.run.as_ref().unwrap_or(&experiment.summary);
+/// Notes the folder of the control run, and reports the violation classes that only the control run showed.
+fn report_control_run(control_run: &RunVerdict, record: &mut Record) {
+    let folder = control_run.info.run.as_ref().unwrap_or(&control_run.summary);
     let text = format!(
         "the run was repeated without the suspected cause of its failure, and was {}: {folder}",
-        experiment.status
+        control_run.status
     );
-    record.notes.push(Note::new(NoteKind::Experiment, text));
-    for row in experiment.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
+    record.notes.push(Note::new(NoteKind::ControlRun, text));
+    for row in control_run.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
         if !record.checks.iter().any(|own| own.valid == Validity::Invalid && own.class == row.class) {
             // Events and details refer to the history of the other run.
             let anomaly = Anomaly {
@@ -226,21 +223,23 @@ fn report_experiment(experiment: &RunVerdict, record: &mut Record) {
                 details: rashomon_core::Map::new(),
                 ..row.anomalies[0].clone()
             };
-            record.add_anomaly(EXPERIMENT, row.class, anomaly);
+            record.add_anomaly(CONTROL_RUN, row.class, anomaly);
         }
     }
 }
 
 /// One note for each kind of allowed node exit, except for those that a fault has asked for.
-fn allowed_exits(excuses: &[UsedExcuse]) -> Vec<Note> {
+fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
     let mut counts = std::collections::BTreeMap::<_, u64>::new();
-    for used in excuses.iter().filter(|used| used.excuse.spec().allows && used.excuse != Excuse::AskedToStop)
+    for used in tolerated_failures
+        .iter()
+        .filter(|used| used.tolerance.spec().allows && used.tolerance != Tolerance::AskedToStop)
     {
-        *counts.entry((used.excuse, &used.observed)).or_default() += used.count;
+        *counts.entry((used.tolerance, &used.observed)).or_default() += used.count;
     }
-    let note = |((excuse, observed), count): ((Excuse, _), _)| {
-        let (times, reason) = (counted(count, "time", "times"), excuse.spec().reason);
-        Note::new(NoteKind::Exits, format!("{observed} ({times}); excused as `{excuse}`: {reason}"))
+    let note = |((tolerance, observed), count): ((Tolerance, _), _)| {
+        let (times, reason) = (counted(count, "time", "times"), tolerance.spec().reason);
+        Note::new(NoteKind::Exits, format!("{observed} ({times}); tolerated as `{tolerance}`: {reason}"))
     };
     counts.into_iter().map(note).collect()
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use libc::{SIGABRT, SIGILL, SIGINT, SIGKILL, SIGSEGV, SIGTERM};
-use rashomon_core::Excuse as E;
 use rashomon_core::FaultKind::{
     self, BitFlip, Clock, FsyncError, FullDisk, Kill, KillChild, Membership, Partition, RollingRestart, Stop,
 };
+use rashomon_core::Tolerance as E;
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{Class, FaultId, NodeId, ProcessExit as Exit, Time};
 use rashomon_results::{Coverage, Totals};
@@ -77,8 +77,8 @@ fn record(kinds: &[FaultKind], symptom: Option<Symptom>) -> Record {
     }
 }
 
-fn verdict(record: Record, experiment: Option<&RunVerdict>) -> RunVerdict {
-    decide(vec![Verdict::valid("set", "")], record, PROGRAM, experiment)
+fn verdict(record: Record, control_run: Option<&RunVerdict>) -> RunVerdict {
+    decide(vec![Verdict::valid("set", "")], record, PROGRAM, control_run)
 }
 
 fn lost_write() -> Verdict {
@@ -86,20 +86,20 @@ fn lost_write() -> Verdict {
 }
 
 /// Checks a row, and that neither unrelated faults nor the excuse can hide anything.
-fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, excuse: Option<Excuse>) {
-    for other in FaultKind::builtin().filter(|other| other.spec().excuses.is_empty()) {
+fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Option<Tolerance>) {
+    for other in FaultKind::builtin().filter(|other| other.spec().tolerances.is_empty()) {
         let record = record(&[kind, other], Some(symptom.clone()));
         assert_eq!(decide(vec![lost_write()], record.clone(), PROGRAM, None).valid, Invalid);
         let verdict = verdict(record, None);
-        let used = verdict.excuses.first().map(|used| used.excuse);
-        assert_eq!((verdict.valid, used), (valid, excuse), "{kind} and {other}: {symptom:?}");
+        let used = verdict.tolerated_failures.first().map(|used| used.tolerance);
+        assert_eq!((verdict.valid, used), (valid, tolerance), "{kind} and {other}: {symptom:?}");
         assert!(!crate::search::sweep::is_vacuous(&verdict), "a suite would drop it");
     }
 }
 
 #[test]
 fn exits() {
-    for (kind, exit, valid, excuse) in [
+    for (kind, exit, valid, tolerance) in [
         (Kill, EXIT, Invalid, None),
         (Kill, Exit { restarts: true, ..EXIT }, Valid, Some(E::RestartPolicy)),
         (Stop, EXIT, Invalid, None),
@@ -134,7 +134,7 @@ fn exits() {
         for fatal in [SIGSEGV, SIGILL] {
             assert_row(kind, &Symptom::Exit(Exit { signal: Some(fatal), ..exit }), Invalid, None);
         }
-        assert_row(kind, &Symptom::Exit(exit), valid, excuse);
+        assert_row(kind, &Symptom::Exit(exit), valid, tolerance);
     }
 }
 
@@ -171,7 +171,7 @@ fn missed_deadlines() {
         ..timeout(20, delay)
     };
     let damaged = |late| Late { damaged: vec![NodeId(1)], ..late };
-    for (kind, late, valid, excuse) in [
+    for (kind, late, valid, tolerance) in [
         (Kill, timeout(20, 0), Invalid, None),
         (Kill, timeout(20, 7), Invalid, None),
         (Kill, timeout(20, 8), Unknown, Some(E::Starvation)),
@@ -185,7 +185,7 @@ fn missed_deadlines() {
         (BitFlip, damaged(timeout(20, 0)), Unknown, Some(E::DamagedFile)),
         (BitFlip, damaged(outage(1, 0)), Invalid, None),
     ] {
-        assert_row(kind, &Symptom::Late(late), valid, excuse);
+        assert_row(kind, &Symptom::Late(late), valid, tolerance);
     }
     let reference = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
     assert_eq!(decide(Vec::new(), reference, Guarantees::default(), None).valid, Invalid);
@@ -195,14 +195,14 @@ fn missed_deadlines() {
 }
 
 #[test]
-fn experiments() {
+fn control_runs() {
     let late = |kind, delay| {
         record(&[kind], Some(Symptom::Late(Late { damaged: vec![NodeId(1)], ..timeout(20, delay) })))
     };
     let [passes, fails, starves] =
         [record(&[], None), late(Kill, 0), late(Kill, 20)].map(|run| verdict(run, None));
     let loses = decide(vec![lost_write()], record(&[], None), PROGRAM, None);
-    for (run, experiment, valid, text) in [
+    for (run, control_run, valid, text) in [
         (late(Clock, 0), &fails, Invalid, "also fails without `clock`"),
         (late(Clock, 0), &passes, Invalid, "does not recover from `clock`"),
         (late(Clock, 0), &starves, Unknown, "set back"),
@@ -210,9 +210,9 @@ fn experiments() {
         (late(BitFlip, 0), &passes, Unknown, "may refuse"),
         (late(Kill, 20), &fails, Invalid, "not starved"),
         (late(Clock, 20), &passes, Unknown, "was starved"),
-        (late(Kill, 20), &loses, Invalid, "lost, found by experiment"),
+        (late(Kill, 20), &loses, Invalid, "lost, found by control-run"),
     ] {
-        let verdict = verdict(run, Some(experiment));
+        let verdict = verdict(run, Some(control_run));
         assert!(verdict.valid == valid && format!("{verdict:?}").contains(text), "{text}: {verdict:#?}");
     }
 }

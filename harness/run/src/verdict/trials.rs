@@ -1,4 +1,4 @@
-//! Gives each trial of a closed loop its result.
+//! Gives each trial of the adaptive nemesis its result.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -155,7 +155,7 @@ keys! {
 
     pub(crate) TESTS {
         "load": Text, "a command that is repeated during faults. Its exit status is no verdict";
-        "verify": Text, "a command that must exit with 0 before the first fault, and at each checkpoint";
+        "verify": Text, "a command that must exit with 0 before the first fault, and at each recovery check";
         "in": Text, "a role with an image. The commands run in another container of it [on this machine]";
         "timeout": Text => "2m", "how long a command may take before it is ended with its children";
     }

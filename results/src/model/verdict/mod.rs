@@ -7,7 +7,8 @@ mod totals;
 use std::time::{Duration, SystemTime};
 
 use rashomon_core::{
-    Assertion, Cause, Class, Excuse, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, Validity, Verdict,
+    Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, Tolerance, Validity,
+    Verdict,
 };
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +68,7 @@ pub struct RunVerdict {
     pub problems: Vec<Problem>,
     /// The failures that did not count as violations, each with its excuse.
     #[serde(default)]
-    pub excuses: Vec<UsedExcuse>,
+    pub tolerated_failures: Vec<ToleratedFailure>,
     /// Notes that do not change the verdict.
     #[serde(default)]
     pub notes: Vec<Note>,
@@ -106,9 +107,9 @@ pub struct RunVerdict {
 
 /// An excuse that a verdict has applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UsedExcuse {
+pub struct ToleratedFailure {
     /// The excuse.
-    pub excuse: Excuse,
+    pub tolerance: Tolerance,
     /// The kind of fault that the excuse depends on, if any.
     pub fault: Option<FaultKind>,
     /// The number of that fault in the schedule.
@@ -225,7 +226,7 @@ impl SeenControl {
 pub enum Ended {
     /// The time limit was reached.
     TimeLimit,
-    /// The closed loop was done with its faults before the time limit.
+    /// The adaptive nemesis was done with its faults before the time limit.
     FaultsDone,
     /// The budget of the search had no time for another trial.
     Budget,
@@ -288,7 +289,7 @@ impl RunVerdict {
             unused_known: Vec::new(),
             is_cut_short: false,
             class: invalid.map(|verdict| verdict.class).min(),
-            excuses: Vec::new(),
+            tolerated_failures: Vec::new(),
             notes: Vec::new(),
             errors: Vec::new(),
             summary,

@@ -40,7 +40,7 @@ pub enum NoteKind {
     /// A node exited in an allowed way and was restarted.
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
-    Experiment,
+    ControlRun,
     /// A failure ended a cluster, so the test had several.
     Continued,
     /// The file operations that a power failure before the first anomaly has lost.
@@ -49,9 +49,9 @@ pub enum NoteKind {
     SuspiciousLog,
     /// The effect of an operational fault on a node, or why it had none.
     FaultDetail,
-    /// The behaviour that closed-loop faults triggered, and how the leader was found.
+    /// The behaviour that the adaptive nemesis triggered, and how the leader was found.
     Reached,
-    /// The behaviour that closed-loop faults failed to trigger.
+    /// The behaviour that the adaptive nemesis failed to trigger.
     NotReached,
     /// Assertions of a program should have been true at some time, and were not.
     NeverHeld,
@@ -79,7 +79,7 @@ impl NoteKind {
     pub fn is_in_summary(self, status: Status) -> bool {
         match self {
             // Evidence, and surprises.
-            NoteKind::Experiment
+            NoteKind::ControlRun
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog
             | NoteKind::SkippedLines

@@ -20,10 +20,10 @@ pub struct Totals {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_changes: Option<u64>,
     /// Number of times a leader or the owner of a shard was replaced after a fault targeted it. Counted only
-    /// in a closed loop.
+    /// with the adaptive nemesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<u64>,
-    /// Number of times a node was started again. Counted for a black box, and in a closed loop.
+    /// Number of times a node was started again. Counted for a black box, and with the adaptive nemesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<u64>,
     /// From the start of the run to its last op, in nanoseconds.

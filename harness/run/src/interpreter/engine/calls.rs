@@ -60,7 +60,7 @@ impl Interpreter<'_> {
             hidden_error: None,
         };
         if self.last_ok.is_some()
-            && self.plan.nemesis.closed_loop().is_some()
+            && self.plan.nemesis.adaptive().is_some()
             && self.workload.inner().is_write(&open.invocation)
         {
             self.faults.scheduler.observe(open.invoked, Observation::Sent(open.as_write()));

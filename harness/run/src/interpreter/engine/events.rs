@@ -12,7 +12,7 @@ use super::Interpreter;
 use super::absence::Source;
 use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, TICK, Watcher};
-use crate::nemesis::{ClosedLoop, FaultCommand, Observation};
+use crate::nemesis::{AdaptiveNemesis, FaultCommand, Observation};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Symptom};
 
@@ -71,12 +71,12 @@ impl Interpreter<'_> {
             self.faults.scheduler.postpone(now.since(due) + TICK);
             return Ok(());
         }
-        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
+        if self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_between_trials) {
             self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
             self.share_coverage();
         }
-        if self.faults.scheduler.closed_loop().is_some() {
-            self.inform_closed_loop(now);
+        if self.faults.scheduler.adaptive().is_some() {
+            self.inform_nemesis(now);
         }
         for command in self.faults.due(now, self.world) {
             let has_target = matches!(command, FaultCommand::Inject { .. });

@@ -21,7 +21,7 @@ use crate::interpreter::scenarios::{self, Context, Stage, stage};
 use crate::interpreter::{
     Failure, Fallible, Halt, InterpreterError, Load, Record, Shell, Step, TICK, health, until,
 };
-use crate::nemesis::{ClosedLoop, FaultCommand, Seen};
+use crate::nemesis::{AdaptiveNemesis, FaultCommand, Seen};
 use crate::plan::{ExternalProgram, Measure};
 use crate::progress::{Event, Phase};
 use crate::verdict::Deadline;
@@ -50,7 +50,7 @@ impl Interpreter<'_> {
             record.ended = Ended::Failed;
         }
         record.is_out_of_time |=
-            self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::has_dropped_kinds);
+            self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::has_dropped_kinds);
         if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }

@@ -8,17 +8,17 @@ use rashomon_results::{Note, NoteKind};
 
 use super::Interpreter;
 use crate::interpreter::{Report, Step};
-use crate::nemesis::{ClosedLoop, Observation};
+use crate::nemesis::{AdaptiveNemesis, Observation};
 use crate::plan::ExternalProgram;
 
 impl Interpreter<'_> {
-    /// Passes the calls between roles to a closed loop.
-    pub(super) fn inform_closed_loop(&mut self, now: Time) {
+    /// Passes the calls between roles to the adaptive nemesis.
+    pub(super) fn inform_nemesis(&mut self, now: Time) {
         if !self.plan.has_clients() {
-            // Only `verify` shows whether the system serves, and that runs at the checkpoint.
+            // Only `verify` shows whether the system serves, and that runs at the recovery check.
             self.faults.scheduler.observe(now, Observation::Progress(now));
         }
-        if self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_between_trials) {
+        if self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_between_trials) {
             let calls = self.calls();
             self.faults.scheduler.observe(now, Observation::Calls(&calls));
         }

@@ -8,7 +8,7 @@ use crate::progress::Event;
 use crate::verdict::trials::TrialSpan;
 
 impl Interpreter<'_> {
-    /// Records the trial that a closed loop has just begun, if any.
+    /// Records the trial that the adaptive nemesis has just begun, if any.
     pub(super) fn record_new_trial(&mut self, now: Time) {
         let Some(trial) = self.faults.scheduler.take_new_trial() else { return };
         self.share_coverage();
@@ -29,11 +29,11 @@ impl Interpreter<'_> {
     /// Exchanges the counts of trials and points with the other runs of a search. A run does that before it
     /// chooses a trial and right afterwards, so that no other run chooses the same.
     pub(super) fn share_coverage(&mut self) {
-        let (Some(search), Some(closed)) = (&self.search, self.faults.scheduler.closed_loop()) else {
+        let (Some(search), Some(adaptive)) = (&self.search, self.faults.scheduler.adaptive()) else {
             return;
         };
         let record = &self.reporter.record;
-        let mut own = closed.learned();
+        let mut own = adaptive.learned();
         own.points.add(&record.points);
         if let Some(all) = search.exchange(own, self.pacing.overhead) {
             self.faults.scheduler.observe(self.world.now(), Observation::Search(&all));

@@ -17,7 +17,7 @@ use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption
 use super::record::reporter::Reporter;
 use super::{Fallible, Record, Sink};
 use crate::System;
-use crate::nemesis::{ClosedLoop, FaultCommand, FaultScheduler, Observation, leaves_majority};
+use crate::nemesis::{AdaptiveNemesis, FaultCommand, FaultScheduler, Observation, leaves_majority};
 use crate::plan::{MaxDown, is_first_start};
 use crate::progress::Event;
 use crate::verdict::InjectedFault;
@@ -219,9 +219,9 @@ impl Faults {
         entry.point = Some(point);
     }
 
-    /// Whether a closed loop has injected its last fault.
+    /// Whether the adaptive nemesis has injected its last fault.
     pub(super) fn has_none_left(&self) -> bool {
-        self.scheduler.closed_loop().is_some_and(ClosedLoop::is_done)
+        self.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_done)
     }
 
     /// Whether the nemesis has not begun, or has ended.
@@ -274,9 +274,9 @@ impl Faults {
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        // A closed loop waits for the successor of a dead leader, and must not mistake an earlier leader for
+        // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier leader for
         // the successor.
-        let leader = self.leader(if self.scheduler.closed_loop().is_some() { &self.nodes } else { &running });
+        let leader = self.leader(if self.scheduler.adaptive().is_some() { &self.nodes } else { &running });
         let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
         self.scheduler.observe(now, Observation::Ready(&ready));

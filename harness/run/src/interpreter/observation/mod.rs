@@ -67,15 +67,15 @@ impl ExternalView {
         call_limit: Duration,
     ) -> Option<NodeId> {
         let &Completed { ref open, ref op, answered, is_write, .. } = completed;
-        let is_closed_loop = plan.nemesis.closed_loop().is_some();
-        if !(is_closed_loop || plan.both_sides || plan.system.kind.is_black_box()) {
+        let is_adaptive = plan.nemesis.adaptive().is_some();
+        if !(is_adaptive || plan.both_sides || plan.system.kind.is_black_box()) {
             return None;
         }
         if is_write {
             self.last_write = op.time;
         }
         let Some(node) = answered else {
-            if (is_closed_loop || plan.system.kind.is_black_box())
+            if (is_adaptive || plan.system.kind.is_black_box())
                 && is_write
                 && op.kind == Kind::Fail
                 && op.time.since(self.last_ack.max(faults.changed)) > STALL
@@ -158,11 +158,11 @@ impl ExternalView {
             Evidence::Writes => "the leader was inferred: the node that acknowledges writes",
             Evidence::Traffic => "the leader was inferred: the centre of the traffic between nodes",
         });
-        let Some(closed) = faults.scheduler.closed_loop() else {
+        let Some(adaptive) = faults.scheduler.adaptive() else {
             record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
         };
-        let Reached { failovers, triggered, learned, .. } = closed.reached();
+        let Reached { failovers, triggered, learned, .. } = adaptive.reached();
         record.learned.clone_from(learned);
         (record.totals.failovers, record.totals.restarts) = (Some(*failovers), Some(restarts));
         let leader = leader.or(faults.leader(&faults.nodes).map(|_| "the system reported its leader"));

@@ -132,8 +132,8 @@ pub struct Record {
     pub(crate) max_anomalies: usize,
     /// The faults, in the order of their injection.
     pub(crate) faults: Vec<InjectedFault>,
-    /// When a closed loop found the system healthy between two trials.
-    pub(crate) checkpoints: Vec<Time>,
+    /// When the adaptive nemesis found the system healthy between two trials.
+    pub(crate) recovery_checks: Vec<Time>,
     /// The times in which a program served no read, or no write.
     pub(crate) outages: Vec<std::ops::Range<Time>>,
     /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
@@ -149,7 +149,7 @@ pub struct Record {
     pub(crate) final_reads: std::ops::Range<u64>,
     /// Whether the final reads succeeded while every node ran.
     pub(crate) is_complete: bool,
-    /// The observations of a closed loop.
+    /// The observations of the adaptive nemesis.
     pub(crate) learned: Learned,
     /// The crash points that the run has seen and tried.
     pub(crate) points: PointCoverage,
@@ -236,7 +236,7 @@ impl Record {
             has_failed: false,
             max_anomalies: MAX_KEPT,
             faults: Vec::new(),
-            checkpoints: Vec::new(),
+            recovery_checks: Vec::new(),
             outages: Vec::new(),
             closing: None,
             operations: Work::default(),

@@ -10,7 +10,7 @@ use rashomon_results::Note;
 use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Record, Step};
 use crate::plan::{KnownAnomaly, Plan};
 use crate::progress::{Event, Observer};
-use crate::verdict::{Deadline, Guarantees, Late, MAX_MATCHED, Observation, Symptom, excuse};
+use crate::verdict::{Deadline, Guarantees, Late, MAX_MATCHED, Observation, Symptom, tolerate};
 
 /// After this many exits in a row without serving a request, a node stays down.
 const MAX_FAILED_STARTS: usize = 3;
@@ -123,16 +123,16 @@ impl<'a> Reporter<'a> {
         symptom: Symptom,
         anomaly: Anomaly,
     ) -> bool {
-        let excuse_for = |symptom: &Symptom| {
-            excuse(symptom, Guarantees::of(self.plan), self.record.totals.start, &self.record.faults)
-                .map(|used| (used.excuse, used.id))
+        let tolerance_for = |symptom: &Symptom| {
+            tolerate(symptom, Guarantees::of(self.plan), self.record.totals.start, &self.record.faults)
+                .map(|used| (used.tolerance, used.id))
         };
-        let (used, text) = (excuse_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
+        let (used, text) = (tolerance_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
         let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
         // A program may exit several times a second. Entries are matched with each violation, though.
         let may_merge = used.is_some() || self.known.is_empty();
         let is_same = |other: &&mut Observation| {
-            may_merge && other.anomaly.because == anomaly.because && excuse_for(&other.symptom) == used
+            may_merge && other.anomaly.because == anomaly.because && tolerance_for(&other.symptom) == used
         };
         if let Some(same) =
             self.record.observations.iter_mut().rev().take(world.nodes().len() * 2).find(is_same)
@@ -142,7 +142,7 @@ impl<'a> Reporter<'a> {
             return used.is_some();
         }
         self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
-        if used.is_none_or(|(excuse, _)| !excuse.spec().allows) {
+        if used.is_none_or(|(tolerance, _)| !tolerance.spec().allows) {
             self.record.has_failed = true;
             self.observer.event(&if used.is_some() || may_be_known {
                 Event::Problem(&text)

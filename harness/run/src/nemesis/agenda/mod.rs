@@ -19,10 +19,10 @@ use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
 use super::rounds::{LONG_ROUND, Round, SHORT_ROUND};
 use super::step::{Deadlines, Step};
 use super::trials::{self, BASIC, Trial, round_name};
-use crate::plan::{DEFAULT_KINDS, LoopOptions, MaxDown, Random};
+use crate::plan::{AdaptiveOptions, DEFAULT_KINDS, MaxDown, Random};
 
 /// The time reserved for each fault kind that has not had its trial, if the run is long enough. The time of a
-/// checkpoint is added.
+/// recovery check is added.
 const RESERVE: Duration = Duration::from_secs(4);
 /// How often a kind that has not taken effect gets another trial.
 const RETRIES: usize = 2;
@@ -42,7 +42,7 @@ pub(super) struct Prepared {
 pub(super) struct Agenda {
     kinds: Vec<FaultKind>,
     max_down: MaxDown,
-    options: LoopOptions,
+    options: AdaptiveOptions,
     time_limit: Duration,
     /// When the budget of the command ends the faults. [`Time::MAX`] without a budget.
     budget_end: Time,
@@ -69,14 +69,14 @@ pub(super) struct Agenda {
     last: Option<Trial>,
     /// How often each trial took place, in this run and in the earlier runs of its search.
     tries: BTreeMap<String, u32>,
-    /// How long each checkpoint has taken, in ascending order.
-    checkpoint_times: Vec<Duration>,
+    /// How long each recovery check has taken, in ascending order.
+    recovery_check_times: Vec<Duration>,
 }
 
 impl Agenda {
     pub(super) fn new(
         plan: &Random,
-        options: &LoopOptions,
+        options: &AdaptiveOptions,
         roles: &Roles,
         time_limit: Duration,
         rng: &mut Rng,
@@ -100,7 +100,7 @@ impl Agenda {
             retries: plan.kinds.repeat(RETRIES),
             last: None,
             tries: plan.learned.trials.clone(),
-            checkpoint_times: Vec::new(),
+            recovery_check_times: Vec::new(),
         };
         if !options.only.is_empty() {
             agenda.ordinary.retain(|trial| options.only.contains(&trial.to_string()));
@@ -149,9 +149,9 @@ impl Agenda {
         }
     }
 
-    pub(super) fn observe_checkpoint(&mut self, took: Duration) {
-        self.checkpoint_times.push(took);
-        self.checkpoint_times.sort();
+    pub(super) fn observe_recovery_check(&mut self, took: Duration) {
+        self.recovery_check_times.push(took);
+        self.recovery_check_times.sort();
     }
 
     /// Gives another trial to a kind that has not taken effect.
@@ -217,7 +217,7 @@ impl Agenda {
                 steps.push(Step::Rest);
             }
         }
-        steps.push(Step::Checkpoint);
+        steps.push(Step::RecoveryCheck);
         Some(Prepared { trial, steps, round })
     }
 
@@ -430,7 +430,8 @@ impl Agenda {
 
     /// The time that a trial is likely to need, but at most an equal share of the run for each kind.
     fn reserve(&self) -> Duration {
-        let median = self.checkpoint_times.get(self.checkpoint_times.len() / 2).copied().unwrap_or_default();
+        let median =
+            self.recovery_check_times.get(self.recovery_check_times.len() / 2).copied().unwrap_or_default();
         (RESERVE + median).min(self.time_limit / (self.kinds.len() as u32 + 1))
     }
 }

@@ -48,7 +48,7 @@ impl Agenda {
         self.insert_behind(Trial::is_basic, rounds);
     }
 
-    /// Adds the trials of a search. They depend on the calls and the leader at the first checkpoint.
+    /// Adds the trials of a search. They depend on the calls and the leader at the first recovery check.
     pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;

@@ -14,11 +14,11 @@ struct Runs {
 
 impl Runs {
     fn new(search: bool, kinds: &[FaultKind], roles: &[RoleInfo], nodes: u16) -> Runs {
-        let options = LoopOptions { search, at_least: Some(LONG_OUTAGE), ..LoopOptions::default() };
+        let options = AdaptiveOptions { search, at_least: Some(LONG_OUTAGE), ..AdaptiveOptions::default() };
         let nodes = NodeId::first(nodes);
         let roles = Roles::assign(roles, &nodes).unwrap();
         Runs {
-            plan: Random::in_closed_loop(kinds.to_vec(), options),
+            plan: Random::new_adaptive(kinds.to_vec(), options),
             nodes,
             roles,
             budget_end: Time::MAX,
@@ -39,7 +39,7 @@ impl Runs {
         let Runs { plan, nodes, roles, budget_end, calls } = self;
         let rng = &mut Seed(1).rng();
         let limit = Duration::from_secs(seconds);
-        let mut agenda = Agenda::new(plan, plan.closed_loop().unwrap(), roles, limit, rng);
+        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, limit, rng);
         agenda.observe_calls(calls);
         agenda.set_deadline(*budget_end, false);
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
@@ -163,7 +163,7 @@ fn each_run_has_another_trial_of_its_only_upgrade() {
 #[test]
 fn a_trial_that_another_run_has_begun_is_dropped_unless_its_kind_needs_it() {
     let Runs { plan, roles, .. } = Runs::of_services(true);
-    let mut agenda = Agenda::new(&plan, plan.closed_loop().unwrap(), &roles, LONG_OUTAGE, &mut Seed(1).rng());
+    let mut agenda = Agenda::new(&plan, plan.adaptive().unwrap(), &roles, LONG_OUTAGE, &mut Seed(1).rng());
     agenda.observe_tries(&["kill app", "pause app", "pause worker"].map(|name| (name.to_owned(), 1)).into());
     assert_eq!(["kill app", "kill worker", "pause"].map(|part| count(&agenda.remaining(), part)), [0, 1, 1]);
 }

@@ -173,7 +173,7 @@ pub fn describe(plan: &Plan) -> String {
     if *workload != plan.system.workloads[0] {
         let _ = write!(text, " ({workload})");
     }
-    if plan.time_limit != TIME_LIMIT && plan.nemesis.closed_loop().is_none() {
+    if plan.time_limit != TIME_LIMIT && plan.nemesis.adaptive().is_none() {
         let _ = write!(text, " for {:?}", plan.time_limit);
     }
     let KeySizes { ops, length } = plan.key_sizes().unwrap_or_default();
@@ -188,11 +188,11 @@ pub fn describe(plan: &Plan) -> String {
         Nemesis::Random(Random { kinds, clients, pacing, .. }) => {
             let Timed { interval, triggered, at_once, delayed_messages, .. } = match pacing {
                 Pacing::Timed(timed) => *timed,
-                Pacing::ClosedLoop(_) => Timed::default(),
+                Pacing::Adaptive(_) => Timed::default(),
             };
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
             let _ = write!(text, "; {}", kinds.join(" "));
-            text.push_str(if plan.nemesis.closed_loop().is_some() { " in a closed loop" } else { "" });
+            text.push_str(if plan.nemesis.adaptive().is_some() { " with the adaptive nemesis" } else { "" });
             text.push_str(if plan.nemesis.has_crash_points() { ", with crash points" } else { "" });
             if let Some(interval) = interval {
                 let _ = write!(text, " every {interval:?}");
@@ -212,7 +212,7 @@ pub fn describe(plan: &Plan) -> String {
         let _ = write!(text, ", then {}", plan.scenario_names().join(" "));
     }
     let Timing { message, sync, .. } = plan.simulation.timing;
-    if plan.nemesis.closed_loop().is_none() && !plan.system.kind.is_black_box() {
+    if plan.nemesis.adaptive().is_none() && !plan.system.kind.is_black_box() {
         let _ = write!(text, "; messages up to {:?}, syncs up to {:?}", message.at_most, sync.at_most);
     }
     text.push_str(if plan.simulation.small_limits { "; small limits" } else { "" });

@@ -1,6 +1,6 @@
 //! Applies a profile to a system that is observed from outside.
 //!
-//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and a closed loop
+//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and the adaptive nemesis
 //! times them.
 
 use std::num::NonZeroU64;
@@ -14,14 +14,14 @@ use rashomon_core::{FaultKind, SearchGroup, Seed};
 use super::{Feature, Profile, draw};
 use crate::System;
 use crate::plan::{
-    Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, LoopOptions, Nemesis, Plan, PlanFile, Random,
-    is_possible,
+    AdaptiveOptions, Capabilities, DEFAULT_KINDS, Environment, ExternalProgram, Nemesis, Plan, PlanFile,
+    Random, is_possible,
 };
 
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
 
-/// The drawn plan of a seed, with a closed loop. `asked` is the plan before any draws.
+/// The drawn plan of a seed, with the adaptive nemesis. `asked` is the plan before any draws.
 pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
     let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
     let drawn = draw(asked.seed.0, system, None);
@@ -34,11 +34,11 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let pool = pool.filter(|kind| is_possible(*kind, system, asked.nodes, &world)).collect();
     let crash_points = system.durable && world.crash_points.is_ok();
     let at_least = Some(if profile.has(Feature::LongRun) { LENGTH * 3 } else { LENGTH });
-    let options = LoopOptions { at_least, search: true, crash_points, ..LoopOptions::default() };
+    let options = AdaptiveOptions { at_least, search: true, crash_points, ..AdaptiveOptions::default() };
     let random = Random {
         clients: world.supports(FaultKind::Delay, true).is_ok() && rng.random_bool(0.5),
         late: Some(Duration::from_millis(if is_late { 2000 } else { 200 })),
-        ..Random::in_closed_loop(draw_kinds(asked.seed, system, pool), options)
+        ..Random::new_adaptive(draw_kinds(asked.seed, system, pool), options)
     };
     // Rare file operations, such as those of a snapshot, need many writes between two crashes.
     let least_rate = if crash_points && asked.nodes == 1 { 500 } else { 50 };
@@ -231,7 +231,7 @@ mod tests {
             }
             most
         };
-        for pacing in [r#""interval": "1s""#, r#""closed-loop": true, "search": true"#] {
+        for pacing in [r#""interval": "1s""#, r#""adaptive": true, "search": true"#] {
             assert_eq!(["minority", "all"].map(|max_down| most_down(max_down, pacing)), [1, 3], "{pacing}");
         }
     }
@@ -290,7 +290,7 @@ mod tests {
             assert_eq!(is_drawn, !matches!(kind, FaultKind::FullDisk | FaultKind::Wipe), "{kind}");
         }
         for plan in plans {
-            assert!(plan.options.is_empty() && plan.nemesis.closed_loop().is_some());
+            assert!(plan.options.is_empty() && plan.nemesis.adaptive().is_some());
             let stored = Plan::assemble(plan.to_file(), None, None, Faults::default(), 0).unwrap();
             assert_eq!((stored.nemesis, stored.time_limit), (plan.nemesis, plan.time_limit));
         }

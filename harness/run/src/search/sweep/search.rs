@@ -56,7 +56,7 @@ impl Experience {
     pub fn fits(&self, plan: &Plan, budget: TimeBudget) -> bool {
         let state = self.state();
         let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
-        match plan.nemesis.closed_loop() {
+        match plan.nemesis.adaptive() {
             Some(_) => budget.fits_run(overhead),
             // Timed faults have no trials that could be left out.
             None => budget.fits(overhead + plan.time_limit),
@@ -67,7 +67,7 @@ impl Experience {
     pub fn begin(&self, plan: &mut Plan) -> SearchRun {
         let mut state = self.state();
         if let Nemesis::Random(random) = &mut plan.nemesis
-            && random.closed_loop().is_some()
+            && random.adaptive().is_some()
         {
             random.learned.add(&state.total());
         }

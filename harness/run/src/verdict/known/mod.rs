@@ -23,12 +23,12 @@ use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
-use super::{EXPERIMENT, InjectedFault, MAX_MATCHED};
+use super::{CONTROL_RUN, InjectedFault, MAX_MATCHED};
 use crate::interpreter::MAX_KEPT;
 use occurrence::Occurrence;
 use signature::Signature;
 
-/// The name of every failure that an experiment has attributed to one fault.
+/// The name of every failure that a control run has attributed to one fault.
 const NO_RECOVERY: &str = "no-recovery";
 /// Stands for the checkers of a finding that another cluster of the test has shown.
 const OTHER_RUN: &str = "other-run";
@@ -55,7 +55,7 @@ pub(crate) struct Triage<'a> {
     /// All faults, in the order of their injection.
     pub(crate) faults: &'a [InjectedFault],
     /// When the system was healthy between two trials.
-    pub(crate) checkpoints: &'a [Time],
+    pub(crate) recovery_checks: &'a [Time],
     /// The connections that were silent at the end of the run.
     pub(crate) silent: &'a [rashomon_core::SilentConnection],
     pub(crate) history: &'a History,
@@ -71,10 +71,10 @@ pub(crate) struct Triage<'a> {
 
 impl Triage<'_> {
     /// Adds the findings, the unused entries and the status to a verdict.
-    pub(crate) fn apply(&self, mut verdict: RunVerdict, experiment: Option<&RunVerdict>) -> RunVerdict {
+    pub(crate) fn apply(&self, mut verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
         let mut all = Vec::new();
         let invalid = verdict.checkers.iter_mut().filter(|row| row.valid == Validity::Invalid);
-        for row in invalid.filter(|row| row.checker != EXPERIMENT) {
+        for row in invalid.filter(|row| row.checker != CONTROL_RUN) {
             let mut found = Vec::new();
             if let Err(reason) = self.collect(row, &mut found) {
                 let text = format!("a known finding may hide another violation of {}: {reason}", row.checker);
@@ -86,10 +86,10 @@ impl Triage<'_> {
             all.extend(found);
         }
         verdict.findings = self.findings(&all);
-        for finding in experiment.iter().flat_map(|experiment| &experiment.findings) {
+        for finding in control_run.iter().flat_map(|control_run| &control_run.findings) {
             add(
                 &mut verdict.findings,
-                RunFinding { checkers: [EXPERIMENT.into()].into(), fault: None, ..finding.clone() },
+                RunFinding { checkers: [CONTROL_RUN.into()].into(), fault: None, ..finding.clone() },
             );
         }
         let has_known = verdict.findings.iter().any(|finding| finding.known.is_some());

@@ -32,7 +32,7 @@ pub(super) struct Occurrence {
     pub(super) during: NodePhase,
     /// Where a crash began.
     pub(super) origin: Option<Origin>,
-    /// Whether an experiment has shown that the failure needs its fault.
+    /// Whether a control run has shown that the failure needs its fault.
     pub(super) needs_fault: bool,
     /// The length of the history up to the anomaly.
     pub(super) events: u64,
@@ -61,7 +61,7 @@ impl Triage<'_> {
             _ => NodePhase::FirstStart,
         };
         let ops = self.history.ops();
-        // No checkpoint reads every key through every node.
+        // No recovery check reads every key through every node.
         let from =
             if anomaly.name == "unreadable" { self.last_read(&anomaly) } else { span.map(|(from, _)| from) };
         let is_exact = span.is_some() && !anomaly.details.contains_key("time");

@@ -51,7 +51,7 @@ impl Tally {
 }
 
 impl Triage<'_> {
-    /// The positions of the faults that may have caused an anomaly: those since the last checkpoint that
+    /// The positions of the faults that may have caused an anomaly: those since the last recovery check that
     /// could have shown it. `near` are those around its span of time, and `is_exact` says whether only they
     /// count.
     pub(super) fn suspects(
@@ -60,12 +60,12 @@ impl Triage<'_> {
         near: &[&InjectedFault],
         is_exact: bool,
     ) -> Vec<usize> {
-        let checkpoint = self.checkpoints.iter().rfind(|at| **at <= from);
+        let recovery_check = self.recovery_checks.iter().rfind(|at| **at <= from);
         let is_recent = |fault: &InjectedFault| {
             let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
             // All faults of a round are one trial.
             let is_of_round = fault.is_at_message();
-            checkpoint.map_or(is_near || is_of_round, |at| {
+            recovery_check.map_or(is_near || is_of_round, |at| {
                 fault.from >= *at && (is_near || is_of_round || !is_exact)
             })
         };

@@ -91,13 +91,13 @@ fn triage_until(
     });
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
     let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
-    let (faults, checkpoints, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
+    let (faults, recovery_checks, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
     let roles = ["db", "api"].map(|name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") });
     Triage {
         silent: &[],
         entries,
         faults,
-        checkpoints,
+        recovery_checks,
         history,
         names,
         roles: &Roles::assign(&roles, &NodeId::first(2)).unwrap(),

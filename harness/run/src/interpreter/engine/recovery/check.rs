@@ -9,7 +9,7 @@ use super::backlog::ClientState;
 use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
-use crate::nemesis::{ClosedLoop, Observation};
+use crate::nemesis::{AdaptiveNemesis, Observation};
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
@@ -26,9 +26,9 @@ enum Verify {
 }
 
 impl Interpreter<'_> {
-    /// Checks the recovery if a closed loop waits for that. The next trial begins only if the check passes.
+    /// Checks the recovery if the adaptive nemesis waits for that. The next trial begins only if the check passes.
     pub(crate) fn check_between_trials(&mut self) -> Step {
-        let is_due = self.faults.scheduler.closed_loop().is_some_and(ClosedLoop::is_at_checkpoint);
+        let is_due = self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_at_recovery_check);
         if !is_due || self.recovery.is_checking || self.faults.is_stopped() {
             return Ok(());
         }
@@ -38,7 +38,7 @@ impl Interpreter<'_> {
             if run.faults.has_none_left() {
                 return Ok(());
             }
-            run.reporter.record.checkpoints.push(run.world.now());
+            run.reporter.record.recovery_checks.push(run.world.now());
             run.resume_load()?;
             let end = run.now() + REFILL_TIME;
             while run.now() < end
@@ -59,7 +59,7 @@ impl Interpreter<'_> {
     /// If a script still has an active fault, the final reads come first, since new writes could hide a loss.
     /// The check at the end of the run then does this work.
     pub(crate) fn check_after_last_fault(&mut self) -> Step {
-        let has_trials = self.faults.scheduler.closed_loop().is_some();
+        let has_trials = self.faults.scheduler.adaptive().is_some();
         if !self.is_after_first_fault()
             || self.recovery.timeline.is_none()
             || self.is_exhausted

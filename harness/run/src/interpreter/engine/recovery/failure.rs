@@ -60,7 +60,7 @@ impl Interpreter<'_> {
         };
         let last = timeline.series(signal).and_then(|series| series.samples.last());
         if self.enforces_recovery()
-            && self.faults.scheduler.closed_loop().is_none()
+            && self.faults.scheduler.adaptive().is_none()
             && last.is_some_and(|last| last.start >= timeline.healed && last.result.is_error())
             && !std::mem::replace(&mut self.recovery.has_noted_open_recovery, true)
         {

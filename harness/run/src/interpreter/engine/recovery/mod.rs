@@ -98,7 +98,7 @@ impl Interpreter<'_> {
         // A service injects its own faults, so its requests are no baseline.
         !self.is_by_hand
             && !matches!(self.plan.system.kind, crate::SystemKind::Service)
-            && (self.plan.system.kind.is_black_box() || self.plan.nemesis.closed_loop().is_some())
+            && (self.plan.system.kind.is_black_box() || self.plan.nemesis.adaptive().is_some())
     }
 
     /// Whether a failed request is now a matter of a recovery check.
@@ -216,7 +216,7 @@ impl Interpreter<'_> {
         let Limits { timeout, settle, min_failure, .. } = timeline.limits;
         let suspicious = LONG_RECOVERY..timeout + settle + min_failure;
         self.enforces_recovery()
-            && self.faults.scheduler.closed_loop().is_none()
+            && self.faults.scheduler.adaptive().is_none()
             && self.meter.is_none()
             // A node that has reached a point stands still until its fault begins.
             && self.faults.breakpoints.reached.is_none()

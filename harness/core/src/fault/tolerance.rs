@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Only the verdict function in `rashomon-run` applies excuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Excuse {
+pub enum Tolerance {
     /// A program ends because it received its stop signal.
     AskedToStop,
     /// A program ends because it is no longer a member.
@@ -36,7 +36,7 @@ pub enum Excuse {
 
 /// The description of an excuse, for verdicts and for the reference page.
 #[derive(Clone, Copy, Debug)]
-pub struct ExcuseSpec {
+pub struct ToleranceSpec {
     /// Whether the run can still be valid. Otherwise it is `unknown` at best.
     pub allows: bool,
     /// The observations that the excuse covers.
@@ -47,72 +47,72 @@ pub struct ExcuseSpec {
     pub reason: &'static str,
 }
 
-impl Excuse {
+impl Tolerance {
     /// The description.
-    pub fn spec(self) -> ExcuseSpec {
+    pub fn spec(self) -> ToleranceSpec {
         match self {
-            Excuse::AskedToStop => ExcuseSpec {
+            Tolerance::AskedToStop => ToleranceSpec {
                 allows: true,
                 covers: "an exit status, the `stop-signal` or SIGTERM",
                 span: "from the signal until `stop-timeout`",
                 reason: "it was asked to stop",
             },
-            Excuse::LeftCluster => ExcuseSpec {
+            Tolerance::LeftCluster => ToleranceSpec {
                 allows: true,
                 covers: "an exit status or SIGTERM",
                 span: "from `leave` until 5 s after `join`",
                 reason: "it was asked to leave the cluster",
             },
-            Excuse::ChildKilled => ExcuseSpec {
+            Tolerance::ChildKilled => ToleranceSpec {
                 allows: true,
                 covers: "the end of the program that lost a process, unless its restart policy leaves \
                          it down",
                 span: "for 5 s, or for up to 60 s if no other fault begins",
                 reason: "one of its processes was killed, so this counts as a kill",
             },
-            Excuse::FullDisk => ExcuseSpec {
+            Tolerance::FullDisk => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that ran during the fault",
                 span: "until 5 s after the fault",
                 reason: "its disk was full",
             },
-            Excuse::FailedSync => ExcuseSpec {
+            Tolerance::FailedSync => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that had a failed sync",
                 span: "until 5 s after the fault",
                 reason: "a sync had failed",
             },
-            Excuse::RefusedDamagedFile => ExcuseSpec {
+            Tolerance::RefusedDamagedFile => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that has served no request, at most 5 s after it got ready",
                 span: "until the file is restored",
                 reason: "it may refuse to start from a damaged file",
             },
-            Excuse::RestartPolicy => ExcuseSpec {
+            Tolerance::RestartPolicy => ToleranceSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
                 span: "in the first start, or [after a fault](#restart-policies)",
                 reason: "`restart` in the system file allows that",
             },
-            Excuse::DamagedFile => ExcuseSpec {
+            Tolerance::DamagedFile => ToleranceSpec {
                 allows: false,
                 covers: "a later end of a process, or a failed recovery",
                 span: "until the file is restored",
                 reason: "a program may refuse to serve from a damaged file",
             },
-            Excuse::ClockSetBack => ExcuseSpec {
+            Tolerance::ClockSetBack => ToleranceSpec {
                 allows: false,
                 covers: "a failed recovery of a program that has read the wrong clock",
                 span: "until the clock has caught up",
                 reason: "a timer may be waiting for a clock that was set back",
             },
-            Excuse::FailedHeal => ExcuseSpec {
+            Tolerance::FailedHeal => ToleranceSpec {
                 allows: false,
                 covers: "a failed recovery",
                 span: "from a failed `heal` until the end of the run",
                 reason: "a fault may still be active, since its `heal` failed",
             },
-            Excuse::Starvation => ExcuseSpec {
+            Tolerance::Starvation => ToleranceSpec {
                 allows: false,
                 covers: "a missed deadline or limit, if the measured delay is large enough to explain it",
                 span: "while the system was late",
@@ -122,7 +122,7 @@ impl Excuse {
     }
 }
 
-impl fmt::Display for Excuse {
+impl fmt::Display for Tolerance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }

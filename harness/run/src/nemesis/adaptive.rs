@@ -1,5 +1,5 @@
 //! Faults for a system whose timing is unknown: each trial lasts until the system has reacted, and the next
-//! waits for a checkpoint, at which the interpreter checks that the system has recovered.
+//! waits for a recovery check, at which the interpreter checks that the system has recovered.
 //!
 //! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
 //! also runs in a simulation, where it is tested.
@@ -14,9 +14,9 @@ use super::agenda::{Agenda, Prepared};
 use super::executor::Executor;
 use super::trials::Trial;
 use super::{CrashSearch, FaultCommand, Learned, Observation, Reached, Strategy};
-use crate::plan::{LoopOptions, Random};
+use crate::plan::{AdaptiveOptions, Random};
 
-/// The initial timeouts of a closed loop.
+/// The initial timeouts of the adaptive nemesis.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
     /// The time limit of the run.
@@ -37,24 +37,24 @@ pub(crate) struct NewTrial {
 
 /// The nemesis that observes the system.
 #[derive(Debug)]
-pub struct ClosedLoop {
+pub struct AdaptiveNemesis {
     pub(super) agenda: Agenda,
     executor: Executor,
     pub(super) new_trial: Option<NewTrial>,
     is_done: bool,
 }
 
-impl ClosedLoop {
+impl AdaptiveNemesis {
     pub(super) fn new(
         plan: &Random,
-        options: &LoopOptions,
+        options: &AdaptiveOptions,
         roles: &Roles,
         timeouts: Timeouts,
         rng: &mut Rng,
-    ) -> ClosedLoop {
+    ) -> AdaptiveNemesis {
         let agenda = Agenda::new(plan, options, roles, timeouts.run, rng);
         let executor = Executor::new(plan, timeouts, agenda.deadlines());
-        ClosedLoop { agenda, executor, new_trial: None, is_done: false }
+        AdaptiveNemesis { agenda, executor, new_trial: None, is_done: false }
     }
 
     /// Whether the run need not go on.
@@ -73,8 +73,8 @@ impl ClosedLoop {
     }
 
     /// Whether the next trial waits for a recovery check.
-    pub(crate) fn is_at_checkpoint(&self) -> bool {
-        !self.is_done && self.executor.is_at_checkpoint()
+    pub(crate) fn is_at_recovery_check(&self) -> bool {
+        !self.is_done && self.executor.is_at_recovery_check()
     }
 
     /// Whether the trials have ended without some kinds of fault, to keep the budget.
@@ -116,9 +116,9 @@ impl ClosedLoop {
     }
 }
 
-impl Strategy for ClosedLoop {
+impl Strategy for AdaptiveNemesis {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng) {
-        let ClosedLoop { agenda, executor, .. } = self;
+        let AdaptiveNemesis { agenda, executor, .. } = self;
         match observation {
             Observation::Probe(node, probe) => executor.observe_event(now, node, probe),
             Observation::Point(node, point) => executor.observe_point(now, node, point, rng),
@@ -129,7 +129,7 @@ impl Strategy for ClosedLoop {
             Observation::Calls(calls) => agenda.observe_calls(calls),
             Observation::NoEffect(kind) => agenda.retry(kind, &executor.crashes),
             Observation::Recovered => {
-                agenda.observe_checkpoint(executor.pass_checkpoint(now));
+                agenda.observe_recovery_check(executor.pass_recovery_check(now));
                 if executor.needs_longer_wait() {
                     agenda.repeat_last(executor.has_failed_over());
                 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{Excuse, ProcessExit, Time};
-use rashomon_results::UsedExcuse;
+use rashomon_core::{ProcessExit, Time, Tolerance};
+use rashomon_results::ToleratedFailure;
 
 use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
 
@@ -22,14 +22,14 @@ const LATE_START: Duration = Duration::from_secs(10);
 ///
 /// The result depends only on faults that began before the failure, so it can be computed during the run.
 /// `start` is when the workload began, and zero until then.
-pub(crate) fn excuse(
+pub(crate) fn tolerate(
     symptom: &Symptom,
     guarantees: Guarantees,
     start: Time,
     faults: &[InjectedFault],
-) -> Option<UsedExcuse> {
-    let without_fault = |excuse, nodes, from, until| UsedExcuse {
-        excuse,
+) -> Option<ToleratedFailure> {
+    let without_fault = |tolerance, nodes, from, until| ToleratedFailure {
+        tolerance,
         fault: None,
         id: None,
         nodes,
@@ -42,24 +42,24 @@ pub(crate) fn excuse(
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
             let is_covered = exit.restarts && has_outside_cause(exit, guarantees, start, faults);
-            is_covered.then(|| without_fault(Excuse::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
+            is_covered.then(|| without_fault(Tolerance::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }
         Symptom::Late(late) => late
             .delay
             .is_some_and(|delay| !delay.is_zero() && delay >= late.deadline.margin())
-            .then(|| without_fault(Excuse::Starvation, Vec::new(), late.from, late.until)),
+            .then(|| without_fault(Tolerance::Starvation, Vec::new(), late.from, late.until)),
     };
     let of_faults = faults.iter().rev().flat_map(|fault| {
-        fault.kind.spec().excuses.iter().filter_map(move |excuse| {
-            let until = covered_until(*excuse, fault, faults, symptom, guarantees)?;
-            Some(UsedExcuse {
+        fault.kind.spec().tolerances.iter().filter_map(move |tolerance| {
+            let until = covered_until(*tolerance, fault, faults, symptom, guarantees)?;
+            Some(ToleratedFailure {
                 fault: Some(fault.kind),
                 id: Some(fault.id),
-                ..without_fault(*excuse, fault.nodes.clone(), fault.from, until)
+                ..without_fault(*tolerance, fault.nodes.clone(), fault.from, until)
             })
         })
     });
-    general.into_iter().chain(of_faults).min_by_key(|used| !used.excuse.spec().allows)
+    general.into_iter().chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
 }
 
 /// Whether the signal of an exit rules out every excuse.
@@ -89,7 +89,7 @@ fn has_outside_cause(
 
 /// The time of the failure, if this excuse of this fault covers it.
 fn covered_until(
-    excuse: Excuse,
+    tolerance: Tolerance,
     fault: &InjectedFault,
     faults: &[InjectedFault],
     symptom: &Symptom,
@@ -101,36 +101,36 @@ fn covered_until(
         Symptom::Late(Late { deadline: Deadline::Limit { .. }, .. }) => return None,
         Symptom::Late(late) => (late.until, None, Some(late)),
     };
-    let covers = match excuse {
-        Excuse::AskedToStop => {
+    let covers = match tolerance {
+        Tolerance::AskedToStop => {
             let (id, sent) = exit?.stop_request?;
             id == fault.id && exit?.signal.is_none_or(|signal| signal == sent || signal == SIGTERM)
         }
-        Excuse::LeftCluster => {
+        Tolerance::LeftCluster => {
             at <= exit?.last_outside? + SHUTDOWN && exit?.signal.is_none_or(|signal| signal == SIGTERM)
         }
-        Excuse::ChildKilled => {
+        Tolerance::ChildKilled => {
             let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
             let limit = if is_last { SUPERVISION } else { SHUTDOWN };
             !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
         }
-        Excuse::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
-        Excuse::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
-        Excuse::RefusedDamagedFile => exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN,
-        Excuse::DamagedFile => {
+        Tolerance::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
+        Tolerance::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
+        Tolerance::RefusedDamagedFile => exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN,
+        Tolerance::DamagedFile => {
             exit.is_some_and(|exit| exit.has_damage)
                 || timeout.is_some_and(|late| late.damaged.iter().any(|node| fault.nodes.contains(node)))
         }
         // A node must have read the wrong clock, which must then have been behind those readings for long
         // enough to explain the missed deadline.
-        Excuse::ClockSetBack => {
+        Tolerance::ClockSetBack => {
             guarantees.is_black_box
                 && fault.took_effect
                 && (fault.until + fault.sets_back).since(timeout?.from.max(fault.until))
                     > timeout?.deadline.margin()
         }
-        Excuse::FailedHeal => fault.has_failed_heal && timeout.is_some(),
-        Excuse::RestartPolicy | Excuse::Starvation => false,
+        Tolerance::FailedHeal => fault.has_failed_heal && timeout.is_some(),
+        Tolerance::RestartPolicy | Tolerance::Starvation => false,
     };
     (covers && fault.from <= at).then_some(at)
 }

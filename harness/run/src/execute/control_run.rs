@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Excuse, Fault, Target, Time};
+use rashomon_core::{Disruption, Fault, Target, Time, Tolerance};
 use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Settings;
@@ -30,7 +30,7 @@ pub(super) fn plan(
     if verdict.status != Status::Unknown || matches!(verdict.ended, Ended::Interrupted | Ended::Failed) {
         return Ok(None);
     }
-    let causes = || verdict.excuses.iter().filter(|used| !used.excuse.spec().allows);
+    let causes = || verdict.tolerated_failures.iter().filter(|used| !used.tolerance.spec().allows);
     let Some(earliest) = causes().map(|used| used.from).min() else { return Ok(None) };
     let Some(mut schedule) = folder.schedule()? else { return Ok(None) };
     let mut span = verdict.totals.start..verdict.totals.start + verdict.totals.tested.since(Time::ZERO);
@@ -38,11 +38,11 @@ pub(super) fn plan(
         schedule.entries.retain(|entry| entry.time >= first.from);
         span.start = span.start.max(first.from - LEAD_TIME);
     }
-    let suspects: Vec<Excuse> = causes().map(|used| used.excuse).collect();
+    let suspects: Vec<Tolerance> = causes().map(|used| used.tolerance).collect();
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
 
-/// Runs that plan in the folder `experiment`, and returns its verdict. Fails with a note for the `original`
+/// Runs that plan in the folder `control-run`, and returns its verdict. Fails with a note for the `original`
 /// verdict if the budget has no time for it.
 pub(super) fn run(
     plan: &Plan,
@@ -59,10 +59,10 @@ pub(super) fn run(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
             folder.path().display()
         );
-        return Err(Note::new(NoteKind::Experiment, text));
+        return Err(Note::new(NoteKind::ControlRun, text));
     }
     observer.event(&Event::Phase(Phase::Repeating));
-    let settings = Settings { out: folder.path().join("experiment"), ..settings.clone() };
+    let settings = Settings { out: folder.path().join("control-run"), ..settings.clone() };
     Ok(match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
         Ok(outcome) => outcome.verdict,
         Err(error) => crate::search::sweep::not_run(plan, error.to_string()),
@@ -70,9 +70,9 @@ pub(super) fn run(
 }
 
 /// The same seed and the faults of this span of time, without the suspected causes of a failure.
-fn without(suspects: &[Excuse], original: &Plan, span: Range<Time>, schedule: &[ScheduleEntry]) -> Plan {
+fn without(suspects: &[Tolerance], original: &Plan, span: Range<Time>, schedule: &[ScheduleEntry]) -> Plan {
     let mut plan = original.clone();
-    if suspects.contains(&Excuse::Starvation) {
+    if suspects.contains(&Tolerance::Starvation) {
         Arc::make_mut(&mut plan.system).recovery.timeout =
             plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
@@ -80,7 +80,7 @@ fn without(suspects: &[Excuse], original: &Plan, span: Range<Time>, schedule: &[
     let mut faults = crate::plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
     faults.retain_mut(|recorded| {
         let kind = recorded.disruption.kind();
-        let is_suspect = kind.spec().excuses.iter().any(|excuse| suspects.contains(excuse));
+        let is_suspect = kind.spec().tolerances.iter().any(|tolerance| suspects.contains(tolerance));
         if is_suspect && kind.ends_process() {
             // The restart that is part of the fault may be the real cause.
             let nodes = recorded.disruption.nodes().to_vec();
@@ -98,7 +98,7 @@ fn without(suspects: &[Excuse], original: &Plan, span: Range<Time>, schedule: &[
 #[cfg(test)]
 mod tests {
     use rashomon_core::{FaultId, FaultKind, NodeId};
-    use rashomon_results::{ScheduleEvent, Totals, UsedExcuse};
+    use rashomon_results::{ScheduleEvent, ToleratedFailure, Totals};
 
     use super::*;
     use crate::TimeBudget;
@@ -132,8 +132,8 @@ mod tests {
         }
         let totals = Totals { start: at(5), tested: at(35), ..Totals::default() };
         let mut verdict = RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), totals, Ended::FaultsDone);
-        verdict.excuses.push(UsedExcuse {
-            excuse: Excuse::ClockSetBack,
+        verdict.tolerated_failures.push(ToleratedFailure {
+            tolerance: Tolerance::ClockSetBack,
             fault: Some(FaultKind::Clock),
             id: None,
             nodes: Vec::new(),
