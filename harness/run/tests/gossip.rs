@@ -94,7 +94,8 @@ impl<const SETTLES: bool> System for Gossip<SETTLES> {
     }
 
     fn boot(setup: &Setup, records: Vec<Value>) -> Result<Box<dyn Node<Self>>, BootError> {
-        let (nodes, me) = (setup.nodes.clone(), setup.me);
+        let nodes = setup.nodes.clone();
+        let me = setup.me;
         let mut node = GossipNode { nodes, me, added: BTreeMap::new(), own: 0 };
         for record in records {
             node.add(record);

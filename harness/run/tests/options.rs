@@ -87,12 +87,14 @@ fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<
 fn no_accepted_option_makes_a_correct_system_invalid() {
     registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap();
     let list = |name: &str| Some(std::env::var(name).ok()?.split(',').map(str::to_owned).collect::<Vec<_>>());
-    let (names, runs) = (list("RASHOMON_SYSTEMS"), list("RASHOMON_RUNS"));
+    let names = list("RASHOMON_SYSTEMS");
+    let runs = list("RASHOMON_RUNS");
     let runs = runs.unwrap_or_else(|| RUNS.map(str::to_owned).into());
     let runs: Vec<_> =
         runs.iter().map(|run| run.split_once(':').expect("a seed and its scenarios")).collect();
     let is_selected = |system: &System| names.as_ref().is_none_or(|names| names.contains(&system.name));
-    let (failures, mut count) = (AtomicUsize::new(0), 0);
+    let failures = AtomicUsize::new(0);
+    let mut count = 0;
     for system in registry::systems().into_iter().map(System::from) {
         if system.flaw.is_some() || !is_selected(&system) {
             continue;

@@ -70,7 +70,8 @@ impl Clients {
         mut given: Body,
         rng: &mut Rng,
     ) -> Result<Invocation, String> {
-        let (is_read, mut fields) = (self.is_read(&operation.name), Body::new());
+        let is_read = self.is_read(&operation.name);
+        let mut fields = Body::new();
         for (name, domain) in &operation.fields {
             let written = self.written.entry(name.clone()).or_default();
             let value = match (given.remove(name), domain) {
@@ -187,7 +188,8 @@ impl Generator<Invocation> for Clients {
         if self.failure.get().is_some() {
             return Next::Done;
         }
-        let (thread, retry) = (context.thread(), self.retries.pop_front());
+        let thread = context.thread();
+        let retry = self.retries.pop_front();
         let is_repeated = retry.is_none() && context.rng.random_bool(self.workload.retry);
         let invocation =
             match retry.map_or_else(|| self.generate(thread, context.rng), |retry| Ok(Some(retry))) {
@@ -235,8 +237,8 @@ impl Workload for Clients {
     }
 
     fn adopt(&mut self, _thread: usize, typed: &mut Invocation) -> Result<(), String> {
-        let (workload, given) =
-            (Arc::clone(&self.workload), typed.value.as_object().cloned().unwrap_or_default());
+        let workload = Arc::clone(&self.workload);
+        let given = typed.value.as_object().cloned().unwrap_or_default();
         let operation = workload.operations.iter().find(|operation| operation.name == typed.f);
         let operation = operation.expect("the syntax has only operations of the workload");
         for (name, domain) in &operation.fields {

@@ -115,7 +115,8 @@ mod tests {
         let mut schedule = folder.schedule_writer().unwrap();
         let mut trials = Vec::new();
         for second in [10, 20, 30] {
-            let (from, id) = (at(second), FaultId(second));
+            let from = at(second);
+            let id = FaultId(second);
             let mut intent = ScheduleEntry::new(from, id, ScheduleEvent::Intent);
             intent.fault = Some(Fault::Pause { target: Target::One });
             intent.disruption = Some(Disruption::Pause { nodes: vec![NodeId(1)] });

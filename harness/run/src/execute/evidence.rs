@@ -107,7 +107,8 @@ impl Evidence for RunEvidence<'_> {
         let Some(time) = limits.time.checked_sub(*spent) else {
             return Verdict::unknown(checker, "the time for checking the history again ran out");
         };
-        let (limits, begun) = (Limits { time, ..limits }, Instant::now());
+        let limits = Limits { time, ..limits };
+        let begun = Instant::now();
         let is_model = checker == rashomon_checkers::custom::MODEL;
         let custom = self.rules.filter(|_| is_model).and_then(|rules| rules.model_verdict(history, limits));
         let verdict = custom

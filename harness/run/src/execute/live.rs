@@ -72,7 +72,8 @@ pub(super) fn run(
             SystemKind::Maelstrom | SystemKind::Service => unreachable!("these have worlds of their own"),
         };
         let run = fresh_id(plan);
-        let (name, folder) = (&plan.system.name, folder.to_owned());
+        let name = &plan.system.name;
+        let folder = folder.to_owned();
         let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
         let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
         let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {

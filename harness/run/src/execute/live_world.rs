@@ -49,7 +49,8 @@ impl RunWorld for MaelstromWorld {
 
 /// Converts the counters of real processes to their stored form.
 fn report((counts, journal): (rashomon_live::Network, JournalSummary)) -> Finished {
-    let (starts, machines) = (counts.starts, counts.machines);
+    let starts = counts.starts;
+    let machines = counts.machines;
     let nodes = counts
         .nodes
         .into_iter()

@@ -52,7 +52,9 @@ pub fn maelstrom(
         &mut Logged(observer, plan.system.names()),
         interrupted,
         |folder| {
-            let (seed, run, dir) = (plan.seed, fresh_id(&plan), folder.to_owned());
+            let seed = plan.seed;
+            let run = fresh_id(&plan);
+            let dir = folder.to_owned();
             let executable = settings.executable.clone();
             Ok(Box::new(MaelstromWorld::start(MaelstromConfig { executable, seed, run, dir, ..config })?))
         },

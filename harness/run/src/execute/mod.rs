@@ -324,7 +324,8 @@ fn perform(
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     #[cfg(feature = "live")]
     crate::plan::portable::store(&plan, folder)?;
-    let (history, schedule) = (folder.history_writer()?, folder.schedule_writer()?);
+    let history = folder.history_writer()?;
+    let schedule = folder.schedule_writer()?;
     let mut sink =
         Files { history, schedule, recovery: folder.recovery_writer()?, state: StateRecorder::default() };
 

@@ -11,7 +11,8 @@ use crate::plan::{Nemesis, Plan};
 
 /// Adds a note with advice if the system served clients for less than half of the run.
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
-    let (served, tested) = (record.totals.served.since(Time::ZERO), record.totals.tested.since(Time::ZERO));
+    let served = record.totals.served.since(Time::ZERO);
+    let tested = record.totals.tested.since(Time::ZERO);
     // Most services have no copy that could serve during their trials.
     let has_all_trials = record.ended == Ended::FaultsDone && plan.system.roles.len() > 1;
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
@@ -34,7 +35,8 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
             "Leave more time between the faults of the plan, with a longer --time-limit".to_owned()
         }
     };
-    let (served, tested) = (served.as_secs_f64(), tested.as_secs_f64());
+    let served = served.as_secs_f64();
+    let tested = tested.as_secs_f64();
     let text = format!(
         "little was tested: the system served clients for only {served:.1} of {tested:.1} s. {advice}"
     );

@@ -142,7 +142,8 @@ fn simulate_in_this_thread(
     let mut memory = Memory::for_plan(&plan);
     // A failure of the harness is in the record.
     let (record, _) = watch(&plan, observer, |observer| {
-        let (world, clients) = (world.as_mut(), clients.as_mut());
+        let world = world.as_mut();
+        let clients = clients.as_mut();
         let interpreter =
             Interpreter::new(world, clients, &plan, invariants, &mut memory, observer, interrupted);
         source.with_clients(interpreter).run()
@@ -218,7 +219,8 @@ mod tests {
     /// Simulates a seed, and checks a history in memory only if its file is at most this long.
     fn checked(bugs: &[&str], in_memory: u64) -> FinishedRun {
         let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
-        let (system, workload) = (Some("raft".to_owned()), Some("register".to_owned()));
+        let system = Some("raft".to_owned());
+        let workload = Some("register".to_owned());
         let flags = PlanFile { version: 1, system, workload, bugs, ..PlanFile::default() };
         let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
         let out = tempfile::tempdir().unwrap();
@@ -236,7 +238,8 @@ mod tests {
     #[test]
     fn a_history_that_is_too_long_for_memory_gets_the_same_verdicts() {
         for bugs in [&[][..], &["retry-not-deduplicated"]] {
-            let (short, long) = (checked(bugs, u64::MAX), checked(bugs, 0));
+            let short = checked(bugs, u64::MAX);
+            let long = checked(bugs, 0);
             let verdicts = |outcome: &FinishedRun| -> Vec<(String, Validity)> {
                 let checkers = outcome.verdict.checkers.iter();
                 checkers.map(|verdict| (verdict.checker.clone(), verdict.valid)).collect()

@@ -131,7 +131,8 @@ type ThreadTimes = BTreeMap<u32, [Duration; 2]>;
 
 /// The longest wait of a thread between two readings, reduced by the share of the CPUs that all have used.
 fn run_queue_delay(before: &ThreadTimes, after: &ThreadTimes, elapsed: Duration, cpus: f64) -> Duration {
-    let (mut used, mut longest) = (Duration::ZERO, Duration::ZERO);
+    let mut used = Duration::ZERO;
+    let mut longest = Duration::ZERO;
     for (thread, [run, wait]) in after {
         let [run_before, wait_before] = before.get(thread).copied().unwrap_or_default();
         used += run.saturating_sub(run_before);
@@ -206,12 +207,15 @@ impl Gauge {
     }
 
     fn delay(&self, period: Duration, window: Duration) -> Duration {
-        let (samples, now) = (self.samples(), Instant::now());
+        let samples = self.samples();
+        let now = Instant::now();
         // The action may still be blocked, or the caller may run first after a suspension.
         let current = samples.due.map(|due| (now, now - due));
         let delays: Vec<_> =
             samples.delays.iter().copied().chain(current).filter(|(at, _)| now - *at <= period).collect();
-        let (mut first, mut sum, mut largest) = (0, Duration::ZERO, Duration::ZERO);
+        let mut first = 0;
+        let mut sum = Duration::ZERO;
+        let mut largest = Duration::ZERO;
         for (at, delay) in &delays {
             sum += *delay;
             while *at - delays[first].0 > window {

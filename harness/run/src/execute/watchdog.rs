@@ -44,7 +44,9 @@ pub(super) fn watch<T>(
     run: impl FnOnce(&mut dyn Observer) -> T,
 ) -> T {
     let stuck = |at| {
-        let (system, seed, seconds) = (&plan.system.name, plan.seed.0, TIMEOUT.as_secs());
+        let system = &plan.system.name;
+        let seed = plan.seed.0;
+        let seconds = TIMEOUT.as_secs();
         // A test runner captures `eprintln!`, and would lose the text when the process ends.
         let _ = writeln!(
             std::io::stderr(),
@@ -67,7 +69,8 @@ fn watch_with<T>(
         // The sender is dropped when the run ends, also by a panic.
         let (_running, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
-            let (mut last, mut parts) = (0, 0);
+            let mut last = 0;
+            let mut parts = 0;
             while ended.recv_timeout(timeout / PARTS) == Err(RecvTimeoutError::Timeout) {
                 let at = now.load(Ordering::Relaxed);
                 (last, parts) = (at, if at == last { parts + 1 } else { 0 });

@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn an_item_that_is_put_back_waits_only_for_the_first_round() {
-        let (mut bag, rng) = (Bag::new((0..5).collect()), &mut rashomon_core::Seed(1).rng());
+        let mut bag = Bag::new((0..5).collect());
+        let rng = &mut rashomon_core::Seed(1).rng();
         for others in [4, 0] {
             let item = bag.draw(rng).unwrap();
             bag.put_back(item);

@@ -103,8 +103,8 @@ impl CrashSearch {
     /// A wait usually begins between two requests, so only a skip reaches the later operations of a request.
     /// A crash skips at most what a short wait has on average, and nothing that comes once per start.
     pub(crate) fn observe(&mut self, counts: Vec<(Point, u64)>, elapsed: Duration, faults: usize) {
-        let (waits, starts) =
-            (elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64, faults as u64 + 1);
+        let waits = elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64;
+        let starts = faults as u64 + 1;
         self.rare.observe(&counts);
         self.max_skips.clear();
         for (point, count) in counts {
@@ -177,7 +177,8 @@ impl CrashSearch {
             vec![pause(200, rng), Step::Arm(Moment::Serving), Step::Point(Moment::Serving)]
         };
         for _ in 0..=u8::from(rng.random_ratio(1, 4)) {
-            let (arm, point) = (Step::Arm(Moment::Restart), Step::Point(Moment::Restart));
+            let arm = Step::Arm(Moment::Restart);
+            let point = Step::Point(Moment::Restart);
             steps.extend([pause(30, rng), arm, Step::HealAll, point]);
         }
         steps
@@ -199,7 +200,8 @@ impl CrashSearch {
             fault = fault.at(Target::Source);
         }
         let kind = fault.kind();
-        let (crashes, score) = (|tries: Tries| u64::from(tries.of(kind)), |tries: Tries| tries.score(kind));
+        let crashes = |tries: Tries| u64::from(tries.of(kind));
+        let score = |tries: Tries| tries.score(kind);
         let candidates = |moment| {
             let all = self.known.iter().filter(move |(point, _)| !self.avoided.has_point(kind, point));
             all.filter(move |(point, tries)| match moment {

@@ -175,7 +175,8 @@ mod tests {
     #[test]
     fn a_search_waits_only_once_for_a_failover_that_never_comes() {
         let [recovery, pace] = [30, 1].map(Duration::from_secs);
-        let (mut search, mut waits) = (Learned::default(), Vec::new());
+        let mut search = Learned::default();
+        let mut waits = Vec::new();
         while let Some(wait) = search.longer_wait(FaultKind::Kill, recovery) {
             let mut run = Learned::default();
             run.record(FaultKind::Kill, Reaction::NotWithin(wait));

@@ -87,7 +87,8 @@ enum Trigger {
 impl RandomFaults {
     pub(super) fn new(plan: &Random, timed: Timed, time_limit: Duration) -> RandomFaults {
         let timetable = Timetable::new(time_limit, timed.interval);
-        let (mut kinds, mut constant) = (Vec::new(), Vec::new());
+        let mut kinds = Vec::new();
+        let mut constant = Vec::new();
         let up_to = plan.late.unwrap_or(LEAST_LATE);
         for kind in &plan.kinds {
             match kind {
@@ -136,7 +137,8 @@ impl RandomFaults {
         for planned in std::mem::take(&mut self.planned).into_values() {
             self.kinds.put_back(planned.fault.kind());
         }
-        (self.has_begun, self.is_suspended) = (false, true);
+        self.has_begun = false;
+        self.is_suspended = true;
         self.next_start = self.next_start.map(|_| now + length);
     }
 
@@ -160,7 +162,8 @@ impl RandomFaults {
             let is_like =
                 |trigger: &mut Trigger| matches!(trigger, Trigger::Probe(trigger) if trigger.is_like(probe));
             if planned.trigger.take_if(is_like).is_some() {
-                (planned.at, planned.source) = (now + reaction(rng), Some(node));
+                planned.at = now + reaction(rng);
+                planned.source = Some(node);
             }
         }
         let position = self.probes.iter().position(|(known, _)| known.is_like(probe)).unwrap_or_else(|| {
@@ -185,7 +188,8 @@ impl RandomFaults {
 
     /// Plans a fault because of a rare event at a node.
     fn strike(&mut self, kind: FaultKind, node: NodeId, at: Time, rng: &mut Rng) {
-        let (fault, id) = (self.choices.fault(kind, rng), self.fresh_id());
+        let fault = self.choices.fault(kind, rng);
+        let id = self.fresh_id();
         self.planned.insert(id, Planned { at, fault, power_off: None, trigger: None, source: Some(node) });
     }
 
@@ -204,7 +208,8 @@ impl RandomFaults {
             let targets = planned.power_off.as_ref().map_or(&[][..], |(disruption, _)| disruption.nodes());
             let is_in = |trigger: &mut Trigger| matches!(trigger, Trigger::Sync(kind) if kinds().any(|other| other == *kind));
             if targets.contains(&node) && planned.trigger.take_if(is_in).is_some() {
-                (planned.at, planned.source) = (now + up_to(takes, rng), Some(node));
+                planned.at = now + up_to(takes, rng);
+                planned.source = Some(node);
             }
         }
         for kind in kinds() {

@@ -25,7 +25,8 @@ pub(super) struct RecordedFaults {
 
 impl RecordedFaults {
     pub(super) fn new(faults: &[RecordedFault]) -> RecordedFaults {
-        let (mut commands, mut points) = (Vec::new(), BTreeMap::new());
+        let mut commands = Vec::new();
+        let mut points = BTreeMap::new();
         for (number, recorded) in faults.iter().enumerate() {
             let id = FaultId(recorded.id.unwrap_or(number as u32));
             if is_first_start(recorded.point.as_ref()) {
@@ -37,7 +38,8 @@ impl RecordedFaults {
                     Breakpoint { nodes: recorded.disruption.nodes().to_vec(), points: vec![point] },
                 );
             }
-            let (fault, disruption) = (recorded.fault.clone(), recorded.disruption.clone());
+            let fault = recorded.fault.clone();
+            let disruption = recorded.disruption.clone();
             commands.push((Time::ZERO + recorded.at, FaultCommand::Inject { id, fault, disruption }));
             if let Some(until) = recorded.until {
                 commands.push((Time::ZERO + until.max(recorded.at), FaultCommand::Heal { id }));

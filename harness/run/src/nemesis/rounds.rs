@@ -163,14 +163,15 @@ mod tests {
         let point = |key: &str, name: &str| {
             from_value::<Point>(json!({"from": role, "to": role, key: name})).unwrap()
         };
-        let (common, rare, one_way) =
-            (point("reply-to", "get"), point("reply-to", "pay"), point("request", "log"));
+        let common = point("reply-to", "get");
+        let rare = point("reply-to", "pay");
+        let one_way = point("request", "log");
         let mut search = CrashSearch::new(&Random::default());
         let seen = [common.clone(), rare.clone(), one_way.clone(), point("request", "pay")];
         search.observe(seen.map(|point| (point, 1)).into(), LONG_ROUND, 0);
         search.hit(&common, FaultKind::Kill);
-        let (roles, rng) =
-            (&Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap(), &mut Seed(1).rng());
+        let roles = &Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap();
+        let rng = &mut Seed(1).rng();
         let mut round = Round::new(FaultKind::Kill, Time(1), &search, roles);
         assert_eq!(
             round.choose(Time(0), &search, roles, rng).unwrap().expected,

@@ -131,7 +131,8 @@ impl ScriptedFaults {
         rng: &mut Rng,
         commands: &mut Vec<FaultCommand>,
     ) -> State {
-        let (step, reached) = (self.steps[position].0.clone(), self.attempts.remove(&position));
+        let step = self.steps[position].0.clone();
+        let reached = self.attempts.remove(&position);
         let cluster = &Cluster { source, ..cluster.clone() };
         for (other, state) in &mut self.steps {
             if let (Some(name), State::Active { id, .. }) = (&other.name, *state)

@@ -109,7 +109,8 @@ impl Stalls {
 
     /// Records that the leader of the whole system was replaced. Any successful write is then a reaction.
     pub(super) fn observe_new_leader(&mut self) {
-        (self.period.has_new_leader, self.period.successes) = (true, 0);
+        self.period.has_new_leader = true;
+        self.period.successes = 0;
     }
 
     pub(super) fn sent(&mut self, Write { key, invoked, first }: Write<'_>) {

@@ -49,7 +49,8 @@ fn suspended_faults_are_healed_and_begin_again() {
     let kinds = vec![FaultKind::Duplicate];
     let plan = Nemesis::Random(Random::timed(kinds, Timed { delayed_messages: true, ..Timed::default() }));
     let mut scheduler = FaultScheduler::new(&plan, RUN, Seed(1).rng());
-    let (at, length) = (Duration::from_secs(6), Duration::from_secs(3));
+    let at = Duration::from_secs(6);
+    let length = Duration::from_secs(3);
     assert_eq!(commands(&mut scheduler, at).len(), 1);
     scheduler.suspend(Time::ZERO + at, length, vec![FaultId(0)]);
     let later = commands(&mut scheduler, RUN);
@@ -110,7 +111,8 @@ fn delayed_messages_last_while_other_faults_come_and_go() {
     let kinds = vec![FaultKind::Kill, FaultKind::Duplicate, FaultKind::Reorder];
     let plan = Random::timed(kinds, Timed { delayed_messages: true, at_once: Some(1), ..Timed::default() });
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
-    let (mut active, mut kills) = (std::collections::BTreeMap::new(), 0);
+    let mut active = std::collections::BTreeMap::new();
+    let mut kills = 0;
     for (_, command) in commands(&mut scheduler, RUN) {
         if let FaultCommand::Inject { id, disruption, .. } = command {
             active.insert(id, disruption.kind());
@@ -127,7 +129,8 @@ fn delayed_messages_last_while_other_faults_come_and_go() {
 fn with_delayed_messages_each_clock_keeps_its_own_rate() {
     let plan = Random::timed(vec![FaultKind::Clock], Timed { delayed_messages: true, ..Timed::default() });
     let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
-    let (mut targets, mut skews) = (Vec::new(), Vec::new());
+    let mut targets = Vec::new();
+    let mut skews = Vec::new();
     for (_, command) in commands(&mut scheduler, RUN) {
         let FaultCommand::Inject { disruption: Disruption::Clock { nodes, skew }, .. } = command else {
             panic!("{command:?}")
@@ -147,7 +150,8 @@ fn triggered_faults_follow_probes_and_meet_their_nodes() {
             Timed { triggered, at_once: Some(4), ..Timed::every(Duration::from_millis(400)) },
         );
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
-        let (mut at_source, mut kills) = (0, 0);
+        let mut at_source = 0;
+        let mut kills = 0;
         // Every 100 ms another node votes.
         for tick in 0..1400_u64 {
             let now = Time::ZERO + Duration::from_millis(10 * tick);
@@ -178,19 +182,23 @@ fn triggered_faults_follow_probes_and_meet_their_nodes() {
 fn triggered_power_failures_begin_while_a_node_syncs() {
     // How many power failures begin while a record of a rare kind is synced, and how many there are.
     let in_rare_syncs = |triggered| {
-        let (kinds, interval) = (vec![FaultKind::PowerOff], Some(Duration::from_millis(400)));
+        let kinds = vec![FaultKind::PowerOff];
+        let interval = Some(Duration::from_millis(400));
         let plan = Random::timed(kinds, Timed { interval, triggered, ..Timed::default() });
         let mut scheduler = FaultScheduler::new(&Nemesis::Random(plan), RUN, Seed(5).rng());
         assert_eq!(scheduler.triggers_on_syncs(), triggered);
-        let (mut rare, mut all) = (0, 0);
+        let mut rare = 0;
+        let mut all = 0;
         // Every 20 ms another node syncs for 4 ms. One of ten syncs has a record of the rare kind.
         for tick in 0..14_000_u64 {
-            let (number, phase) = (tick / 20, tick % 20);
+            let number = tick / 20;
+            let phase = tick % 20;
             let now = Time::ZERO + Duration::from_millis(tick);
             let is_rare = number.is_multiple_of(10);
             if phase == 0 && triggered {
                 let node = NodeId((number / 10 % 5 + 1) as u16);
-                let (records, takes) = (if is_rare { 1 } else { 2 }, Duration::from_millis(4));
+                let records = if is_rare { 1 } else { 2 };
+                let takes = Duration::from_millis(4);
                 scheduler
                     .observe(now, Observation::Sync(node, SyncBegins { records, has_sent: false, takes }));
             }
@@ -435,7 +443,8 @@ fn the_adaptive_nemesis_restarts_every_node_whose_disk_has_failed_before_the_run
         let mut scheduler = FaultScheduler::observing(&plan, &roles, timeouts, Seed(seconds).rng());
         scheduler.observe(Time::ZERO, Observation::Ready(&NODES));
         scheduler.observe(Time::ZERO, Observation::Progress(Time::ZERO + run));
-        let (mut broken, mut failures) = (Vec::new(), 0);
+        let mut broken = Vec::new();
+        let mut failures = 0;
         for (_, command) in commands(&mut scheduler, run) {
             let FaultCommand::Inject { disruption, .. } = command else { continue };
             if disruption.kind() == FaultKind::Restart {

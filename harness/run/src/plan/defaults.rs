@@ -24,7 +24,8 @@ pub(super) fn complete(
     let Some(program) = system.kind.program() else {
         return Ok(asked);
     };
-    let (custom, mut interval) = (program.custom_faults(), None);
+    let custom = program.custom_faults();
+    let mut interval = None;
     for default in &program.defaults {
         let wrong = |reason: String| error(default, &reason);
         let value = match (default.name.as_str(), &default.value) {
@@ -114,7 +115,8 @@ fn error(default: &PlanDefault, reason: &str) -> PlanError {
 /// Attributes an error without a line number to the default that contains `token`, unless `asked` sets that
 /// field.
 pub(super) fn locate(cause: PlanError, token: &str, system: &System, asked: &PlanFile) -> PlanError {
-    let (token, asked) = (token.split('#').next().unwrap_or_default().trim_matches('"'), json!(asked));
+    let token = token.split('#').next().unwrap_or_default().trim_matches('"');
+    let asked = json!(asked);
     let has_token = |default: &&PlanDefault| {
         cause.line.is_none()
             && asked[&default.name].is_null()

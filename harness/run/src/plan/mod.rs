@@ -265,7 +265,8 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     }
     // Keep the workload: bugs, controls and isolation levels are each tied to a specific workload.
     if has_script || !asked.bugs.is_empty() || asked.control.is_some() || asked.isolation.is_some() {
-        (drawn.workload, drawn.failover) = (None, None);
+        drawn.workload = None;
+        drawn.failover = None;
     }
     // Faults, options and bugs that were asked for may need more nodes than one or two.
     let has_faults = faults.kinds.is_some()

@@ -192,7 +192,8 @@ impl System {
         // The nodes refuse a larger factor, and they also report other bad options.
         let slowness = factors.fold(1.0, f64::max).min(OptionInfo::MAX_FACTOR as f64);
         let ruled_out = self.setup(self.nodes, options).and_then(|setup| (self.rules_out)(&setup).ok());
-        let (ruled_out, mut workloads) = (ruled_out.unwrap_or_default(), self.workloads.clone());
+        let ruled_out = ruled_out.unwrap_or_default();
+        let mut workloads = self.workloads.clone();
         workloads.retain(|name| {
             ruled_out.iter().all(|(what, _)| !matches!(what, RuledOut::Workload(other) if other == name))
         });

@@ -382,7 +382,8 @@ fn plans_with_every_key() -> Vec<Value> {
             "measure": {"max-outage": "1s", "max-recovery": "1s", "max-p99": "1s"},
             "simulation": {"small-limits": true, "stale-duplicates": true, "backoff-at": "1s"}})
     };
-    let (script, recorded): (Vec<_>, Vec<_>) = (script.collect(), recorded.collect());
+    let script: Vec<_> = script.collect();
+    let recorded: Vec<_> = recorded.collect();
     [random, closed, json!({"script": script}), json!({"recorded": recorded})].map(plan).into()
 }
 

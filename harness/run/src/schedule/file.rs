@@ -121,8 +121,9 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
         return Err(wrong(line_of(text, "\"nemesis\"").unwrap_or(1), reason));
     }
     let flags = PlanFile { nemesis: flags.nemesis.or(Some(Nemesis::Recorded(Vec::new()))), ..flags };
-    let (options, simulation, keys) =
-        (flags.options.clone(), flags.simulation.unwrap_or_default(), flags.keys);
+    let options = flags.options.clone();
+    let simulation = flags.simulation.unwrap_or_default();
+    let keys = flags.keys;
     let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, Faults::default(), 0)?;
     // Fields that a schedule omits get their defaults, not the values from the bug's plan.
     let plan = Plan { keys, options, simulation, ..plan };

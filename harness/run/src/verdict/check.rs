@@ -245,7 +245,8 @@ pub fn require_availability(verdicts: &mut [Verdict], required: f64) {
                 because: because.clone(),
                 details: Map::new(),
             };
-            (verdict.valid, verdict.class) = (Validity::Invalid, Class::Liveness);
+            verdict.valid = Validity::Invalid;
+            verdict.class = Class::Liveness;
             verdict.summary = because;
             verdict.anomalies.push(anomaly);
         }
@@ -325,7 +326,9 @@ mod tests {
     /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or
     /// `PROCESS TYPE VALUE read|write`. An invocation is added unless one is open. Final reads follow `end`.
     fn check_durability(level: &str, text: &str, lagging_replica: Validity) -> Validity {
-        let (mut ops, mut open, mut first) = (Vec::new(), Vec::new(), 0);
+        let mut ops = Vec::new();
+        let mut open = Vec::new();
+        let mut first = 0;
         for line in text.split("; ") {
             let words: Vec<&str> = line.split(' ').collect();
             if line == "end" {

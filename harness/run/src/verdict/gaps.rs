@@ -62,7 +62,8 @@ pub(crate) fn untested_data(
     let kind = FaultKind::PowerOff;
     let faults = record.faults.iter().filter(|fault| fault.kind == kind);
     let nodes: BTreeSet<NodeId> = faults.flat_map(|fault| fault.nodes.iter().copied()).collect();
-    let (mut signs, mut stateless) = (Vec::new(), Vec::new());
+    let mut signs = Vec::new();
+    let mut stateless = Vec::new();
     for node in nodes {
         match world.data_outside_disk(node) {
             Some(DataOutside::Elsewhere(sign)) => signs.push(sign),
@@ -88,7 +89,8 @@ pub(crate) fn untested_data(
 
 fn too_little_work(record: &Record) -> Option<String> {
     let Work { ended, executed } = record.operations;
-    let (served, tested) = (record.totals.served, record.totals.tested);
+    let served = record.totals.served;
+    let tested = record.totals.tested;
     let is_rare = |work: Work| work.executed * MIN_EXECUTED < work.ended;
     let was_down = served.0 < tested.0 / MIN_SERVED && executed < FEW_OPERATIONS && executed * 2 < ended;
     if is_rare(record.operations) || was_down {

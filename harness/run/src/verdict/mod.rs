@@ -158,7 +158,8 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
         let is_tolerated = check::is_stuck(verdict)
             && tolerate(&symptom, guarantees, record.totals.start, &record.faults).is_some();
         if is_tolerated {
-            let (check, anomaly) = (verdict.checker.clone(), verdict.anomalies[0].clone());
+            let check = verdict.checker.clone();
+            let anomaly = verdict.anomalies[0].clone();
             record.observations.push(Observation { check, symptom, anomaly, count: 1 });
         }
         !is_tolerated
@@ -238,7 +239,8 @@ fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
         *counts.entry((used.tolerance, &used.observed)).or_default() += used.count;
     }
     let note = |((tolerance, observed), count): ((Tolerance, _), _)| {
-        let (times, reason) = (counted(count, "time", "times"), tolerance.spec().reason);
+        let times = counted(count, "time", "times");
+        let reason = tolerance.spec().reason;
         Note::new(NoteKind::Exits, format!("{observed} ({times}); tolerated as `{tolerance}`: {reason}"))
     };
     counts.into_iter().map(note).collect()

@@ -266,7 +266,8 @@ mod tests {
             streak: 0,
             slowest: Duration::from_millis(millis),
         };
-        let (clean, flaky) = (samples(100, 0, 10), samples(100, 5, 900));
+        let clean = samples(100, 0, 10);
+        let flaky = samples(100, 5, 900);
         for worse in [samples(40, 2, 10), samples(40, 6, 10), samples(1, 0, 1000)] {
             assert!(worse.are_worse_than(clean) && !worse.are_worse_than(flaky), "{worse:?}");
         }

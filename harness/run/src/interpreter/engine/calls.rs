@@ -49,7 +49,8 @@ impl Interpreter<'_> {
         if let Some(size) = self.plan.value_size() {
             size.encode(&mut request.body);
         }
-        let (read_only, body) = (request.read_only, request.body);
+        let read_only = request.read_only;
+        let body = request.body;
         let open = Open {
             thread,
             invocation,
@@ -117,8 +118,8 @@ impl Interpreter<'_> {
         {
             return Err(wrong_file(&reason));
         }
-        let (is_write, is_malformed) =
-            (self.workload.inner().is_write(&open.invocation), malformed.is_some());
+        let is_write = self.workload.inner().is_write(&open.invocation);
+        let is_malformed = malformed.is_some();
         let completed = Completed { open, op, answered, failure, reply, is_write, is_success, is_malformed };
         self.observe_completion(&completed)?;
         if let Some(meter) = &mut self.meter {
@@ -188,7 +189,8 @@ impl Interpreter<'_> {
             self.reporter.record.write_operations.push(op.f.clone());
         }
         self.consider_backoff(op.time);
-        let (workload, call_limit) = (&mut **self.workload.inner_mut(), self.world.call_limit());
+        let workload = &mut **self.workload.inner_mut();
+        let call_limit = self.world.call_limit();
         let writer =
             self.observation.observe_op(completed, self.plan, &mut self.faults, workload, call_limit);
         let Some(writer) = writer else { return Ok(()) };
@@ -200,8 +202,8 @@ impl Interpreter<'_> {
     /// Lets the free readers of other nodes read what `writer` has acknowledged.
     fn read_back(&mut self, write: &Invocation, writer: NodeId) -> Fallible {
         let Some(read) = self.workload.inner().read_back(write) else { return Ok(()) };
-        let (now, nodes) =
-            (self.world.now(), serving(&self.faults.roles, &self.workload.inner().request(&read).body));
+        let now = self.world.now();
+        let nodes = serving(&self.faults.roles, &self.workload.inner().request(&read).body);
         let readers =
             self.observation.due_readers(now, &nodes, writer, self.plan, &self.faults, &mut self.pool);
         readers.into_iter().try_for_each(|thread| self.call(thread, read.clone(), Fallback::Always))

@@ -108,7 +108,8 @@ impl Interpreter<'_> {
             self.workload.inner_mut().observe_crash();
         }
         if let (Some(meter), Some(command)) = (&mut self.meter, measured) {
-            let (nodes, leader) = (&self.nodes, self.faults.leader(&self.nodes));
+            let nodes = &self.nodes;
+            let leader = self.faults.leader(&self.nodes);
             let cluster = Cluster { nodes, roles: &self.faults.roles, running: nodes, leader, source: None };
             meter.fault(&command, &ops, &cluster);
         }
@@ -175,8 +176,8 @@ impl Interpreter<'_> {
                 self.sample_health(node, started, result);
             }
             WorldEvent::NotReady { node, report } => {
-                let (timeout, text) =
-                    (self.baseline.recovery_timeout, format!("after a restart, {node} {report}"));
+                let timeout = self.baseline.recovery_timeout;
+                let text = format!("after a restart, {node} {report}");
                 self.fail(
                     RECOVERY_CHECK,
                     Failure::late("not-ready", Deadline::Start(timeout), timeout, &text),

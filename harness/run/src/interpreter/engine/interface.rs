@@ -102,7 +102,8 @@ impl<'a> Interpreter<'a> {
 
     /// Prepares a fault that waits for a point.
     pub(crate) fn attempt(&mut self, fault: Fault, point: &rashomon_core::Point) -> Attempt {
-        let (nodes, roles) = (&self.nodes, &self.faults.roles);
+        let nodes = &self.nodes;
+        let roles = &self.faults.roles;
         let cluster =
             Cluster { nodes, roles, running: nodes, leader: self.faults.leader(nodes), source: None };
         planned(fault, point, &cluster, &mut self.rng)
@@ -127,7 +128,9 @@ impl<'a> Interpreter<'a> {
 
     /// Draws the nodes or links of a fault. `None` if it finds nothing to hit.
     pub(crate) fn resolve(&mut self, fault: &Fault) -> Option<Disruption> {
-        let (nodes, roles, running) = (&self.nodes, &self.faults.roles, &self.world.running());
+        let nodes = &self.nodes;
+        let roles = &self.faults.roles;
+        let running = &self.world.running();
         let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
         let source = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
         let cluster = Cluster { nodes, roles, running, leader, source };

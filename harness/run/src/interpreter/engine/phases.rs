@@ -143,8 +143,10 @@ impl Interpreter<'_> {
 
     /// Returns whether the last first start had a crash.
     fn crash_first_starts(&mut self) -> Step<bool> {
-        let (nodes, roles) = (self.nodes.clone(), self.faults.roles.clone());
-        let (mut starts, mut has_crashed) = (FirstStarts::new(self.plan, &nodes, &roles), false);
+        let nodes = self.nodes.clone();
+        let roles = self.faults.roles.clone();
+        let mut starts = FirstStarts::new(self.plan, &nodes, &roles);
+        let mut has_crashed = false;
         // After a crash, a node may have to do all the work of a first start.
         let start = self.plan.system.kind.external().map(ExternalProgram::start_timeout);
         self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
@@ -220,7 +222,8 @@ impl Interpreter<'_> {
             self.world.report_syncs();
         }
         self.workload.set_mean(mean_interval(self.plan));
-        (self.reporter.record.totals.start, self.last_ok) = (start, Some(start));
+        self.reporter.record.totals.start = start;
+        self.last_ok = Some(start);
         let result = match (shell, usage) {
             (Some(shell), _) => {
                 self.world.scale_timeouts(Shell::timeouts(self.plan));
@@ -295,11 +298,13 @@ impl Interpreter<'_> {
             Some(steady) => self.run_trial(start, steady, usage),
             None => self.run_and_recover(),
         };
-        let (end, unsent) = (self.world.now(), self.workload.due());
+        let end = self.world.now();
+        let unsent = self.workload.due();
         self.close_timeline()?;
         // The latencies of open requests count too.
         self.drain(&mut ())?;
-        let (mut meter, used) = (self.meter.take().unwrap_or_default(), self.world.usage());
+        let mut meter = self.meter.take().unwrap_or_default();
+        let used = self.world.usage();
         if is_all_steady {
             meter.end_steady_state(end, usage, used);
         }
@@ -317,7 +322,8 @@ impl Interpreter<'_> {
         self.run_clients(steady.min(self.plan.time_limit), &mut ())?;
         // A system that falls behind without a fault will never catch up.
         let keeps_up = self.backlog() < steady / 4;
-        let (now, after) = (self.world.now(), self.world.usage());
+        let now = self.world.now();
+        let after = self.world.usage();
         self.meter.iter_mut().for_each(|meter| meter.end_steady_state(now, before, after));
         let is_over =
             |run: &Interpreter<'_>| run.faults.next_due().is_none() && run.faults.active().is_empty();
@@ -429,7 +435,8 @@ impl Interpreter<'_> {
     /// run has ended early.
     fn run_scenarios(&mut self, now: Stage) -> Step {
         for scenario in self.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
-            let (name, record) = (scenario.name(), &self.reporter.record);
+            let name = scenario.name();
+            let record = &self.reporter.record;
             let has_passed =
                 !record.has_failed && record.checks.iter().all(|check| check.valid == Validity::Valid);
             let may_be_known = !self.reporter.known.is_empty()
@@ -448,8 +455,8 @@ impl Interpreter<'_> {
     }
 
     fn run_scenario(&mut self, scenario: Scenario) -> Step {
-        let (coverage, violations) =
-            (self.reporter.record.coverage.clone(), self.reporter.record.violations.len());
+        let coverage = self.reporter.record.coverage.clone();
+        let violations = self.reporter.record.violations.len();
         if stage(scenario) == Stage::Last {
             self.invariants = Invariants::default();
         }

@@ -72,7 +72,8 @@ impl<'a> Interpreter<'a> {
 
     /// Checks that the suite works without a fault.
     pub(super) fn warm_up_tests(&mut self) -> Step {
-        let (load, verify) = (self.test_command(Load), self.test_command(Verify));
+        let load = self.test_command(Load);
+        let verify = self.test_command(Verify);
         let Some(place) = verify.or(load) else { return Ok(()) };
         let wrong = |reason: String| Err(InterpreterError::NoService(format!("{place} {reason}")).into());
         let mut last_load = Ok(());
@@ -188,7 +189,8 @@ impl<'a> Interpreter<'a> {
     pub(super) fn report_repetitions(&mut self) {
         let Some(failure) = self.suite.first_failure.take() else { return };
         let mut lines = failure.lines().map(str::to_owned);
-        let (when, end) = (self.suite.repeated.join(", "), lines.next().unwrap_or_default());
+        let when = self.suite.repeated.join(", ");
+        let end = lines.next().unwrap_or_default();
         let text = format!("`verify` passed only when it was repeated: {when}. At first it {end}");
         self.report(Report::Note(Note { kind: NoteKind::Repeated, text, excerpt: lines.collect() }));
     }
@@ -307,7 +309,8 @@ impl<'a> Interpreter<'a> {
         let Some(((command, _), mut result)) = self.suite.running.zip(self.world.test_result()) else {
             return Ok(None);
         };
-        let (has_reply, was_answered) = (self.has_reply(), self.suite.answered.contains(&command));
+        let has_reply = self.has_reply();
+        let was_answered = self.suite.answered.contains(&command);
         if has_reply && !was_answered {
             self.suite.answered.push(command);
         } else if command == Verify && result.is_ok() && was_answered && !has_reply {
@@ -338,7 +341,9 @@ impl<'a> Interpreter<'a> {
         };
         let (value, error) =
             if kind == Kind::Ok { (end.into(), None) } else { (Value::Null, end.map(str::to_owned)) };
-        let (time, process, f) = (self.now(), Process::Client(process), command.to_string());
+        let time = self.now();
+        let process = Process::Client(process);
+        let f = command.to_string();
         self.write(Op { index: 0, time, kind, process, f, value, key: None, error, node: None }).map(drop)
     }
 }

@@ -187,9 +187,12 @@ fn anomalies(record: &Record) -> Vec<String> {
 
 #[test]
 fn clients_go_on_as_before_after_a_health_check() {
-    let (plan, interrupted) = (plan(CALM), AtomicBool::new(false));
-    let (mut world, mut workload) = (FakeWorld::new(|_, call| Some((MS, reply(call)))), Register::new());
-    let (sink, observer) = (&mut Memory::default(), &mut NoObserver);
+    let plan = plan(CALM);
+    let interrupted = AtomicBool::new(false);
+    let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
+    let mut workload = Register::new();
+    let sink = &mut Memory::default();
+    let observer = &mut NoObserver;
     let mut run = Interpreter::new(&mut world, &mut workload, &plan, vec![], sink, observer, &interrupted);
     run.workload.set_mean(MS * 5);
     for _ in 0..2 {
@@ -386,9 +389,12 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
         })
     };
     let with_delay = |delay| {
-        let (plan, mut world, mut workload, mut observer) =
-            (plan(CALM), world(), Register::new(), NoObserver);
-        let (mut memory, never) = (Memory::default(), AtomicBool::new(false));
+        let plan = plan(CALM);
+        let mut world = world();
+        let mut workload = Register::new();
+        let mut observer = NoObserver;
+        let mut memory = Memory::default();
+        let never = AtomicBool::new(false);
         let interpreter =
             Interpreter::new(&mut world, &mut workload, &plan, vec![], &mut memory, &mut observer, &never);
         let (record, _) = interpreter
@@ -450,7 +456,9 @@ fn an_interruption_ends_the_run_in_order() {
     let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
     let mut memory = Memory::default();
     let interrupted = AtomicBool::new(true);
-    let (plan, mut workload, mut observer) = (plan(CALM), Register::new(), NoObserver);
+    let plan = plan(CALM);
+    let mut workload = Register::new();
+    let mut observer = NoObserver;
     let interpreter =
         Interpreter::new(&mut world, &mut workload, &plan, vec![], &mut memory, &mut observer, &interrupted);
     let (record, failure) = interpreter.run();

@@ -71,7 +71,8 @@ impl Faults {
         world: &mut dyn World,
         record: &mut Record,
     ) -> Fallible {
-        let (has_files, has_messages) = (plan.nemesis.has_crash_points(), plan.nemesis.has_message_points());
+        let has_files = plan.nemesis.has_crash_points();
+        let has_messages = plan.nemesis.has_message_points();
         if !has_files && !has_messages {
             return Ok(());
         }

@@ -200,12 +200,14 @@ impl Faults {
 
     /// Treats the cluster as if it had never had a fault.
     pub(super) fn forget_disturbance(&mut self) {
-        (self.changed, self.disturbed) = (Time::ZERO, None);
+        self.changed = Time::ZERO;
+        self.disturbed = None;
     }
 
     /// Completes the intent of a fault whose node waits at a point, and counts the fault.
     fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
-        let (kind, reached) = (disruption.kind(), &mut self.breakpoints.reached);
+        let kind = disruption.kind();
+        let reached = &mut self.breakpoints.reached;
         let reached = reached.take_if(|(node, point)| point.takes(kind) && disruption.nodes().contains(node));
         let Some((_, point)) = reached else { return };
         self.at_points.insert(entry.id, point.clone());

@@ -42,8 +42,10 @@ struct Reader {
 /// many reads succeeded.
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
     let mut readers = readers(run, killed);
-    let (start, timeout) = (run.calm_from(), run.baseline().recovery_timeout);
-    let (mut done, mut last_done) = (0, start);
+    let start = run.calm_from();
+    let timeout = run.baseline().recovery_timeout;
+    let mut done = 0;
+    let mut last_done = start;
     loop {
         let now = run.now();
         for (thread, reader) in &mut readers {
@@ -80,7 +82,8 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for reader in readers.into_values() {
         let Some(op) = &reader.failed else { continue };
-        let (waited, home) = (op.time.since(reader.last_ok), reader.home);
+        let waited = op.time.since(reader.last_ok);
+        let home = reader.home;
         let symptom = format!(
             "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}",
             op.f,
@@ -127,7 +130,8 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
     let mut by_node = reads_by_node(run);
     by_node.retain(|node, _| !killed.contains(node));
     let max_clients = if plan.system.kind.is_program() { plan.concurrency / by_node.len().max(1) } else { 1 };
-    let (now, mut readers) = (run.now(), BTreeMap::new());
+    let now = run.now();
+    let mut readers = BTreeMap::new();
     let timeout = run.baseline().recovery_timeout;
     // With very many keys, reads go on long after the timeout. A single key may then need a failover.
     let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
@@ -166,14 +170,16 @@ fn advance(
     reader: &mut Reader,
     Completed { open, op, is_malformed, .. }: Completed,
 ) -> bool {
-    let (now, is_ok) = (run.now(), op.kind == Kind::Ok);
+    let now = run.now();
+    let is_ok = op.kind == Kind::Ok;
     if is_ok && run.workload().is_behind(&op) && open.invocation.value != "final" {
         let is_late = now >= *reader.behind.get_or_insert(now) + run.catch_up_time();
         if is_late {
             reader.left[0].value = "final".into();
         }
-        (reader.last_ok, reader.failed, reader.due) =
-            (now, None, Some(if is_late { now } else { now + RETRY }));
+        reader.last_ok = now;
+        reader.failed = None;
+        reader.due = Some(if is_late { now } else { now + RETRY });
         return false;
     }
     reader.behind.take_if(|since| is_ok && now < *since + run.catch_up_time());
@@ -190,10 +196,12 @@ fn advance(
         None => drop(reader.left.pop_front()),
     }
     if is_ok || is_done {
-        (reader.last_ok, reader.failed) = (now, None);
+        reader.last_ok = now;
+        reader.failed = None;
         reader.due = (!reader.left.is_empty()).then_some(now);
     } else {
-        (reader.due, reader.failed) = (Some(now + RETRY), Some(op));
+        reader.due = Some(now + RETRY);
+        reader.failed = Some(op);
         if reader.fallback == Fallback::Always {
             // Not every failure makes a client go on to the next node.
             let servers = serving(run.roles(), &run.workload().request(&open.invocation).body);

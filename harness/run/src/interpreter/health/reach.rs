@@ -14,7 +14,8 @@ use crate::secrets;
 
 /// Waits until every request succeeds, and notes the replies.
 pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgram) -> Step {
-    let (requests, mut described) = (run.workload().final_reads(), Vec::new());
+    let requests = run.workload().final_reads();
+    let mut described = Vec::new();
     let thread = run.new_client(run.nodes()[0]);
     for request in &requests {
         let reply = await_reply(run, thread, request)?;
@@ -62,7 +63,8 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
 }
 
 fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
-    let (end, mut is_first) = (run.now() + run.baseline().warm_up_timeout, true);
+    let end = run.now() + run.baseline().warm_up_timeout;
+    let mut is_first = true;
     loop {
         run.invoke(thread, request.clone(), Fallback::Always)?;
         let op = await_open(run)?.pop().expect("one operation was open").op;

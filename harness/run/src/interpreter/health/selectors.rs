@@ -49,7 +49,8 @@ impl Selectors {
     /// Fails if an operation has had malformed replies, and never a result.
     pub(crate) fn finish(&mut self) -> Fallible {
         let Some((f, failures)) = std::mem::take(&mut self.deferred).pop_first() else { return Ok(()) };
-        let (reason, evidence) = (&failures[0].anomaly.because, failures[0].anomaly.evidence.join("\n"));
+        let reason = &failures[0].anomaly.because;
+        let evidence = failures[0].anomaly.evidence.join("\n");
         Err(wrong_file(&format!("no reply to `{f}` has had a result\n{reason}\n{evidence}")))
     }
 }
@@ -89,8 +90,10 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
     let reads =
         if run.plan().custom_workload().is_some() { Vec::new() } else { run.workload().final_reads() };
     let Some(read) = reads.into_iter().find(is_suitable) else { return Ok(()) };
-    let (body, start) = (run.workload().request(&read).body, run.now());
-    let (timeout, mut has_warned) = (run.baseline().warm_up_timeout, false);
+    let body = run.workload().request(&read).body;
+    let start = run.now();
+    let timeout = run.baseline().warm_up_timeout;
+    let mut has_warned = false;
     while !run.record().has_failed {
         let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
         clients::decode_values(run.plan(), &mut outcome);
@@ -108,7 +111,9 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
         };
         let waited = run.now().since(start);
         if waited >= limit + run.plan().system.settle {
-            let (f, seconds, request) = (&read.f, waited.as_secs(), request_line(run, &read));
+            let f = &read.f;
+            let seconds = waited.as_secs();
+            let request = request_line(run, &read);
             return Err(wrong_file(&format!(
                 "`{f}` did not show the first acknowledged write within {seconds} s, before any fault\n{request}\n\
                  reply:   {reason}\nIf the program needs more time, raise `settle`."

@@ -34,7 +34,9 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
     let timeout = run.baseline().warm_up_timeout;
-    let (end, mut pause, mut last) = (run.now() + timeout, MAX_PAUSE / 64, String::new());
+    let end = run.now() + timeout;
+    let mut pause = MAX_PAUSE / 64;
+    let mut last = String::new();
     while !run.baseline().writes.has_any()
         && (run.baseline().writes.is_tried || run.record().totals.ok < READS)
         && run.record().checks.is_empty()
@@ -48,13 +50,15 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
                 run.report(Report::Warning(format!("`{}` does not succeed yet: {error}", op.f)));
             }
             run.wait(pause)?;
-            (pause, last) = (MAX_PAUSE.min(pause * 2), evidence(run, &open.invocation, &op));
+            pause = MAX_PAUSE.min(pause * 2);
+            last = evidence(run, &open.invocation, &op);
         }
     }
     if run.record().totals.ok > 0 || !run.record().checks.is_empty() || run.record().has_failed {
         return super::selectors::await_first_match(run);
     }
-    let (tries, evidence) = (counted(run.record().totals.ops, "try", "tries"), last.replace('\n', "\n  "));
+    let tries = counted(run.record().totals.ops, "try", "tries");
+    let evidence = last.replace('\n', "\n  ");
     let text = format!(
         "no request succeeded before the first fault, in {tries} over {timeout:?}{}. The last one:{evidence}",
         timeout_key(run.plan())

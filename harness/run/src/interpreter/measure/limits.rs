@@ -22,8 +22,8 @@ pub(crate) fn check(
             reporter.record.checks.push(undecided(format!("the run had no {} to measure", metric.label())));
             continue;
         };
-        let (found, allowed) =
-            (format!("{} {}", metric.label(), metric.show(reading)), metric.show(Reading::time(limit)));
+        let found = format!("{} {}", metric.label(), metric.show(reading));
+        let allowed = metric.show(Reading::time(limit));
         // A recovery that the next fault cut short is in time if service returned despite that fault.
         let is_in_time = |recovery: &Recovery| {
             let mut ends = seen.recoveries.iter().filter_map(|later| later.recovered);

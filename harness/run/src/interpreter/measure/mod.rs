@@ -97,7 +97,8 @@ impl Meter {
     pub(super) fn ended(&mut self, process: u64, op: &Op, is_mismatch: bool) {
         let Some(position) = self.open.remove(&process) else { return };
         let request = &mut self.seen.requests[position];
-        (request.ended, request.is_ok) = (Some(op.time), op.kind == Kind::Ok);
+        request.ended = Some(op.time);
+        request.is_ok = op.kind == Kind::Ok;
         request.is_mismatch = is_mismatch;
         if !is_mismatch {
             let fail = if request.is_write { &mut self.writes_fail } else { &mut self.reads_fail };

@@ -87,7 +87,8 @@ impl Returns {
                 due: now,
             });
             if reader.due <= now {
-                (reader.sequence, reader.due) = (reader.sequence + 1, Time::MAX);
+                reader.sequence = reader.sequence + 1;
+                reader.due = Time::MAX;
                 let call = Call::new(reader.process, NodeId::starting_at(node, &nodes), read.clone());
                 world.call(Call {
                     sequence: reader.sequence,

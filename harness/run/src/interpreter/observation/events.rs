@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn a_lane_of_many_events_keeps_their_count_and_their_pauses() {
-        let (mut view, millis) = (event_view(), |millis: u64| Time(millis * 1_000_000));
+        let mut view = event_view();
+        let millis = |millis: u64| Time(millis * 1_000_000);
         for at in (0..5_000).chain(6_000..9_000) {
             view.observe(millis(at), NodeId(1), &AnyProbe::event(ProbeKind::SYNC.record()));
         }

@@ -57,10 +57,8 @@ impl Inference {
     ) -> Option<NodeId> {
         let (_, count, redirected) =
             self.streak.filter(|(other, ..)| *other == node).unwrap_or((node, 0, false));
-        let (count, redirected) = (
-            count.saturating_add(if self.trusts_one_write { STREAK } else { 1 }),
-            redirected || first != node,
-        );
+        let count = count.saturating_add(if self.trusts_one_write { STREAK } else { 1 });
+        let redirected = redirected || first != node;
         self.streak = Some((node, count, redirected));
         let is_new = self.writers.insert(node);
         if is_undisturbed && self.writers.len() > 1 {

@@ -164,7 +164,8 @@ impl ExternalView {
         };
         let Reached { failovers, triggered, learned, .. } = adaptive.reached();
         record.learned.clone_from(learned);
-        (record.totals.failovers, record.totals.restarts) = (Some(*failovers), Some(restarts));
+        record.totals.failovers = Some(*failovers);
+        record.totals.restarts = Some(restarts);
         let leader = leader.or(faults.leader(&faults.nodes).map(|_| "the system reported its leader"));
         let disk = if plan.system.durable { " from disk" } else { "" };
         let mut reached = format!(

@@ -52,7 +52,9 @@ impl Failure {
     /// The first line of `text` is the reason. The others are evidence, such as the end of a log.
     pub(crate) fn new(class: Class, name: &str, text: &str) -> Failure {
         let mut lines = text.lines().map(crate::secrets::redact);
-        let (name, because, evidence) = (name.to_owned(), lines.next().unwrap_or_default(), lines.collect());
+        let name = name.to_owned();
+        let because = lines.next().unwrap_or_default();
+        let evidence = lines.collect();
         let anomaly = Anomaly { name, key: None, events: Vec::new(), evidence, because, details: Map::new() };
         Failure { class, anomaly, missed: None }
     }

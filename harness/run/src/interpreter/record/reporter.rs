@@ -127,7 +127,8 @@ impl<'a> Reporter<'a> {
             tolerate(symptom, Guarantees::of(self.plan), self.record.totals.start, &self.record.faults)
                 .map(|used| (used.tolerance, used.id))
         };
-        let (used, text) = (tolerance_for(&symptom), format!("{}: {}", anomaly.name, anomaly.because));
+        let used = tolerance_for(&symptom);
+        let text = format!("{}: {}", anomaly.name, anomaly.because);
         let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
         // A program may exit several times a second. Entries are matched with each violation, though.
         let may_merge = used.is_some() || self.known.is_empty();

@@ -91,7 +91,8 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
         return Err((group.clone(), format!("`{group}` cannot be combined with other scenarios")));
     }
     let asked = &plan.given;
-    let (system, mut scenarios) = (&plan.system.name, supported(&plan.system));
+    let system = &plan.system.name;
+    let mut scenarios = supported(&plan.system);
     let impossible = |name: &str| {
         let reason = format!(
             "{system} promises no failover with {} nodes, this workload and these options",
@@ -119,7 +120,8 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
             }
         }
     }
-    let (liveness, failover) = (asked.liveness == Some(true), asked.failover == Some(true) && can_fail);
+    let liveness = asked.liveness == Some(true);
+    let failover = asked.failover == Some(true) && can_fail;
     scenarios.retain(|scenario| {
         let is_in_group = match scenario {
             Scenario::Failover => failover,

@@ -15,7 +15,8 @@ const QUIET: Duration = Duration::from_secs(3);
 pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
     let activity = |run: &Interpreter<'_>| (run.leader_changes(), run.world().records_written());
     let end = run.calm_from() + RECOVERY;
-    let (mut last, mut since) = (activity(run), run.now());
+    let mut last = activity(run);
+    let mut since = run.now();
     while run.now().since(since) < QUIET {
         run.wait(TICK)?;
         let before = std::mem::replace(&mut last, activity(run));

@@ -61,7 +61,9 @@ impl Service {
             Kind::Ok => *refused = None,
             Kind::Fail if op.time.since(invoked) < self.timeout => *refused = refused.map(|count| count + 1),
             _ => {
-                let (f, index, error) = (&op.f, op.index, op.error.as_deref().unwrap_or_default());
+                let f = &op.f;
+                let index = op.index;
+                let error = op.error.as_deref().unwrap_or_default();
                 self.unanswered.get_or_insert_with(|| format!("`{f}` got no result in op {index} ({error})"));
             }
         }
@@ -132,7 +134,8 @@ pub(super) fn expect_service(
     must_serve: &[NodeId],
     when: &str,
 ) -> Step {
-    let (since, leader_changes) = (run.now(), run.leader_changes());
+    let since = run.now();
+    let leader_changes = run.leader_changes();
     let mut service = Service::new(since, run.world().call_limit() / 2, must_serve);
     run.run_clients(duration, &mut service)?;
     run.drain(&mut service)?;
@@ -168,7 +171,9 @@ mod tests {
         let at = |millis| Time::ZERO + Duration::from_millis(millis);
         let mut service = Service::new(at(1000), Duration::from_millis(500), &[first]);
         for (began, ended, kind) in writes {
-            let (process, f, error) = (Process::Client(0), "write".to_owned(), Some("no".to_owned()));
+            let process = Process::Client(0);
+            let f = "write".to_owned();
+            let error = Some("no".to_owned());
             let op = Op {
                 index: 7,
                 time: at(ended),

@@ -23,7 +23,8 @@ const TIMEOUT_FACTOR: u32 = 5;
 
 pub(super) fn network(run: &mut Interpreter<'_>, delay: Duration, rng: &mut Rng) -> Step {
     let by = run.plan().system.delay_with(delay, &run.plan().options, run.plan().nodes);
-    let (links, rule) = (Link::all(run.nodes()).collect(), LinkRule { delay: by, ..LinkRule::default() });
+    let links = Link::all(run.nodes()).collect();
+    let rule = LinkRule { delay: by, ..LinkRule::default() };
     await_repair(run)?;
     run.inject(
         Fault::Delay { target: Target::All, by },

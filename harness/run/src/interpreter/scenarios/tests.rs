@@ -111,7 +111,8 @@ fn repeated_faults_count_as_those_of_the_plan() {
 fn a_failover_under_load_cuts_links_while_nodes_are_down() {
     let plan =
         try_plan("queue", r#""nemesis": {"kinds": []}, "scenarios": ["failover-under-load"]"#).unwrap();
-    let (mut kills, mut cuts) = (0, 0);
+    let mut kills = 0;
+    let mut cuts = 0;
     for op in simulated(Source::Plan(&plan)).history.ops() {
         kills += i32::from(op.f == "start-kill") - i32::from(op.f == "stop-kill");
         cuts += u32::from(kills > 0 && op.f == "start-partition");

@@ -48,7 +48,8 @@ impl Shell {
                 && let Some(disruption) = run.resolve(&fault)
             {
                 let id = run.inject(fault, disruption)?;
-                (self.attempt, self.target) = (None, target(run, id));
+                self.attempt = None;
+                self.target = target(run, id);
                 self.print(&format!("fault {}: {}", id.0, run.describe_fault(id)));
             }
             run.watch(None)?;
@@ -93,7 +94,8 @@ impl Shell {
         }
         let timeout = run.baseline().recovery_timeout;
         let is_over = |run: &Interpreter<'_>| {
-            let (active, ready) = (run.active_faults(), run.world().ready().len());
+            let active = run.active_faults();
+            let ready = run.world().ready().len();
             let expected = if active.is_empty() {
                 run.nodes().len() - run.record().crashed.len()
             } else {
@@ -109,7 +111,9 @@ impl Shell {
 }
 
 pub(super) fn status(run: &Interpreter<'_>, width: usize) -> String {
-    let (running, ready, leader) = (run.world().running(), run.world().ready(), running_leader(run));
+    let running = run.world().running();
+    let ready = run.world().ready();
+    let leader = running_leader(run);
     let active = run.active_faults();
     let pauses =
         |fault: &Disruption, node| matches!(fault, Disruption::Pause { nodes } if nodes.contains(node));

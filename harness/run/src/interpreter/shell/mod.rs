@@ -85,7 +85,9 @@ impl Shell {
     /// Runs commands until there are no more.
     pub(super) fn run(&mut self, run: &mut Interpreter<'_>, interrupted: &AtomicBool) -> Step {
         self.console.open(self.language.commands(), self.language.arguments(run.plan()));
-        let (is_interactive, mut number, mut refused) = (self.console.is_interactive(), 0, Vec::new());
+        let is_interactive = self.console.is_interactive();
+        let mut number = 0;
+        let mut refused = Vec::new();
         while let Some(line) = self.read_line(run)? {
             number += 1;
             let start = run.now();

@@ -21,7 +21,8 @@ impl Shell {
             }
             return Ok(());
         };
-        let (end, mut previous) = (run.now() + UNTIL, String::new());
+        let end = run.now() + UNTIL;
+        let mut previous = String::new();
         loop {
             let results = self.send_once(run, request)?;
             let is_shown = results.iter().any(|(result, _)| shows(result, text));
@@ -49,7 +50,8 @@ impl Shell {
         run: &mut Interpreter<'_>,
         request: &Request,
     ) -> Result<Vec<(String, String)>, Stop> {
-        let (mut results, unsent) = (Vec::new(), self.language.invocation(request, false)?);
+        let mut results = Vec::new();
+        let unsent = self.language.invocation(request, false)?;
         for node in self.destinations(run, request.destination, &unsent)? {
             self.wait(run, Duration::MAX, |run| !run.idle_clients().is_empty())?;
             // A client has one request at a time, so another one steps in.

@@ -68,7 +68,8 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     // Enabled rarely, since serialization costs more than the rest of the run. It finds types that JSON does
     // not preserve.
     let through_json = of(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]) == 0;
-    let (clients, triggered) = (of(&[0, 1]) == 1, of(&[0, 1]) == 1);
+    let clients = of(&[0, 1]) == 1;
+    let triggered = of(&[0, 1]) == 1;
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
     let timed = Timed { triggered, at_once, delayed_messages, ..Timed::every(interval) };
     let random = Random { clients, ..Random::timed(kinds, timed) };

@@ -35,11 +35,15 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
             set_times(&mut drawn, Duration::from_mins(5), Some(Duration::from_secs(interval)));
         }
         Feature::LargeObjects => {
-            (keys.ops, drawn.rate, drawn.concurrency) = (NonZeroU64::new(5000), Some(500), Some(10));
+            keys.ops = NonZeroU64::new(5000);
+            drawn.rate = Some(500);
+            drawn.concurrency = Some(10);
         }
         // No checker could order the operations of so many clients on one key.
         Feature::HighLoad => {
-            (keys.ops, drawn.rate, drawn.concurrency) = (NonZeroU64::new(15), Some(2000), Some(100));
+            keys.ops = NonZeroU64::new(15);
+            drawn.rate = Some(2000);
+            drawn.concurrency = Some(100);
             set_times(&mut drawn, Duration::from_secs(3), None);
         }
         _ => {

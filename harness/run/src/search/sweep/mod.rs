@@ -143,7 +143,8 @@ pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Durat
         let haste = asked.system.haste(&asked.options);
         for timing in drawn.simulation.iter_mut().map(|simulation| &mut simulation.timing) {
             for range in [&mut timing.message, &mut timing.sync] {
-                (range.at_least, range.at_most) = (range.at_least / haste, range.at_most / haste);
+                range.at_least = range.at_least / haste;
+                range.at_most = range.at_most / haste;
             }
         }
         drawn

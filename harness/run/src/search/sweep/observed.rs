@@ -23,7 +23,8 @@ const LENGTH: Duration = Duration::from_secs(30);
 
 /// The drawn plan of a seed, with the adaptive nemesis. `asked` is the plan before any draws.
 pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
-    let (system, profile) = (&asked.system, Profile::of(asked.seed.0));
+    let system = &asked.system;
+    let profile = Profile::of(asked.seed.0);
     let drawn = draw(asked.seed.0, system, None);
     let rng = &mut asked.seed.split("observed").rng();
     let world = Capabilities::of(environment, asked.fabric, system.kind.is_program().then_some(asked.disk));
@@ -76,10 +77,12 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
 /// A short search may have only one run. So every run also has the kinds that its early trials need: the
 /// default faults, the actions of the system file, and between services the faults of connections.
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
-    let (rng, profile) = (&mut seed.split("kinds").rng(), Profile::of(seed.0));
+    let rng = &mut seed.split("kinds").rng();
+    let profile = Profile::of(seed.0);
     pool.sort_by_key(|kind| (kind.spec().group, *kind));
     pool.dedup();
-    let (mut kinds, mut spare) = (Vec::new(), Vec::new());
+    let mut kinds = Vec::new();
+    let mut spare = Vec::new();
     for group in
         pool.chunk_by(|one, other| one.spec().group.is_some() && one.spec().group == other.spec().group)
     {
@@ -132,7 +135,8 @@ mod tests {
     }
 
     fn stored_run(plan: &Plan) -> (tempfile::TempDir, crate::FinishedRun) {
-        let (out, stop) = (tempfile::tempdir().unwrap(), std::sync::atomic::AtomicBool::new(false));
+        let out = tempfile::tempdir().unwrap();
+        let stop = std::sync::atomic::AtomicBool::new(false);
         let settings = crate::Settings { out: out.path().to_owned(), ..Default::default() };
         let run =
             crate::execute::simulated(plan, &settings, &mut crate::progress::NoObserver, &stop).unwrap();
@@ -246,7 +250,8 @@ mod tests {
         };
         let sets: std::collections::BTreeSet<_> =
             (0..30).map(|seed| drawn("loss,kill", seed).kinds()).collect();
-        let (kill, power_off) = (FaultKind::Kill, FaultKind::PowerOff);
+        let kill = FaultKind::Kill;
+        let power_off = FaultKind::PowerOff;
         assert_eq!(sets, [[kill].into(), [kill, FaultKind::Loss].into()].into());
         assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
         assert!((0..30).all(|seed| drawn("all", seed).kinds().contains(&FaultKind::Membership)));
@@ -277,7 +282,8 @@ mod tests {
                 .filter(|seed| check(&Plan { seed: Seed(*seed), ..plan.clone() }).valid == Validity::Invalid)
                 .count()
         };
-        let (with, without) = (finds(true), finds(false));
+        let with = finds(true);
+        let without = finds(false);
         assert!(with > without, "{with} and {without} of 10");
     }
 

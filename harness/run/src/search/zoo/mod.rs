@@ -283,7 +283,8 @@ impl Subject {
         let (searches, most) =
             if is_faulty { (effort.searches, effort.seeds) } else { (1, effort.correct_seeds) };
         let mut search = SearchResult { searches, ..SearchResult::default() };
-        let (mut seeds, mut times) = (Vec::new(), Vec::new());
+        let mut seeds = Vec::new();
+        let mut times = Vec::new();
         for first in (0..search.searches).map(|number| number * APART) {
             let begun = Instant::now();
             let swept = sweep(
@@ -331,7 +332,8 @@ impl Subject {
             return Ok(None);
         }
         let mut search = SearchResult { searches: effort.searches, ..SearchResult::default() };
-        let (mut runs, mut times) = (Vec::new(), Vec::new());
+        let mut runs = Vec::new();
+        let mut times = Vec::new();
         for number in 0..search.searches {
             let begun = Instant::now();
             for run in 1..=if self.variant.is_faulty() { effort.live } else { 1 } {

@@ -62,7 +62,8 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
                 let position = restart.unwrap_or(steps.len() - 1);
                 follow(&mut step, &mut steps, position, Duration::ZERO);
                 // No node may lead while these are down.
-                (step.leader_as, step.fault) = (None, Some(fault.clone()));
+                step.leader_as = None;
+                step.fault = Some(fault.clone());
             }
             anchor = Some((steps.len(), *at));
         }
@@ -78,5 +79,7 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
 fn follow(step: &mut ScriptStep, steps: &mut [ScriptStep], position: usize, after: Duration) {
     let name = format!("crash-{}", position + 1);
     steps[position].name = Some(name.clone());
-    (step.at, step.once_after, step.after) = (None, vec![name], after);
+    step.at = None;
+    step.once_after = vec![name];
+    step.after = after;
 }

@@ -120,7 +120,8 @@ pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Plan {
 pub(super) fn on_leader_only(base: &Plan, timed: &TimedFault) -> Option<Fault> {
     let leader = timed.leader?;
     let fault = if let Fault::Partition { .. } = timed.fault {
-        let (layout, alone) = (Layout::of(base), Fault::Partition { shape: Shape::Leader });
+        let layout = Layout::of(base);
+        let alone = Fault::Partition { shape: Shape::Leader };
         let disruption = layout.resolve(&alone, timed.leader, Seed(0))?;
         layout.pinned(alone, &disruption)
     } else {

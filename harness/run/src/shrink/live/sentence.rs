@@ -16,7 +16,8 @@ pub fn sentence(plan: &Plan) -> String {
     for step in steps {
         let Some(fault) = &step.fault else { continue };
         let trigger = step.at.or_else(|| starts.get(step.once_after.first()?).copied());
-        let (at, lasts) = (trigger.unwrap_or_default() + step.after, step.lasts.unwrap_or_default());
+        let at = trigger.unwrap_or_default() + step.after;
+        let lasts = step.lasts.unwrap_or_default();
         starts.extend(step.name.as_ref().map(|name| (name, at)));
         let follows_restart = step.point.is_some() && step.at.is_none() && step.after.is_zero();
         let link = match (parts.is_empty(), at < active_until && !follows_restart) {
@@ -29,7 +30,8 @@ pub fn sentence(plan: &Plan) -> String {
             Some(point @ Point::Message(message))
                 if fault.kind().is_connection() || fault.target() == Some(Target::One) =>
             {
-                let (kind, caller) = (fault.kind(), message.from.as_deref().unwrap_or("the caller"));
+                let kind = fault.kind();
+                let caller = message.from.as_deref().unwrap_or("the caller");
                 let length = (kind == FaultKind::Stall).then(|| format!(" for {} s", seconds(lasts)));
                 format!("{link}{kind} {}{}", point.place(kind, caller), length.unwrap_or_default())
             }

@@ -50,7 +50,8 @@ fn original() -> Original {
             7 => json!({"fault": "kill", "target": {"nodes": ["n2"]}}),
             _ => json!({"fault": "pause", "target": {"nodes": ["n5"]}}),
         };
-        let (fault, leader) = (from_value(fault).unwrap(), Some(NodeId(if number < 7 { 2 } else { 3 })));
+        let fault = from_value(fault).unwrap();
+        let leader = Some(NodeId(if number < 7 { 2 } else { 3 }));
         let disruption = Layout::of(&base()).resolve(&fault, leader, Seed(0));
         let entry =
             |second, event| ScheduleEntry::new(time(u64::from(number) * 10 + second), FaultId(number), event);
@@ -72,7 +73,8 @@ fn effects(plan: &Plan, mut leader: NodeId) -> Effects {
     let nodes = NodeId::first(5);
     let roles = Roles::assign(&plan.system.roles, &nodes).unwrap();
     let mut scheduler = FaultScheduler::new(&plan.nemesis, plan.time_limit, Seed(0).rng());
-    let (mut effects, mut cut) = (Effects::default(), None);
+    let mut effects = Effects::default();
+    let mut cut = None;
     while let Some(now) = scheduler.next_due() {
         let cluster =
             Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: Some(leader), source: None };
@@ -214,7 +216,8 @@ fn an_interruption_keeps_the_best_plan() {
 
 #[test]
 fn the_budget_leaves_time_to_measure() {
-    let (mut runner, time) = (failover(), Duration::from_secs(130));
+    let mut runner = failover();
+    let time = Duration::from_secs(130);
     let result = shrink(&original(), Budget { time, times: 3, ..BUDGET }, &mut runner);
     assert_eq!((result.unfinished, result.measured.runs), (true, 3));
     assert!(runner.elapsed <= time);

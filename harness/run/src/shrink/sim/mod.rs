@@ -75,7 +75,8 @@ pub fn shrink(
         let shorter = Plan { scenarios: plan.scenarios[..count].to_vec(), ..plan.clone() };
         let candidate = run(&shorter)?;
         if Finding::first(&candidate.verdict.checkers) == Finding::first(&original.verdict.checkers) {
-            (plan, original) = (shorter, candidate);
+            plan = shorter;
+            original = candidate;
             break;
         }
     }

@@ -77,7 +77,8 @@ impl<'a> Shrinker<'a> {
 
     /// Reports what the search removes next, and from which schedule.
     pub(super) fn step(&self, step: &'static str, schedule: &Schedule) {
-        let (faults, ops) = (schedule.faults().len(), schedule.ops.len());
+        let faults = schedule.faults().len();
+        let ops = schedule.ops.len();
         *self.progress.lock().expect("no thread panics while it holds the lock") =
             Progress { step, attempts: 0, faults, ops };
     }

@@ -72,14 +72,16 @@ fn a_schedule_repeats_membership_changes_after_the_time_limit() {
 
 #[test]
 fn a_shrunk_run_fails_in_the_same_way_every_time() {
-    let (run, current) = (&FAILING.1, &*SHRUNK);
+    let run = &FAILING.1;
+    let current = &*SHRUNK;
     let facts = current.shrunk.clone().unwrap();
     assert_eq!(Some(&facts.finding), Finding::first(&run.verdict.checkers).as_ref());
     assert!(facts.after.ops < facts.before.ops && facts.after.messages < facts.before.messages);
     assert!(current.faults().len() <= 3, "{:?}", current.faults());
     // Round-trip through the file format, and run both copies.
     let read = schedule::parse("shrunk.json", &current.to_text()).unwrap();
-    let (first, second) = (description(current), description(&read));
+    let first = description(current);
+    let second = description(&read);
     assert!(facts.finding.among(&first.verdict.checkers).next().is_some());
     assert_eq!(first.verdict, second.verdict);
     assert_eq!(first.history.ops(), second.history.ops());

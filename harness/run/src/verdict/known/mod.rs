@@ -123,7 +123,8 @@ impl Triage<'_> {
     }
 
     fn finding(&self, group: &[(&Occurrence, &Signature)]) -> RunFinding {
-        let ((first, signature), all) = (group[0], group.iter().map(|(found, _)| *found).collect::<Vec<_>>());
+        let (first, signature) = group[0];
+        let all = group.iter().map(|(found, _)| *found).collect::<Vec<_>>();
         let effect = self.lasting_failure(&all).unwrap_or_else(|| headline(&first.anomaly));
         let finding = RunFinding {
             sentence: self.sentence(first, &effect) + &self.silence(first).unwrap_or_default(),
@@ -134,7 +135,8 @@ impl Triage<'_> {
             ..RunFinding::default()
         };
         if let Some(entry) = first.entry.map(|position| info(&self.entries[position])) {
-            let (signature, symptom) = (entry.signature.clone(), entry.signature.clone());
+            let signature = entry.signature.clone();
+            let symptom = entry.signature.clone();
             return RunFinding { signature, symptom, known: Some(entry), ..finding };
         }
         let fault = self.common_fault(&all).filter(|_| first.needs_fault || !signature::is_specific(first));

@@ -133,7 +133,8 @@ impl Triage<'_> {
     }
 
     fn origin(&self, crash: &Anomaly, at: Time) -> Option<Origin> {
-        let (node, started) = (node(crash)?, Time(detail(crash, "started")?));
+        let node = node(crash)?;
+        let started = Time(detail(crash, "started")?);
         let oldest = Time::ZERO + at.since(Time::ZERO).saturating_sub(BACKTRACE_AGE);
         origin::find(&self.evidence.last_lines(node, started.max(oldest)..=at))
     }

@@ -91,7 +91,8 @@ mod tests {
     #[test]
     fn frames_of_libraries_are_skipped() {
         let file = |path: &str, code: &str| format!("  File \"{path}\", line 3, in f\n    {code}\n");
-        let (json, server) = ("/usr/lib/python3/json/a.py", "/usr/lib/python3/dist-packages/server.py");
+        let json = "/usr/lib/python3/json/a.py";
+        let server = "/usr/lib/python3/dist-packages/server.py";
         for (log, frame) in [
             (file("/a/kv.py", "load(log)") + &file(json, "raise") + "Bad", "kv.py: load(log)"),
             (file("kv.py", "boot()") + "Bad\n" + &file(server, "raise") + "Halt", "kv.py: boot()"),

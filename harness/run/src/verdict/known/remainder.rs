@@ -79,7 +79,8 @@ impl Triage<'_> {
         for op in self.history.ops().iter().filter(|op| op.process != Process::Nemesis) {
             parts.entry(op.key.as_ref().filter(|_| is_by_key)).or_default().push(op.clone());
         }
-        let (mut again, mut result) = (Vec::new(), Ok(()));
+        let mut again = Vec::new();
+        let mut result = Ok(());
         for part in parts.into_values() {
             result = result.and(self.check_part(checker, part, &mut again));
         }
@@ -99,7 +100,8 @@ impl Triage<'_> {
                 Validity::Unknown if verdict.cause != Some(Cause::Vacuous) => return Err(verdict.summary),
                 Validity::Unknown | Validity::Valid => return Ok(()),
             }
-            let (first, anomalies) = (found.len(), verdict.anomalies);
+            let first = found.len();
+            let anomalies = verdict.anomalies;
             ops = without_results(checker, &anomalies, &history);
             found.extend(anomalies.into_iter().map(|anomaly| self.occurrence(checker, anomaly, &history)));
             if found[first..].iter().any(|one| one.entry.is_none()) {

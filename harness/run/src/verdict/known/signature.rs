@@ -121,7 +121,8 @@ impl Signature {
 
 /// The text of a suggested pattern.
 fn plain(pattern: &str) -> String {
-    let (mut text, mut letters) = (String::new(), pattern.chars());
+    let mut text = String::new();
+    let mut letters = pattern.chars();
     while let Some(letter) = letters.next() {
         match letter {
             '\\' => text.extend(letters.next()),
@@ -206,7 +207,8 @@ fn last_error(found: &Occurrence) -> Option<String> {
 
 /// The error at the origin of a crash, unless it is also the last one.
 fn earlier_error(found: &Occurrence) -> Option<&str> {
-    let (error, last) = (found.origin.as_ref()?.error.as_deref()?, last_error(found)?);
+    let error = found.origin.as_ref()?.error.as_deref()?;
+    let last = last_error(found)?;
     // The evidence has only the beginning of a long line.
     (pattern(error) != pattern(&last)).then_some(error)
 }

@@ -133,7 +133,8 @@ impl Triage<'_> {
         let mut pairs = BTreeSet::new();
         let silent =
             self.silent.iter().filter(explains).filter(|own| pairs.insert((own.link, own.port, own.open_at)));
-        let (mut sentences, mut tcp) = (Vec::new(), "");
+        let mut sentences = Vec::new();
+        let mut tcp = "";
         for SilentConnection { link, port, open_at, cause, since, is_repeating, .. } in
             silent.take(MAX_SILENT)
         {
@@ -154,8 +155,8 @@ impl Triage<'_> {
     pub(super) fn lasting_failure(&self, all: &[&Occurrence]) -> Option<String> {
         let since = all[0].suspects.iter().map(|at| self.faults[*at].until).max()?;
         let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
-        let (operation, request): (String, String) =
-            (detail(anomaly, "operation")?, detail(anomaly, "request")?);
+        let operation: String = detail(anomaly, "operation")?;
+        let request: String = detail(anomaly, "request")?;
         let mut later = self.history.ops().iter().rev().take_while(|op| op.time > since);
         let has_succeeded = later.any(|op| op.kind == Kind::Ok && op.f == operation);
         (!has_succeeded).then(|| format!("`{request}` never succeeded again"))

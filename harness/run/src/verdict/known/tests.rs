@@ -44,7 +44,8 @@ impl Evidence for Log<'_> {
 fn history(text: &str) -> History {
     let events = text.split_terminator("; ").flat_map(|line| {
         let words: Vec<&str> = line.split(' ').collect();
-        let (at, value) = (time(words[0].parse().unwrap()), words[3].parse::<Value>().unwrap());
+        let at = time(words[0].parse().unwrap());
+        let value = words[3].parse::<Value>().unwrap();
         ["invoke", "ok"].map(|kind| {
             let op = json!({"index": 0, "time": at.0, "type": kind, "process": 0, "node": "n1",
                 "key": (words[1] != "-").then_some(words[1]), "f": words[2], "value": value});
@@ -90,8 +91,11 @@ fn triage_until(
         ..InjectedFault::new(kind, time(at))
     });
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
-    let (entries, start) = (std::slice::from_ref(entry), Some(time(1)));
-    let (faults, recovery_checks, names) = (&faults, &[9, 19, 29, 39].map(time), &NodeNames::default());
+    let entries = std::slice::from_ref(entry);
+    let start = Some(time(1));
+    let faults = &faults;
+    let recovery_checks = &[9, 19, 29, 39].map(time);
+    let names = &NodeNames::default();
     let roles = ["db", "api"].map(|name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") });
     Triage {
         silent: &[],
@@ -110,7 +114,8 @@ fn triage_until(
 }
 
 fn checked(checker: &str, text: &str, entry: &KnownEntry) -> RunVerdict {
-    let (history, log) = (history(text), Log(&[(10, "sync failed"), (40, "shutdown")]));
+    let history = history(text);
+    let log = Log(&[(10, "sync failed"), (40, "shutdown")]);
     triage(vec![log.check(checker, &history)], &history, entry, &log)
 }
 
@@ -285,7 +290,8 @@ fn one_symptom_is_one_finding_and_names_a_fault_only_if_there_is_one_suspect() {
         assert_eq!(findings.len(), 1, "{findings:?}");
         (findings[0].signature.clone(), findings[0].fault.map(|id| id.0))
     };
-    let (kill, pause) = ("19 s add 1; 25 s read []", "29 s add 2; 35 s read []");
+    let kill = "19 s add 1; 25 s read []";
+    let pause = "29 s add 2; 35 s read []";
     assert_eq!(finding(kill), ("lost-element after kill".to_owned(), Some(20)));
     assert_eq!(finding(&format!("{kill}; {pause}")), ("lost-element".to_owned(), Some(20)));
     assert_eq!(finding("19 s add 1; 35 s read []"), ("lost-element".to_owned(), None));

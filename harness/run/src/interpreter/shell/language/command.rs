@@ -178,7 +178,8 @@ impl Language {
 
     /// The operation for one attempt of a request. Without `is_sent`, it uses up no unique number.
     pub(crate) fn invocation(&mut self, request: &Request, is_sent: bool) -> Result<Invocation, String> {
-        let (syntax, mut copy) = (&self.requests[request.syntax], self.used.clone());
+        let syntax = &self.requests[request.syntax];
+        let mut copy = self.used.clone();
         let parsed = syntax.parse(&request.arguments, if is_sent { &mut self.used } else { &mut copy });
         parsed.map_err(|reason| format!("{reason}; usage: {}", syntax.usage()))
     }

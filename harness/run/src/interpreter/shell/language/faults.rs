@@ -26,7 +26,8 @@ pub(super) fn defaults(kind: FaultKind) -> Map<String, Value> {
 
 /// Parses the words after the name of a fault, and checks the fault as that of a plan.
 pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fault, Option<Point>), String> {
-    let (mut fields, mut point) = (defaults(kind), Map::new());
+    let mut fields = defaults(kind);
+    let mut point = Map::new();
     let (options, mut targets): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.contains('='));
     for (name, text) in options.iter().filter_map(|option| option.split_once('=')) {
         let value = |text: &str| text.parse::<Value>().unwrap_or_else(|_| text.into());

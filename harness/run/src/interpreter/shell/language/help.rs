@@ -110,7 +110,8 @@ fn request(syntax: &Syntax, plan: &Plan, width: usize) -> String {
 }
 
 fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
-    let (mut usage, mut default) = (vec![format!("{kind} [TARGET]")], String::new());
+    let mut usage = vec![format!("{kind} [TARGET]")];
+    let mut default = String::new();
     for (name, value) in faults::defaults(kind) {
         match name.as_str() {
             "fault" | "name" => {}
@@ -119,7 +120,8 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
         }
     }
     let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
-    let (roles, names) = (roles.join(", "), faults::TARGETS.join(", "));
+    let roles = roles.join(", ");
+    let names = faults::TARGETS.join(", ");
     let targets = match kind {
         FaultKind::Partition => format!(
             "nodes that are cut off from the rest, groups as in `n1 n2 | n3`, a role ({roles}), or one of {}",

@@ -55,7 +55,8 @@ pub(crate) fn shows(result: &str, text: &str) -> bool {
         let words = text.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
         words.flat_map(|word| [" ", word, " "]).collect()
     };
-    let (result, text) = (words(result), words(text));
+    let result = words(result);
+    let text = words(text);
     // The text of an error may have any word, such as `ok`.
     if result.starts_with(" ok ") { result.contains(&text) } else { result.starts_with(&text) }
 }

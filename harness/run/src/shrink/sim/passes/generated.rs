@@ -62,7 +62,8 @@ fn smaller(current: &Schedule) -> Vec<Schedule> {
     let mut all = Vec::from_iter((!plan.kinds().is_empty()).then(|| current.with_faults(Vec::new())));
     for eighths in [1, 2, 4, 6] {
         let time_limit = Duration::from_millis((plan.time_limit * eighths / 8).as_millis() as u64);
-        let (rate, concurrency) = (plan.rate / 8 * eighths, plan.concurrency * eighths as usize / 8);
+        let rate = plan.rate / 8 * eighths;
+        let concurrency = plan.concurrency * eighths as usize / 8;
         all.extend((time_limit >= MIN_TIME).then(|| match plan.nemesis {
             Nemesis::Recorded(_) => up_to(current, time_limit),
             Nemesis::Random(_) | Nemesis::Script(_) => {
