@@ -96,7 +96,13 @@ need_user() {
 as_user() { env -C "$home" PATH="$home/bin:/usr/local/bin:/usr/bin:/bin" bash .ci/as-user "$@"; }
 
 # follow_as_user PAGE [FLAG...]: follows a page as an ordinary user. Its files stay in `$home/pages/PAGE`.
-follow_as_user() { as_user "${@:2}" xtask follow "$1" --folder "pages/$1/files"; }
+follow_as_user() {
+    # Pages copy their programs from `../rashomon/examples`, and the user may be unable to reach the repository.
+    as_user mkdir -p "pages/$1/rashomon"
+    cp -r examples "$home/pages/$1/rashomon"
+    chown -R nobody: "$home/pages/$1/rashomon"
+    as_user "${@:2}" xtask follow "$1" --folder "pages/$1/files"
+}
 
 # took_effect KIND FOLDER: this kind of fault took effect in a run below the folder.
 took_effect() {
