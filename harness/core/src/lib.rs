@@ -73,7 +73,7 @@ pub use excerpt::excerpt;
 pub use exit::ProcessExit;
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
-    FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, Tolerance, ToleranceSpec,
+    FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, ToleranceRule, ToleranceSpec,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;

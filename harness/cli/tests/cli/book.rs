@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_core::{FaultKind, SystemInfo, Tolerance, ToleranceSpec};
+use rashomon_core::{FaultKind, SystemInfo, ToleranceRule, ToleranceSpec};
 use regex_lite::{Captures, Regex};
 
 pub(crate) fn root() -> PathBuf {
@@ -121,8 +121,8 @@ fn the_tables_list_each_system() {
 #[test]
 fn the_reference_lists_every_tolerance() {
     let mut faults =
-        BTreeMap::from([(Tolerance::RestartPolicy, Vec::new()), (Tolerance::Starvation, Vec::new())]);
-    faults.insert(Tolerance::FailedHeal, vec!["those of the system file".to_owned()]);
+        BTreeMap::from([(ToleranceRule::RestartPolicy, Vec::new()), (ToleranceRule::Starvation, Vec::new())]);
+    faults.insert(ToleranceRule::FailedHeal, vec!["those of the system file".to_owned()]);
     for kind in FaultKind::builtin() {
         for tolerance in kind.spec().tolerances {
             faults.entry(*tolerance).or_default().push(format!("`{kind}`"));

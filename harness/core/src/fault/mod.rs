@@ -23,7 +23,7 @@ pub use disruption::Disruption;
 pub use impact::{Counter, Counts, Impact};
 pub use kind::{FaultKind, FaultName};
 pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
-pub use tolerance::{Tolerance, ToleranceSpec};
+pub use tolerance::{ToleranceRule, ToleranceSpec};
 
 /// Which nodes a fault targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

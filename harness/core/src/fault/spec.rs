@@ -2,7 +2,7 @@
 //!
 //! Plans, nemeses, worlds, verdicts and reports read a [`FaultSpec`] instead of listing kinds themselves.
 
-use super::{Counter, FaultKind, Tolerance};
+use super::{Counter, FaultKind, ToleranceRule};
 
 /// The properties of a kind of fault.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub struct FaultSpec {
     /// Why a correctly injected fault can have no effect on a program. `None` if it must take effect.
     pub idle_reason: Option<&'static str>,
     /// The excuses that the fault can provide, in the order in which a verdict tries them.
-    pub tolerances: &'static [Tolerance],
+    pub tolerances: &'static [ToleranceRule],
 }
 
 /// The part of a machine that a fault acts on.
@@ -160,7 +160,7 @@ const STOP: FaultSpec = FaultSpec {
     group: Some(SearchGroup::Maintenance),
     evidence: &[Counter::Stops],
     idle_reason: None,
-    tolerances: &[Tolerance::AskedToStop],
+    tolerances: &[ToleranceRule::AskedToStop],
     ..KILL
 };
 const DAMAGE: FaultSpec = FaultSpec {
@@ -169,7 +169,7 @@ const DAMAGE: FaultSpec = FaultSpec {
     destroys: DataLoss::PartOfFile,
     group: None,
     evidence: &[Counter::DamagedFiles],
-    tolerances: &[Tolerance::RefusedDamagedFile, Tolerance::DamagedFile],
+    tolerances: &[ToleranceRule::RefusedDamagedFile, ToleranceRule::DamagedFile],
     ..STOP
 };
 const CONNECTION: FaultSpec = FaultSpec {
@@ -261,7 +261,7 @@ impl FaultKind {
                 needs: Need::Space,
                 evidence: &[Counter::FullDisks],
                 idle_reason: Some("its nodes needed no more space"),
-                tolerances: &[Tolerance::FullDisk],
+                tolerances: &[ToleranceRule::FullDisk],
                 ..SYNCS
             },
             FaultKind::Clock => FaultSpec {
@@ -273,7 +273,7 @@ impl FaultKind {
                 group: Some(SearchGroup::Clock),
                 evidence: &[Counter::Clocks],
                 idle_reason: Some("its nodes were not seen to read the wall clock"),
-                tolerances: &[Tolerance::ClockSetBack],
+                tolerances: &[ToleranceRule::ClockSetBack],
                 ..KILL
             },
             FaultKind::Membership => FaultSpec {
@@ -283,7 +283,7 @@ impl FaultKind {
                 min_nodes: 3,
                 is_operational: false,
                 evidence: &[Counter::Changes],
-                tolerances: &[Tolerance::LeftCluster],
+                tolerances: &[ToleranceRule::LeftCluster],
                 ..STOP
             },
             FaultKind::SlowNode => FaultSpec {
@@ -337,7 +337,7 @@ impl FaultKind {
                 destroys: DataLoss::Unsynced,
                 is_operational: true,
                 evidence: &[Counter::FailedSyncs],
-                tolerances: &[Tolerance::FailedSync],
+                tolerances: &[ToleranceRule::FailedSync],
                 ..SYNCS
             },
             FaultKind::KillChild => FaultSpec {
@@ -347,7 +347,7 @@ impl FaultKind {
                 group: Some(SearchGroup::Child),
                 evidence: &[Counter::Children],
                 idle_reason: Some("its nodes had no process left"),
-                tolerances: &[Tolerance::ChildKilled],
+                tolerances: &[ToleranceRule::ChildKilled],
                 ..STOP
             },
             FaultKind::Reset => FaultSpec {
@@ -371,7 +371,7 @@ impl FaultKind {
                 downtime: Downtime::Unreachable,
                 group: None,
                 evidence: &[Counter::Commands],
-                tolerances: &[Tolerance::FailedHeal],
+                tolerances: &[ToleranceRule::FailedHeal],
                 ..STOP
             },
         }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Only the verdict function in `rashomon-run` applies excuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Tolerance {
+pub enum ToleranceRule {
     /// A program ends because it received its stop signal.
     AskedToStop,
     /// A program ends because it is no longer a member.
@@ -47,72 +47,72 @@ pub struct ToleranceSpec {
     pub reason: &'static str,
 }
 
-impl Tolerance {
+impl ToleranceRule {
     /// The description.
     pub fn spec(self) -> ToleranceSpec {
         match self {
-            Tolerance::AskedToStop => ToleranceSpec {
+            ToleranceRule::AskedToStop => ToleranceSpec {
                 allows: true,
                 covers: "an exit status, the `stop-signal` or SIGTERM",
                 span: "from the signal until `stop-timeout`",
                 reason: "it was asked to stop",
             },
-            Tolerance::LeftCluster => ToleranceSpec {
+            ToleranceRule::LeftCluster => ToleranceSpec {
                 allows: true,
                 covers: "an exit status or SIGTERM",
                 span: "from `leave` until 5 s after `join`",
                 reason: "it was asked to leave the cluster",
             },
-            Tolerance::ChildKilled => ToleranceSpec {
+            ToleranceRule::ChildKilled => ToleranceSpec {
                 allows: true,
                 covers: "the end of the program that lost a process, unless its restart policy leaves \
                          it down",
                 span: "for 5 s, or for up to 60 s if no other fault begins",
                 reason: "one of its processes was killed, so this counts as a kill",
             },
-            Tolerance::FullDisk => ToleranceSpec {
+            ToleranceRule::FullDisk => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that ran during the fault",
                 span: "until 5 s after the fault",
                 reason: "its disk was full",
             },
-            Tolerance::FailedSync => ToleranceSpec {
+            ToleranceRule::FailedSync => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that had a failed sync",
                 span: "until 5 s after the fault",
                 reason: "a sync had failed",
             },
-            Tolerance::RefusedDamagedFile => ToleranceSpec {
+            ToleranceRule::RefusedDamagedFile => ToleranceSpec {
                 allows: true,
                 covers: "the end of a process that has served no request, at most 5 s after it got ready",
                 span: "until the file is restored",
                 reason: "it may refuse to start from a damaged file",
             },
-            Tolerance::RestartPolicy => ToleranceSpec {
+            ToleranceRule::RestartPolicy => ToleranceSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
                 span: "in the first start, or [after a fault](#restart-policies)",
                 reason: "`restart` in the system file allows that",
             },
-            Tolerance::DamagedFile => ToleranceSpec {
+            ToleranceRule::DamagedFile => ToleranceSpec {
                 allows: false,
                 covers: "a later end of a process, or a failed recovery",
                 span: "until the file is restored",
                 reason: "a program may refuse to serve from a damaged file",
             },
-            Tolerance::ClockSetBack => ToleranceSpec {
+            ToleranceRule::ClockSetBack => ToleranceSpec {
                 allows: false,
                 covers: "a failed recovery of a program that has read the wrong clock",
                 span: "until the clock has caught up",
                 reason: "a timer may be waiting for a clock that was set back",
             },
-            Tolerance::FailedHeal => ToleranceSpec {
+            ToleranceRule::FailedHeal => ToleranceSpec {
                 allows: false,
                 covers: "a failed recovery",
                 span: "from a failed `heal` until the end of the run",
                 reason: "a fault may still be active, since its `heal` failed",
             },
-            Tolerance::Starvation => ToleranceSpec {
+            ToleranceRule::Starvation => ToleranceSpec {
                 allows: false,
                 covers: "a missed deadline or limit, if the measured delay is large enough to explain it",
                 span: "while the system was late",
@@ -122,7 +122,7 @@ impl Tolerance {
     }
 }
 
-impl fmt::Display for Tolerance {
+impl fmt::Display for ToleranceRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }

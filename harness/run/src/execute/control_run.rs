@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Fault, Target, Time, Tolerance};
+use rashomon_core::{Disruption, Fault, Target, Time, ToleranceRule};
 use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
 use super::Settings;
@@ -38,7 +38,7 @@ pub(super) fn plan(
         schedule.entries.retain(|entry| entry.time >= first.from);
         span.start = span.start.max(first.from - LEAD_TIME);
     }
-    let suspects: Vec<Tolerance> = causes().map(|used| used.tolerance).collect();
+    let suspects: Vec<ToleranceRule> = causes().map(|used| used.tolerance).collect();
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
 
@@ -70,9 +70,14 @@ pub(super) fn run(
 }
 
 /// The same seed and the faults of this span of time, without the suspected causes of a failure.
-fn without(suspects: &[Tolerance], original: &Plan, span: Range<Time>, schedule: &[ScheduleEntry]) -> Plan {
+fn without(
+    suspects: &[ToleranceRule],
+    original: &Plan,
+    span: Range<Time>,
+    schedule: &[ScheduleEntry],
+) -> Plan {
     let mut plan = original.clone();
-    if suspects.contains(&Tolerance::Starvation) {
+    if suspects.contains(&ToleranceRule::Starvation) {
         Arc::make_mut(&mut plan.system).recovery.timeout =
             plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
@@ -134,7 +139,7 @@ mod tests {
         let totals = Totals { start: at(5), tested: at(35), ..Totals::default() };
         let mut verdict = RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), totals, Ended::FaultsDone);
         verdict.tolerated_failures.push(ToleratedFailure {
-            tolerance: Tolerance::ClockSetBack,
+            tolerance: ToleranceRule::ClockSetBack,
             fault: Some(FaultKind::Clock),
             id: None,
             nodes: Vec::new(),

@@ -25,7 +25,7 @@ mod tests;
 use std::time::Duration;
 
 use rashomon_checkers::registry::{find, noun};
-use rashomon_core::{Anomaly, Cause, FaultKind, Problem, Tolerance, Validity, Verdict};
+use rashomon_core::{Anomaly, Cause, FaultKind, Problem, ToleranceRule, Validity, Verdict};
 use rashomon_results::{Note, NoteKind, RunVerdict, Status, ToleratedFailure, counted};
 
 use crate::interpreter::Record;
@@ -112,7 +112,7 @@ pub(crate) fn decide(
     }
     // A program can be refused a large allocation without using up the disk, so this is not proof of a crash.
     let had_space = |used: &&ToleratedFailure| {
-        used.tolerance == Tolerance::FullDisk
+        used.tolerance == ToleranceRule::FullDisk
             && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
     };
     if let Some(used) = tolerated_failures.iter().find(had_space) {
@@ -181,9 +181,9 @@ fn settle(
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
         None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
         // A system need not recover from a fault that has never ended.
-        Some(_) if used.tolerance == Tolerance::FailedHeal => None,
+        Some(_) if used.tolerance == ToleranceRule::FailedHeal => None,
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
-        Some(fault) if passes && (hangs || used.tolerance != Tolerance::DamagedFile) => Some((
+        Some(fault) if passes && (hangs || used.tolerance != ToleranceRule::DamagedFile) => Some((
             format!("The system does not recover from `{fault}`: the same run passes without that fault"),
             Some(fault),
         )),
@@ -234,11 +234,11 @@ fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
     let mut counts = std::collections::BTreeMap::<_, u64>::new();
     for used in tolerated_failures
         .iter()
-        .filter(|used| used.tolerance.spec().allows && used.tolerance != Tolerance::AskedToStop)
+        .filter(|used| used.tolerance.spec().allows && used.tolerance != ToleranceRule::AskedToStop)
     {
         *counts.entry((used.tolerance, &used.observed)).or_default() += used.count;
     }
-    let note = |((tolerance, observed), count): ((Tolerance, _), _)| {
+    let note = |((tolerance, observed), count): ((ToleranceRule, _), _)| {
         let times = counted(count, "time", "times");
         let reason = tolerance.spec().reason;
         Note::new(NoteKind::Exits, format!("{observed} ({times}); tolerated as `{tolerance}`: {reason}"))

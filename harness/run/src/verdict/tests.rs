@@ -6,7 +6,7 @@ use libc::{SIGABRT, SIGILL, SIGINT, SIGKILL, SIGSEGV, SIGTERM};
 use rashomon_core::FaultKind::{
     self, BitFlip, Clock, FsyncError, FullDisk, Kill, KillChild, Membership, Partition, RollingRestart, Stop,
 };
-use rashomon_core::Tolerance as E;
+use rashomon_core::ToleranceRule as E;
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{Class, FaultId, NodeId, ProcessExit as Exit, Time};
 use rashomon_results::{Coverage, Totals};
@@ -86,7 +86,7 @@ fn lost_write() -> Verdict {
 }
 
 /// Checks a row, and that neither unrelated faults nor the excuse can hide anything.
-fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Option<Tolerance>) {
+fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Option<ToleranceRule>) {
     for other in FaultKind::builtin().filter(|other| other.spec().tolerances.is_empty()) {
         let record = record(&[kind, other], Some(symptom.clone()));
         assert_eq!(decide(vec![lost_write()], record.clone(), PROGRAM, None).valid, Invalid);

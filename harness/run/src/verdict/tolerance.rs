@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{ProcessExit, Time, Tolerance};
+use rashomon_core::{ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
 use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
@@ -42,12 +42,13 @@ pub(crate) fn tolerate(
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
             let is_covered = exit.restarts && has_outside_cause(exit, guarantees, start, faults);
-            is_covered.then(|| without_fault(Tolerance::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
+            is_covered
+                .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }
         Symptom::Late(late) => late
             .delay
             .is_some_and(|delay| !delay.is_zero() && delay >= late.deadline.margin())
-            .then(|| without_fault(Tolerance::Starvation, Vec::new(), late.from, late.until)),
+            .then(|| without_fault(ToleranceRule::Starvation, Vec::new(), late.from, late.until)),
     };
     let of_faults = faults.iter().rev().flat_map(|fault| {
         fault.kind.spec().tolerances.iter().filter_map(move |tolerance| {
@@ -89,7 +90,7 @@ fn has_outside_cause(
 
 /// The time of the failure, if this excuse of this fault covers it.
 fn covered_until(
-    tolerance: Tolerance,
+    tolerance: ToleranceRule,
     fault: &InjectedFault,
     faults: &[InjectedFault],
     symptom: &Symptom,
@@ -102,35 +103,37 @@ fn covered_until(
         Symptom::Late(late) => (late.until, None, Some(late)),
     };
     let covers = match tolerance {
-        Tolerance::AskedToStop => {
+        ToleranceRule::AskedToStop => {
             let (id, sent) = exit?.stop_request?;
             id == fault.id && exit?.signal.is_none_or(|signal| signal == sent || signal == SIGTERM)
         }
-        Tolerance::LeftCluster => {
+        ToleranceRule::LeftCluster => {
             at <= exit?.last_outside? + SHUTDOWN && exit?.signal.is_none_or(|signal| signal == SIGTERM)
         }
-        Tolerance::ChildKilled => {
+        ToleranceRule::ChildKilled => {
             let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
             let limit = if is_last { SUPERVISION } else { SHUTDOWN };
             !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
         }
-        Tolerance::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
-        Tolerance::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
-        Tolerance::RefusedDamagedFile => exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN,
-        Tolerance::DamagedFile => {
+        ToleranceRule::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
+        ToleranceRule::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
+        ToleranceRule::RefusedDamagedFile => {
+            exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN
+        }
+        ToleranceRule::DamagedFile => {
             exit.is_some_and(|exit| exit.has_damage)
                 || timeout.is_some_and(|late| late.damaged.iter().any(|node| fault.nodes.contains(node)))
         }
         // A node must have read the wrong clock, which must then have been behind those readings for long
         // enough to explain the missed deadline.
-        Tolerance::ClockSetBack => {
+        ToleranceRule::ClockSetBack => {
             guarantees.is_black_box
                 && fault.took_effect
                 && (fault.until + fault.sets_back).since(timeout?.from.max(fault.until))
                     > timeout?.deadline.margin()
         }
-        Tolerance::FailedHeal => fault.has_failed_heal && timeout.is_some(),
-        Tolerance::RestartPolicy | Tolerance::Starvation => false,
+        ToleranceRule::FailedHeal => fault.has_failed_heal && timeout.is_some(),
+        ToleranceRule::RestartPolicy | ToleranceRule::Starvation => false,
     };
     (covers && fault.from <= at).then_some(at)
 }

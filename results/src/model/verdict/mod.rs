@@ -7,7 +7,7 @@ mod totals;
 use std::time::{Duration, SystemTime};
 
 use rashomon_core::{
-    Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, Tolerance, Validity,
+    Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, ToleranceRule, Validity,
     Verdict,
 };
 use serde::{Deserialize, Serialize};
@@ -109,7 +109,7 @@ pub struct RunVerdict {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ToleratedFailure {
     /// The excuse.
-    pub tolerance: Tolerance,
+    pub tolerance: ToleranceRule,
     /// The kind of fault that the excuse depends on, if any.
     pub fault: Option<FaultKind>,
     /// The number of that fault in the schedule.
