@@ -8,14 +8,14 @@ trap 'rm -rf "$work"' EXIT
 runs=${1:-$work/runs}
 
 systems=(raft paxos zab etcd zookeeper --workload register --nodes 3 --rate 100)
-trials=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5)
-rashomon compare "${systems[@]}" "${trials[@]}" --out "$runs"
+flags=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5)
+rashomon compare "${systems[@]}" "${flags[@]}" --out "$runs"
 
 cat - "$runs/comparison.md" >"$work/table" <<END
 
 \`\`\`sh
 rashomon compare ${systems[*]} \\
-    ${trials[*]}
+    ${flags[*]}
 \`\`\`
 
 Measured on $(nproc) cores, at a load average of $(cut -d ' ' -f 2 /proc/loadavg).

@@ -11,7 +11,7 @@ fn survives_crashes_without_snapshots() {
     simulate::<Omnipaxos>().rate(30).seeds(0..20).assert_valid();
 }
 
-/// On datagrams, omnipaxos stalls under this load, because they overtake each other.
+/// On datagrams, omnipaxos stops making progress under this load, because datagrams overtake each other.
 #[test]
 fn keeps_up_on_ordered_links() {
     let simulation = simulate::<Omnipaxos>().nodes(3).rate(200).time_limit(Duration::from_secs(4));

@@ -3,7 +3,7 @@
 use std::iter::once;
 
 use crate::model::comparison::summary::{Cell, LEGEND, Summary, verdict};
-use crate::model::comparison::{Comparison, Trial};
+use crate::model::comparison::{Comparison, MeasuredRun};
 use crate::model::measurement::Metric;
 use crate::text::terminal::{Align, Table, wrap};
 
@@ -38,7 +38,7 @@ impl Comparison {
             let mut lines = vec![
                 row(&summary.title, &summary.columns, |(name, _)| name.clone()),
                 row("---", &summary.columns, |_| "---".to_owned()),
-                row("version", &summary.columns, |(_, trials)| trials[0].system_version.clone()),
+                row("version", &summary.columns, |(_, runs)| runs[0].system_version.clone()),
                 verdicts(summary),
             ];
             for (name, rows) in &summary.sections {
@@ -61,11 +61,11 @@ impl Comparison {
         parts.join("\n\n")
     }
 
-    /// A row for each trial. The last column names the metrics that are lower bounds.
+    /// A row for each run. The last column names the metrics that are lower bounds.
     pub(crate) fn csv(&self) -> String {
         let metrics = [&Metric::STEADY[..], &Metric::FAULT].concat();
-        let line = |trial: &Trial| {
-            let Trial { condition, system_version, seed, valid, complete, measurement, .. } = trial;
+        let line = |run: &MeasuredRun| {
+            let MeasuredRun { condition, system_version, seed, valid, complete, measurement, .. } = run;
             let texts = [
                 &condition.system,
                 system_version,
@@ -84,12 +84,12 @@ impl Comparison {
         };
         let head =
             row("system,system_version,value,fault,rate,seed,valid,complete", &metrics, Metric::to_string);
-        once(head.join(",") + ",lower_bounds\n").chain(self.trials.iter().map(line)).collect()
+        once(head.join(",") + ",lower_bounds\n").chain(self.runs.iter().map(line)).collect()
     }
 }
 
 fn verdicts(summary: &Summary<'_>) -> Vec<String> {
-    row("trials", &summary.columns, |(_, trials)| verdict(trials).1)
+    row("runs", &summary.columns, |(_, runs)| verdict(runs).1)
 }
 
 fn row<T>(first: &str, others: &[T], cell: impl Fn(&T) -> String) -> Vec<String> {

@@ -15,7 +15,7 @@ const TASKS: [(&str, &[&str]); 6] = [
 
 /// The headings of the flags that declare none. Several commands define these flags in their own structs.
 const HEADINGS: [(&str, &[&str]); 4] = [
-    ("Trials", &["target", "steady-time", "fault-time", "vary", "sim"]),
+    ("Comparison", &["target", "steady-time", "fault-time", "vary", "sim"]),
     ("Repeating a run", &["plan", "replay"]),
     (
         "How much to run",

@@ -319,7 +319,7 @@ fn an_interrupted_comparison_starts_no_further_system() {
     wait_for(|| (ok_ops(&folder) > 0).then_some(()));
     let output = interrupt(child).exits(2);
     let (stdout, stderr) = (output.stdout, output.stderr);
-    assert!(stderr.contains("interrupted after 1 of 2 trials"), "{stderr}");
+    assert!(stderr.contains("interrupted after 1 of 2 runs"), "{stderr}");
     assert!(stdout.contains("raft") && !stdout.contains("paxos"), "{stdout}");
     assert!(folder.path().join("runs/comparison.csv").exists());
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-/// The exit code, the trials and the standard error of a comparison. A message of a client takes 10 ms, and a
+/// The exit code, the runs and the standard error of a comparison. A message of a client takes 10 ms, and a
 /// boot 700 ms.
 fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
     let folder = tempfile::tempdir().unwrap();
@@ -12,16 +12,16 @@ fn compare(arguments: &str) -> (i32, Vec<Value>, String) {
     let arguments = format!("compare {arguments} --sim --json --plan plan.json");
     let output = crate::support::command(&folder, &arguments).output().unwrap();
     let comparison: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-    let trials = comparison["trials"].as_array().cloned().unwrap_or_default();
-    (output.status.code().unwrap(), trials, String::from_utf8(output.stderr).unwrap())
+    let runs = comparison["runs"].as_array().cloned().unwrap_or_default();
+    (output.status.code().unwrap(), runs, String::from_utf8(output.stderr).unwrap())
 }
 
 #[track_caller]
-fn assert_within(trial: &Value, metric: &str, least: f64, most: f64) {
-    let reading = &trial["measurement"][metric];
+fn assert_within(run: &Value, metric: &str, least: f64, most: f64) {
+    let reading = &run["measurement"][metric];
     assert!(
         (least..=most).contains(&reading["value"].as_f64().unwrap()) && reading["lower_bound"] == false,
-        "{metric}: {trial}"
+        "{metric}: {run}"
     );
 }
 
@@ -29,23 +29,23 @@ const ECHO: &str = "echo --nodes 1 --concurrency 8 --nemesis kill";
 
 #[test]
 fn a_known_outage_and_latency_are_measured() {
-    let (code, trials, stderr) = compare(&format!("{ECHO} --vary fault-time=1s,3s"));
-    assert_eq!((code, trials.len()), (0, 2), "{stderr}");
-    for (trial, outage) in trials.iter().zip([1700.0, 3700.0]) {
-        assert_within(trial, "steady_median_ms", 20.0, 20.0);
-        assert_within(trial, "outage_ms", outage, outage + 60.0);
-        assert_within(trial, "recovery_ms", 700.0, 750.0);
-        assert_within(trial, "p99_ms", outage - 150.0, outage + 60.0);
-        assert_within(trial, "p99_sent_ms", 20.0, 1000.0);
+    let (code, runs, stderr) = compare(&format!("{ECHO} --vary fault-time=1s,3s"));
+    assert_eq!((code, runs.len()), (0, 2), "{stderr}");
+    for (run, outage) in runs.iter().zip([1700.0, 3700.0]) {
+        assert_within(run, "steady_median_ms", 20.0, 20.0);
+        assert_within(run, "outage_ms", outage, outage + 60.0);
+        assert_within(run, "recovery_ms", 700.0, 750.0);
+        assert_within(run, "p99_ms", outage - 150.0, outage + 60.0);
+        assert_within(run, "p99_sent_ms", 20.0, 1000.0);
     }
 }
 
 #[test]
 fn a_recovery_lasts_until_the_killed_node_serves_again() {
     for system in ["echo", "raft"] {
-        let (code, trials, stderr) = compare(&format!("{system} --nodes 3 --nemesis kill"));
+        let (code, runs, stderr) = compare(&format!("{system} --nodes 3 --nemesis kill"));
         assert_eq!(code, 0, "{stderr}");
-        assert_within(&trials[0], "recovery_ms", 700.0, 1000.0);
+        assert_within(&runs[0], "recovery_ms", 700.0, 1000.0);
     }
 }
 
@@ -67,11 +67,11 @@ fn a_limit_is_kept_exceeded_or_undecided() {
 
 #[test]
 fn only_a_fault_at_the_leader_causes_an_outage() {
-    let (code, trials, _) = compare(
+    let (code, runs, _) = compare(
         "raft --nodes 3 --concurrency 20 --nemesis kill,partition --target leader,follower --seeds 5 -t 4s",
     );
-    assert_eq!((code, trials.len()), (0, 20));
-    for pair in trials.chunks(2) {
+    assert_eq!((code, runs.len()), (0, 20));
+    for pair in runs.chunks(2) {
         assert_within(&pair[0], "new_leader_ms", 250.0, 1500.0);
         assert_within(&pair[0], "outage_ms", 250.0, 1500.0);
         assert_within(&pair[1], "outage_ms", 0.0, 150.0);
@@ -80,12 +80,12 @@ fn only_a_fault_at_the_leader_causes_an_outage() {
 
 #[test]
 fn systems_of_different_sizes_share_the_workload_without_compare_and_set() {
-    let (code, trials, stderr) = compare("raft ceph --workload read-write --nemesis none -t 2s");
-    assert_eq!((code, trials.len()), (0, 2), "{stderr}");
+    let (code, runs, stderr) = compare("raft ceph --workload read-write --nemesis none -t 2s");
+    assert_eq!((code, runs.len()), (0, 2), "{stderr}");
 }
 
 #[test]
-fn mistakes_are_refused_before_the_first_trial() {
+fn mistakes_are_refused_before_the_first_run() {
     for (arguments, reason) in [
         ("raft raft", "named twice"),
         ("raft ceph --nodes 3", "ceph: "),
@@ -95,10 +95,10 @@ fn mistakes_are_refused_before_the_first_trial() {
         ("raft --vary heartbeet=10,20", "heartbeat"),
         ("raft --nemesis kill --vary fault.percent=1,2", "unknown field `percent`"),
         ("raft --fault-time 9s --time-limit 5s", "within --time-limit"),
-        ("raft --nemesis-interval 1s --target leader", "trials of one fault"),
+        ("raft --nemesis-interval 1s --target leader", "runs of one fault"),
         ("echo --target follower", "does not report its leader"),
     ] {
-        let (code, trials, stderr) = compare(arguments);
-        assert!(code == 254 && trials.is_empty() && stderr.contains(reason), "{arguments}: {stderr}");
+        let (code, runs, stderr) = compare(arguments);
+        assert!(code == 254 && runs.is_empty() && stderr.contains(reason), "{arguments}: {stderr}");
     }
 }

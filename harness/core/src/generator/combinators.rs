@@ -57,7 +57,7 @@ impl<A, G: Generator<A>> Generator<A> for Stagger<G, A> {
         let next = self.inner.next(context);
         if matches!(next, Next::Do(..)) {
             // The interval is uniform between zero and twice the mean. It begins when this action was due, so
-            // that a late poll does not lower the rate. By default, a long stall is not followed by a burst.
+            // that a late poll does not lower the rate. By default, a long delay is not followed by a burst.
             let interval = context.rng.random_range(0..=2 * self.mean.as_nanos() as u64);
             let earliest = if self.catches_up { due } else { context.now - 10 * self.mean };
             self.due = Some((due + Duration::from_nanos(interval)).max(earliest));

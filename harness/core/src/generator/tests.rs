@@ -31,7 +31,7 @@ fn a_stagger_keeps_its_mean_rate() {
 }
 
 #[test]
-fn a_stall_is_not_followed_by_a_burst() {
+fn a_delay_is_not_followed_by_a_burst() {
     let mut generator = Endless.stagger(Duration::from_millis(10));
     next_at(&mut generator, 0, ALL);
     let mut rng = Seed(1).rng();
@@ -40,7 +40,7 @@ fn a_stall_is_not_followed_by_a_burst() {
         matches!(generator.next(&mut context), Next::Do(..))
     };
     let burst = (0..1000).take_while(|_| at_once()).count();
-    assert!(burst <= 40, "{burst} at once after a stall");
+    assert!(burst <= 40, "{burst} at once after a delay");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A comparison as one page that works offline: the summary, the plots of each fault, and every trial.
+//! A comparison as one page that works offline: the summary, the plots of each fault, and every run.
 
 mod chart;
 mod plots;
@@ -9,20 +9,20 @@ use rashomon_core::Validity;
 use crate::html::report::{POLICY, STYLE};
 use crate::model::comparison::statistics::Difference;
 use crate::model::comparison::summary::{Cell, LEGEND, STEADY, Summary, verdict};
-use crate::model::comparison::{Comparison, Trial, grouped};
+use crate::model::comparison::{Comparison, MeasuredRun, grouped};
 use crate::model::measurement::Metric;
 use crate::text::describe;
 
-/// Maximum number of trials listed.
-const MAX_TRIALS: usize = 500;
+/// Maximum number of runs listed.
+const MAX_RUNS: usize = 500;
 
 pub(crate) fn render(comparison: &Comparison) -> String {
-    let systems = grouped(&comparison.trials, |condition| condition.system.as_str());
+    let systems = grouped(&comparison.runs, |condition| condition.system.as_str());
     let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     title.extend(comparison.varied.as_ref().map(|varied| format!(" by {varied}")));
-    let complete: Vec<&Trial> = comparison.trials.iter().filter(|trial| trial.complete).collect();
+    let complete: Vec<&MeasuredRun> = comparison.runs.iter().filter(|run| run.complete).collect();
     let faults = grouped(complete.iter().copied(), |condition| &condition.fault);
-    let has_steady_state = complete.iter().any(|trial| trial.reading(Metric::Throughput).is_some());
+    let has_steady_state = complete.iter().any(|run| run.reading(Metric::Throughput).is_some());
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -40,7 +40,7 @@ pub(crate) fn render(comparison: &Comparison) -> String {
                         a href="#summary" { "summary" }
                         @for (number, (fault, _)) in faults.iter().enumerate() { a href={ "#fault-" (number) } { (fault) } }
                         @if has_steady_state { a href="#steady" { (STEADY) } }
-                        a href="#trials" { "trials" }
+                        a href="#runs" { "runs" }
                     }
                 }
                 main {
@@ -54,17 +54,17 @@ pub(crate) fn render(comparison: &Comparison) -> String {
                         p.details { (LEGEND) }
                         p.command { code { (comparison.command) } }
                     }
-                    @for (number, (fault, trials)) in faults.iter().enumerate() {
+                    @for (number, (fault, runs)) in faults.iter().enumerate() {
                         section id={ "fault-" (number) } {
                             h2 { (fault) }
-                            (distributions(comparison, trials, &Metric::FAULT))
-                            div.over-time { (plots::over_time(comparison, trials)) }
+                            (distributions(comparison, runs, &Metric::FAULT))
+                            div.over-time { (plots::over_time(comparison, runs)) }
                         }
                     }
                     @if has_steady_state {
                         section #steady { h2 { (STEADY) } (distributions(comparison, &faults[0].1, &Metric::STEADY)) }
                     }
-                    (trials(comparison))
+                    (runs(comparison))
                 }
                 footer { "Made by Rashomon. This page works offline and without other files." }
                 div.tip hidden {}
@@ -81,14 +81,14 @@ fn table(summary: &Summary<'_>) -> Markup {
             table.full.medians {
                 thead { tr {
                     th { (summary.title) }
-                    @for (name, trials) in &summary.columns {
-                        th { (name) br; small { (describe::clean(&trials[0].system_version, 30)) } }
+                    @for (name, runs) in &summary.columns {
+                        th { (name) br; small { (describe::clean(&runs[0].system_version, 30)) } }
                     }
                 } }
                 tbody {
                     tr {
-                        td { "trials" }
-                        @for (valid, text) in summary.columns.iter().map(|(_, trials)| verdict(trials)) {
+                        td { "runs" }
+                        @for (valid, text) in summary.columns.iter().map(|(_, runs)| verdict(runs)) {
                             td { span.mark.(valid) { (text) } }
                         }
                     }
@@ -114,43 +114,43 @@ fn cell(metric: Metric, cell: &Cell) -> Markup {
     html! { td data-tip=[tip] { span class=[class] { (cell.median) } " " small { (cell.interval) } } }
 }
 
-fn distributions(comparison: &Comparison, trials: &[&Trial], metrics: &[Metric]) -> Markup {
+fn distributions(comparison: &Comparison, runs: &[&MeasuredRun], metrics: &[Metric]) -> Markup {
     html! {
         div.distributions {
-            div.plots { @for metric in metrics { (plots::distribution(comparison, trials, *metric)) } }
+            div.plots { @for metric in metrics { (plots::distribution(comparison, runs, *metric)) } }
             ul.legend {
-                @for (system, _) in grouped(trials.iter().copied(), |condition| &condition.system) {
+                @for (system, _) in grouped(runs.iter().copied(), |condition| &condition.system) {
                     li class=(plots::colour(comparison, system)) { (system) }
                 }
-                li.plain { "Large dot and bar: median and interval. Small dot: a trial. Hollow: a lower bound." }
+                li.plain { "Large dot and bar: median and interval. Small dot: a run. Hollow: a lower bound." }
             }
         }
     }
 }
 
-fn trials(comparison: &Comparison) -> Markup {
+fn runs(comparison: &Comparison) -> Markup {
     let metrics = [Metric::Outage, Metric::Recovery, Metric::P99, Metric::Errors];
-    let mut trials: Vec<&Trial> = comparison.trials.iter().collect();
-    trials.sort_by_key(|trial| std::cmp::Reverse(trial.valid));
+    let mut runs: Vec<&MeasuredRun> = comparison.runs.iter().collect();
+    runs.sort_by_key(|run| std::cmp::Reverse(run.valid));
     html! {
-        section #trials {
-            h2 { "trials" }
+        section #runs {
+            h2 { "runs" }
             p.lead { "All numbers are in " a href="comparison.csv" { "comparison.csv" } " and " a href="comparison.json" { "comparison.json" } "." }
             details open[comparison.valid() != Validity::Valid] {
-                summary { (trials.len().min(MAX_TRIALS)) " of " (trials.len()) ", with their reports" }
+                summary { (runs.len().min(MAX_RUNS)) " of " (runs.len()) ", with their reports" }
                 div.wide { table.full {
                     thead { tr {
                         th { "system" } th { "fault" } th.number { "seed" } th { "verdict" }
                         @for metric in metrics { th.number { (metric.label()) } }
                     } }
-                    tbody { @for trial in trials.iter().take(MAX_TRIALS) { tr {
-                        td { (comparison.subject(&trial.condition)) } td { (trial.condition.fault) } td.number { (trial.seed) }
+                    tbody { @for run in runs.iter().take(MAX_RUNS) { tr {
+                        td { (comparison.subject(&run.condition)) } td { (run.condition.fault) } td.number { (run.seed) }
                         td {
-                            @if let Some(report) = &trial.report { a href={ "./" (report) } { (trial.valid) } } @else { (trial.valid) }
-                            @if !trial.complete { ", incomplete" }
+                            @if let Some(report) = &run.report { a href={ "./" (report) } { (run.valid) } } @else { (run.valid) }
+                            @if !run.complete { ", incomplete" }
                         }
                         @for metric in metrics {
-                            td.number { @if let Some(reading) = trial.measurement.readings.get(&metric) { (metric.show(*reading)) } }
+                            td.number { @if let Some(reading) = run.measurement.readings.get(&metric) { (metric.show(*reading)) } }
                         }
                     } } }
                 } }

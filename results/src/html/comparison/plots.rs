@@ -1,14 +1,14 @@
-//! The plots of a comparison: each metric against system or value, and trials over time.
+//! The plots of a comparison: each metric against system or value, and runs over time.
 
 use maud::{Markup, html};
 
 use super::chart::{Axis, Chart};
 use crate::model::comparison::summary::{estimate, interval};
-use crate::model::comparison::{Comparison, Condition, Trial, grouped};
+use crate::model::comparison::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Bucket, Metric, Reading};
 use crate::text::describe;
 
-/// Maximum number of trials of a condition drawn as dots, and as curves.
+/// Maximum number of runs of a condition drawn as dots, and as curves.
 const MAX_DOTS: usize = 100;
 const MAX_CURVES: usize = 10;
 /// The number of colours in the style sheet.
@@ -16,7 +16,7 @@ const COLOURS: usize = 6;
 
 /// The CSS class for the colour of a system.
 pub(super) fn colour(comparison: &Comparison, system: &str) -> String {
-    let systems = grouped(&comparison.trials, |condition| &condition.system);
+    let systems = grouped(&comparison.runs, |condition| &condition.system);
     format!("series-{}", systems.iter().position(|(other, _)| *other == system).unwrap_or(0) % COLOURS)
 }
 
@@ -29,32 +29,32 @@ fn place(condition: &Condition) -> &str {
     condition.value.as_deref().unwrap_or(&condition.system)
 }
 
-/// Plots trials, medians and intervals of a metric for each varied value, or else for each system.
-pub(super) fn distribution(comparison: &Comparison, trials: &[&Trial], metric: Metric) -> Markup {
-    let values = trials.iter().filter_map(|trial| trial.reading(metric)).map(|reading| reading.value);
+/// Plots runs, medians and intervals of a metric for each varied value, or else for each system.
+pub(super) fn distribution(comparison: &Comparison, runs: &[&MeasuredRun], metric: Metric) -> Markup {
+    let values = runs.iter().filter_map(|run| run.reading(metric)).map(|reading| reading.value);
     let Some(highest) = values.reduce(f64::max) else { return Markup::default() };
-    let places = grouped(trials.iter().copied(), place);
+    let places = grouped(runs.iter().copied(), place);
     let x = Axis::named(places.iter().map(|(name, _)| describe::shortened(name, (50 / places.len()).max(4))));
     let chart =
         Chart { width: 360.0, height: 170.0, x, y: Axis::linear(0.0, highest * 1.08, 5.0, tick(metric)) };
-    let systems = grouped(trials.iter().copied(), |condition| &condition.system);
-    let series = systems.iter().enumerate().map(|(number, (system, trials))| {
+    let systems = grouped(runs.iter().copied(), |condition| &condition.system);
+    let series = systems.iter().enumerate().map(|(number, (system, runs))| {
         let shift = comparison.varied.as_ref().map_or(0.0, |_| 0.6 * ((number as f64 + 0.5) / systems.len() as f64 - 0.5));
-        let points = grouped(trials.iter().copied(), place).into_iter().filter_map(|(name, trials)| {
+        let points = grouped(runs.iter().copied(), place).into_iter().filter_map(|(name, runs)| {
             let position = places.iter().position(|(other, _)| *other == name)?;
-            Some((position as f64 + shift, estimate(&trials, metric)?, trials))
+            Some((position as f64 + shift, estimate(&runs, metric)?, runs))
         });
         let points: Vec<_> = points.collect();
         html! {
             g class=(colour(comparison, system)) {
                 (chart.line("main", points.iter().map(|(x, estimate, _)| (*x, Some(estimate.median.value)))))
-                @for (x, estimate, trials) in &points {
-                    @let subject = comparison.subject(&trials[0].condition);
-                    @for (number, trial) in trials.iter().take(MAX_DOTS).enumerate() {
-                        @if let Some(reading) = trial.reading(metric) {
-                            circle.trial.bound[reading.lower_bound] r="2.2" cy=(chart.y(reading.value))
+                @for (x, estimate, runs) in &points {
+                    @let subject = comparison.subject(&runs[0].condition);
+                    @for (number, run) in runs.iter().take(MAX_DOTS).enumerate() {
+                        @if let Some(reading) = run.reading(metric) {
+                            circle.reading.bound[reading.lower_bound] r="2.2" cy=(chart.y(reading.value))
                                 cx=((chart.x(*x) + 8.0 + (number % 5) as f64 * 2.0).round())
-                                data-tip={ (subject) ", seed " (trial.seed) "\n" (metric.show(reading)) } {}
+                                data-tip={ (subject) ", seed " (run.seed) "\n" (metric.show(reading)) } {}
                         }
                     }
                     (chart.line("main", [estimate.low, estimate.high].map(|end| (*x, Some(end.value)))))
@@ -72,19 +72,19 @@ pub(super) fn distribution(comparison: &Comparison, trials: &[&Trial], metric: M
     }
 }
 
-/// Throughput and latency of the trials of one fault. All rows have the same axes, and the fault begins at 0.
-pub(super) fn over_time(comparison: &Comparison, trials: &[&Trial]) -> Markup {
-    let buckets = || trials.iter().flat_map(|trial| &trial.measurement.curve.buckets);
+/// Throughput and latency of the runs of one fault. All rows have the same axes, and the fault begins at 0.
+pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Markup {
+    let buckets = || runs.iter().flat_map(|run| &run.measurement.curve.buckets);
     let times = || buckets().map(|bucket| bucket.at);
     let x = Axis::linear(times().fold(0.0, f64::min), times().fold(0.0, f64::max), 12.0, |time| {
         format!("{time} s")
     });
     let fastest = buckets().map(|bucket| bucket.rate).fold(0.0, f64::max);
     // Cap the axis, or the burst after an outage would flatten the rest of the curve.
-    let cap = |trial: &&Trial| {
-        if trial.condition.rate == 0 { fastest } else { 3.0 * f64::from(trial.condition.rate) }
+    let cap = |run: &&MeasuredRun| {
+        if run.condition.rate == 0 { fastest } else { 3.0 * f64::from(run.condition.rate) }
     };
-    let fastest = trials.iter().map(cap).fold(0.0, f64::max).min(fastest);
+    let fastest = runs.iter().map(cap).fold(0.0, f64::max).min(fastest);
     let slowest = buckets().filter_map(|bucket| bucket.due).map(|latency| latency.value).fold(0.0, f64::max);
     let axes = [
         Axis::linear(0.0, fastest, 4.0, tick(Metric::Throughput)),
@@ -94,21 +94,21 @@ pub(super) fn over_time(comparison: &Comparison, trials: &[&Trial]) -> Markup {
     html! {
         div.curves {
             span {} h4 { "successful operations per second" } h4 { "highest latency, logarithmic" }
-            @for (subject, trials) in grouped(trials.iter().copied(), |condition| comparison.subject(condition)) {
-                div class={ "row " (colour(comparison, &trials[0].condition.system)) } { (curves(&subject, &trials, &charts)) }
+            @for (subject, runs) in grouped(runs.iter().copied(), |condition| comparison.subject(condition)) {
+                div class={ "row " (colour(comparison, &runs[0].condition.system)) } { (curves(&subject, &runs, &charts)) }
             }
         }
         ul.legend {
-            li.bold { "the trial with the median outage" } li.thin { "other seeds" }
+            li.bold { "the run with the median outage" } li.thin { "other seeds" }
             li.dotted { "latency since sent; solid: since due" } li.active { "fault, from 0 s" }
             li.plain { "Bursts are cut at three times the rate." }
         }
     }
 }
 
-fn curves(subject: &str, trials: &[&Trial], [rate, latency]: &[Chart; 2]) -> Markup {
-    let mut ranked = trials.to_vec();
-    ranked.sort_by_key(|trial| trial.reading(Metric::Outage).map(|outage| (outage.value * 1e3) as u64));
+fn curves(subject: &str, runs: &[&MeasuredRun], [rate, latency]: &[Chart; 2]) -> Markup {
+    let mut ranked = runs.to_vec();
+    ranked.sort_by_key(|run| run.reading(Metric::Outage).map(|outage| (outage.value * 1e3) as u64));
     let median = ranked[ranked.len() / 2];
     let curve = &median.measurement.curve;
     let half = curve.buckets.get(1).map_or(0.0, |second| (second.at - curve.buckets[0].at) / 2.0);
@@ -117,13 +117,13 @@ fn curves(subject: &str, trials: &[&Trial], [rate, latency]: &[Chart; 2]) -> Mar
             [due, sent].map(|latency| latency.map_or("-".to_owned(), |latency| Metric::P99.show(latency)));
         format!("seed {}, {at:.2} s\n{rate:.0} ok/s\nsince due {due}\nsince sent {sent}", median.seed)
     };
-    let line = |chart: &Chart, class: &str, trial: &Trial, value: fn(&Bucket) -> Option<f64>| {
-        chart.line(class, trial.measurement.curve.buckets.iter().map(|bucket| (bucket.at, value(bucket))))
+    let line = |chart: &Chart, class: &str, run: &MeasuredRun, value: fn(&Bucket) -> Option<f64>| {
+        chart.line(class, run.measurement.curve.buckets.iter().map(|bucket| (bucket.at, value(bucket))))
     };
     let plot = |chart: &Chart, name: &str, value: fn(&Bucket) -> Option<f64>, more: Markup| {
         let content = html! {
             @for fault in &curve.faults { (chart.band("active", *fault, None)) }
-            @for trial in trials.iter().take(MAX_CURVES) { (line(chart, "other", trial, value)) }
+            @for run in runs.iter().take(MAX_CURVES) { (line(chart, "other", run, value)) }
             (line(chart, "main", median, value))
             (more)
             @for bucket in &curve.buckets { (chart.band("hover", (bucket.at - half, bucket.at + half), Some(tip(bucket)))) }

@@ -1,4 +1,4 @@
-//! Trials of several systems or configurations under the same load and faults, side by side.
+//! Runs of several systems or configurations under the same load and faults, side by side.
 
 pub(crate) mod statistics;
 pub(crate) mod summary;
@@ -12,24 +12,24 @@ use crate::model::measurement::Measurement;
 use crate::store::document;
 use crate::{Ended, RunVerdict, StoreError};
 
-/// The trials that are compared. Stored as `comparison.json`.
+/// The runs that are compared. Stored as `comparison.json`.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
     /// The version of the format.
     pub version: u64,
     /// The command that repeats the comparison.
     pub command: String,
-    /// One sentence that describes the setup of all trials.
+    /// One sentence that describes the setup of all runs.
     pub setup: String,
     /// The name of the varied parameter, if this is an experiment.
     pub varied: Option<String>,
-    /// How many trials were planned.
+    /// How many runs were planned.
     pub planned: u64,
-    /// The trials that ran, in order of execution.
-    pub trials: Vec<Trial>,
+    /// The finished runs, in order of execution.
+    pub runs: Vec<MeasuredRun>,
 }
 
-/// The configuration that a trial tests. Trials with the same condition differ only in their seed.
+/// The configuration that a run tests. Runs with the same condition differ only in their seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Condition {
     /// The system, as the command line names it.
@@ -42,29 +42,29 @@ pub struct Condition {
     pub rate: u32,
 }
 
-/// One run.
+/// The verdict and the measurements of one run in a comparison.
 #[derive(Debug, Serialize)]
-pub struct Trial {
+pub struct MeasuredRun {
     #[serde(flatten)]
     pub(crate) condition: Condition,
     pub(crate) system_version: String,
     pub(crate) seed: u64,
     pub(crate) valid: Validity,
     pub(crate) summary: String,
-    /// Whether the trial finished and its fault was injected. Only such trials count for medians.
+    /// Whether the run finished and its fault was injected. Only such runs count for medians.
     pub(crate) complete: bool,
     /// Path of the report, relative to the folder of all runs.
     pub(crate) report: Option<String>,
     pub(crate) measurement: Measurement,
 }
 
-impl Trial {
-    /// Creates a trial from the verdict of its run.
-    pub fn new(condition: Condition, system_version: String, seed: u64, verdict: RunVerdict) -> Trial {
+impl MeasuredRun {
+    /// Takes the validity and the measurements from the verdict of a run.
+    pub fn new(condition: Condition, system_version: String, seed: u64, verdict: RunVerdict) -> MeasuredRun {
         let folder = verdict.info.run.as_ref().and_then(|run| Path::new(run).file_name());
         let had_fault =
             verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
-        Trial {
+        MeasuredRun {
             condition,
             system_version,
             seed,
@@ -78,10 +78,10 @@ impl Trial {
 }
 
 impl Comparison {
-    /// The worst verdict; unknown at best if trials are missing.
+    /// The worst verdict; unknown at best if runs are missing.
     pub fn valid(&self) -> Validity {
-        let missing = (self.planned > self.trials.len() as u64).then_some(Validity::Unknown);
-        self.trials.iter().map(|trial| trial.valid).chain(missing).max().unwrap_or(Validity::Unknown)
+        let missing = (self.planned > self.runs.len() as u64).then_some(Validity::Unknown);
+        self.runs.iter().map(|run| run.valid).chain(missing).max().unwrap_or(Validity::Unknown)
     }
 
     /// Writes `comparison.html`, `.json`, `.csv` and `.md` into this folder, and returns the path of the HTML
@@ -96,17 +96,17 @@ impl Comparison {
     }
 }
 
-/// Groups trials by a key, in the order in which the keys first occur.
+/// Groups runs by a key, in the order in which the keys first occur.
 pub(crate) fn grouped<'a, K: PartialEq>(
-    trials: impl IntoIterator<Item = &'a Trial>,
+    runs: impl IntoIterator<Item = &'a MeasuredRun>,
     key: impl Fn(&'a Condition) -> K,
-) -> Vec<(K, Vec<&'a Trial>)> {
-    let mut groups: Vec<(K, Vec<&Trial>)> = Vec::new();
-    for trial in trials {
-        let key = key(&trial.condition);
+) -> Vec<(K, Vec<&'a MeasuredRun>)> {
+    let mut groups: Vec<(K, Vec<&MeasuredRun>)> = Vec::new();
+    for run in runs {
+        let key = key(&run.condition);
         match groups.iter_mut().find(|(other, _)| *other == key) {
-            Some((_, group)) => group.push(trial),
-            None => groups.push((key, vec![trial])),
+            Some((_, group)) => group.push(run),
+            None => groups.push((key, vec![run])),
         }
     }
     groups

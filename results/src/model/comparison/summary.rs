@@ -3,21 +3,21 @@
 use rashomon_core::Validity;
 
 use super::statistics::{Difference, Estimate};
-use super::{Comparison, Condition, Trial, grouped};
+use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Reading};
 use crate::text::describe;
 
 pub(crate) const STEADY: &str = "steady state";
-pub(crate) const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five trials. Against the \
-    first column: ↑ higher, ↓ lower, ≈ within the noise; no mark if lower bounds or fewer than five trials leave it open. ≥ is a \
+pub(crate) const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
+    first column: ↑ higher, ↓ lower, ≈ within the noise; no mark if lower bounds or fewer than five runs leave it open. ≥ is a \
     lower bound: the end was not observed.";
-/// Maximum number of trials whose verdicts are listed.
+/// Maximum number of runs whose verdicts are listed.
 const MAX_VERDICTS: usize = 10;
 
 /// A table with a column for each system, or for each value if there is one system.
 pub(crate) struct Summary<'a> {
     pub(crate) title: String,
-    pub(crate) columns: Vec<(String, Vec<&'a Trial>)>,
+    pub(crate) columns: Vec<(String, Vec<&'a MeasuredRun>)>,
     /// The steady state, and each fault.
     pub(crate) sections: Vec<(&'a str, Vec<Row>)>,
 }
@@ -31,8 +31,8 @@ pub(crate) struct Cell {
     pub(crate) difference: Difference,
 }
 
-impl Trial {
-    /// The reading of `metric`; `None` if it is missing or the trial is incomplete.
+impl MeasuredRun {
+    /// The reading of `metric`; `None` if it is missing or the run is incomplete.
     pub(crate) fn reading(&self, metric: Metric) -> Option<Reading> {
         self.measurement.readings.get(&metric).copied().filter(|_| self.complete)
     }
@@ -51,17 +51,17 @@ impl Comparison {
 
     pub(crate) fn summaries(&self) -> Vec<Summary<'_>> {
         let varied = self.varied.as_deref().unwrap_or_default();
-        if let [(system, _)] = grouped(&self.trials, |condition| &condition.system)[..]
+        if let [(system, _)] = grouped(&self.runs, |condition| &condition.system)[..]
             && self.varied.is_some()
         {
-            let columns = grouped(&self.trials, |condition| condition.value.clone().unwrap_or_default());
+            let columns = grouped(&self.runs, |condition| condition.value.clone().unwrap_or_default());
             return vec![Summary::new(format!("{system}, {varied}"), columns)];
         }
-        let values = grouped(&self.trials, |condition| condition.value.as_ref()).into_iter();
+        let values = grouped(&self.runs, |condition| condition.value.as_ref()).into_iter();
         values
-            .map(|(value, trials)| {
+            .map(|(value, runs)| {
                 let title = value.map(|value| format!("{varied}={value}")).unwrap_or_default();
-                Summary::new(title, grouped(trials, |condition| condition.system.clone()))
+                Summary::new(title, grouped(runs, |condition| condition.system.clone()))
             })
             .collect()
     }
@@ -69,22 +69,22 @@ impl Comparison {
     /// Caveats to show with the numbers.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        let complete = self.trials.iter().filter(|trial| trial.complete).count() as u64;
+        let complete = self.runs.iter().filter(|run| run.complete).count() as u64;
         if complete < self.planned {
             warnings.push(format!(
-                "Only {complete} of {} trials are complete and count for the medians.",
+                "Only {complete} of {} runs are complete and count for the medians.",
                 self.planned
             ));
         }
-        if self.trials.windows(2).all(|pair| pair[0].seed == pair[1].seed) {
+        if self.runs.windows(2).all(|pair| pair[0].seed == pair[1].seed) {
             warnings.push(
-                "Each number is from one trial. Use --seeds 5 to see which differences are noise.".to_owned(),
+                "Each number is from one run. Use --seeds 5 to see which differences are noise.".to_owned(),
             );
         }
-        for ((subject, rate), trials) in
-            grouped(&self.trials, |condition| (self.subject(condition), condition.rate))
+        for ((subject, rate), runs) in
+            grouped(&self.runs, |condition| (self.subject(condition), condition.rate))
         {
-            if estimate(&trials, Metric::Throughput)
+            if estimate(&runs, Metric::Throughput)
                 .is_some_and(|served| served.median.value < 0.8 * f64::from(rate))
             {
                 warnings.push(format!(
@@ -93,11 +93,11 @@ impl Comparison {
                 ));
             }
         }
-        let mut failed: Vec<&Trial> =
-            self.trials.iter().filter(|trial| trial.valid != Validity::Valid).collect();
-        failed.sort_by_key(|trial| std::cmp::Reverse(trial.valid));
+        let mut failed: Vec<&MeasuredRun> =
+            self.runs.iter().filter(|run| run.valid != Validity::Valid).collect();
+        failed.sort_by_key(|run| std::cmp::Reverse(run.valid));
         warnings.extend(failed.iter().take(MAX_VERDICTS).map(
-            |Trial { condition, seed, valid, summary, .. }| {
+            |MeasuredRun { condition, seed, valid, summary, .. }| {
                 format!(
                     "{}, {}, seed {seed} is {valid}: {}",
                     self.subject(condition),
@@ -111,17 +111,16 @@ impl Comparison {
 }
 
 impl<'a> Summary<'a> {
-    fn new(title: String, columns: Vec<(String, Vec<&'a Trial>)>) -> Summary<'a> {
+    fn new(title: String, columns: Vec<(String, Vec<&'a MeasuredRun>)>) -> Summary<'a> {
         let rows = |metrics: &[Metric], fault: &str| -> Vec<Row> {
-            let fits = |trial: &&Trial| trial.condition.fault == fault;
-            let columns: Vec<Vec<&Trial>> =
-                columns.iter().map(|(_, trials)| trials.iter().copied().filter(fits).collect()).collect();
+            let fits = |run: &&MeasuredRun| run.condition.fault == fault;
+            let columns: Vec<Vec<&MeasuredRun>> =
+                columns.iter().map(|(_, runs)| runs.iter().copied().filter(fits).collect()).collect();
             metrics.iter().filter_map(|metric| row(*metric, &columns)).collect()
         };
-        let faults = grouped(columns.iter().flat_map(|(_, trials)| trials).copied(), |condition| {
-            condition.fault.as_str()
-        });
-        // In a simulation, trials with the same seed share their steady state. Use the trials of only one
+        let faults =
+            grouped(columns.iter().flat_map(|(_, runs)| runs).copied(), |condition| condition.fault.as_str());
+        // In a simulation, runs with the same seed share their steady state. Use the runs of only one
         // fault, so that the samples are independent.
         let mut sections = vec![(STEADY, rows(&Metric::STEADY, faults[0].0))];
         sections.extend(faults.into_iter().map(|(fault, _)| (fault, rows(&Metric::FAULT, fault))));
@@ -130,19 +129,19 @@ impl<'a> Summary<'a> {
     }
 }
 
-/// The worst verdict, and how many trials have it: `5/5 valid`.
-pub(crate) fn verdict(trials: &[&Trial]) -> (Validity, String) {
-    let worst = trials.iter().map(|trial| trial.valid).max().unwrap_or(Validity::Unknown);
-    let count = trials.iter().filter(|trial| trial.valid == worst).count();
-    (worst, format!("{count}/{} {worst}", trials.len()))
+/// The worst verdict, and how many runs have it: `5/5 valid`.
+pub(crate) fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
+    let worst = runs.iter().map(|run| run.valid).max().unwrap_or(Validity::Unknown);
+    let count = runs.iter().filter(|run| run.valid == worst).count();
+    (worst, format!("{count}/{} {worst}", runs.len()))
 }
 
-pub(crate) fn estimate(trials: &[&Trial], metric: Metric) -> Option<Estimate> {
-    Estimate::of(trials.iter().filter_map(|trial| trial.reading(metric)))
+pub(crate) fn estimate(runs: &[&MeasuredRun], metric: Metric) -> Option<Estimate> {
+    Estimate::of(runs.iter().filter_map(|run| run.reading(metric)))
 }
 
-fn row(metric: Metric, columns: &[Vec<&Trial>]) -> Option<Row> {
-    let estimates: Vec<_> = columns.iter().map(|trials| estimate(trials, metric)).collect();
+fn row(metric: Metric, columns: &[Vec<&MeasuredRun>]) -> Option<Row> {
+    let estimates: Vec<_> = columns.iter().map(|runs| estimate(runs, metric)).collect();
     let cell = |(position, estimate): (usize, &Option<Estimate>)| {
         let Some(estimate) = *estimate else {
             return Cell {
@@ -154,7 +153,7 @@ fn row(metric: Metric, columns: &[Vec<&Trial>]) -> Option<Row> {
         let resolution = columns[0]
             .iter()
             .chain(&columns[position])
-            .map(|trial| resolution(metric, trial))
+            .map(|run| resolution(metric, run))
             .fold(0.0, f64::max);
         let base = estimates[0].filter(|_| position > 0);
         let difference = base.map_or(Difference::Undecided, |base| estimate.against(base, resolution));
@@ -170,8 +169,8 @@ fn row(metric: Metric, columns: &[Vec<&Trial>]) -> Option<Row> {
 }
 
 /// The resolution of a metric. Requests sample availability, and are at most twice their mean interval apart.
-fn resolution(metric: Metric, trial: &Trial) -> f64 {
-    match (metric, trial.condition.rate) {
+fn resolution(metric: Metric, run: &MeasuredRun) -> f64 {
+    match (metric, run.condition.rate) {
         (Metric::Outage | Metric::WriteOutage | Metric::Recovery, rate @ 1..) => 2e3 / f64::from(rate),
         _ => 0.0,
     }

@@ -15,7 +15,7 @@ pub(crate) use observations::Bucket;
 pub use observations::{Measurement, Observations, Request};
 pub use reading::Reading;
 pub use recovery::Recovery;
-pub use service::{Service, stall};
+pub use service::{Service, min_outage};
 pub(crate) use uptime::Uptime;
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::{Time, Usage};
 use serde::{Deserialize, Serialize};
 
-use super::{Metric, Reading, Recovery, Service, Uptime, stall};
+use super::{Metric, Reading, Recovery, Service, Uptime, min_outage};
 
 /// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
@@ -108,7 +108,7 @@ impl Observations {
 
     /// The periods in which writes or reads waited or failed while none of them succeeded, ordered by start.
     fn unserved(&self, is_write: bool) -> Vec<(Time, Time)> {
-        let (successes, stall) = (self.successes_of(is_write, self.end), stall(self.rate));
+        let (successes, min_outage) = (self.successes_of(is_write, self.end), min_outage(self.rate));
         let (mut periods, mut first_failures) = (Vec::new(), BTreeMap::new());
         for request in
             self.requests_of(is_write).filter(|request| request.ended != Some(request.sent) || !request.is_ok)
@@ -121,10 +121,10 @@ impl Observations {
                 *first_failures.entry(next).or_insert(request.sent)
             };
             let ended = request.ended.unwrap_or(self.end);
-            if ended + stall < next.unwrap_or(self.end) {
+            if ended + min_outage < next.unwrap_or(self.end) {
                 // A time in which clients send no such request is not an outage.
                 periods.push((from, ended));
-            } else if next.is_some() || self.end.since(from) > stall {
+            } else if next.is_some() || self.end.since(from) > min_outage {
                 periods.push((from, next.unwrap_or(Time::MAX)));
             }
         }
@@ -173,7 +173,7 @@ impl Observations {
         let latency = |(due, served): (Time, Option<Time>)| match served {
             Some(served) => Some((due, Reading::time(served.since(due)))),
             // Every run ends with some requests that have only just begun.
-            None => (self.end.since(due) > stall(self.rate))
+            None => (self.end.since(due) > min_outage(self.rate))
                 .then(|| (due, Reading::at_least(self.end.since(due)))),
         };
         self.requests
@@ -190,7 +190,7 @@ impl Observations {
         let latencies = self.latencies(&uptime.services);
         let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
         let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
-        // A trial measures its fault, so a stall during the steady state does not count.
+        // A run measures its fault, so an outage during the steady state does not count.
         let from = self.steady.and(self.faults.first()).map_or(self.start, |(from, _)| *from);
         let readings = [
             (Metric::Outage, uptime.outage(from, self.end)),

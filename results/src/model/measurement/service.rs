@@ -6,8 +6,8 @@ use rashomon_core::Time;
 
 use super::Reading;
 
-/// The time without a success after which a system has stalled, at this rate of requests.
-pub fn stall(rate: u32) -> Duration {
+/// The shortest time without a success that counts as an outage, at `rate` requests per second.
+pub fn min_outage(rate: u32) -> Duration {
     Duration::from_secs(4).checked_div(rate).unwrap_or_default().max(Duration::from_millis(500))
 }
 
@@ -16,7 +16,7 @@ pub fn stall(rate: u32) -> Duration {
 pub struct Service {
     /// The start time, the completion time of each successful operation, and the end time.
     times: Vec<Time>,
-    stall: Duration,
+    min_outage: Duration,
 }
 
 impl Service {
@@ -24,7 +24,7 @@ impl Service {
         let mut times: Vec<Time> =
             successes.filter(|time| (start..=end).contains(time)).chain([start, end]).collect();
         times.sort_unstable();
-        Service { times, stall: stall(rate) }
+        Service { times, min_outage: min_outage(rate) }
     }
 
     /// The gaps between successes that end after `time`. The last one is open: no success ends it.
@@ -50,7 +50,7 @@ impl Service {
         let (mut longest, mut lower_bound) = (None, false);
         for (begin, end, is_open) in gaps {
             let length = end.since(begin);
-            lower_bound = is_open && (length > self.stall || Some(length) > longest);
+            lower_bound = is_open && (length > self.min_outage || Some(length) > longest);
             longest = longest.max(Some(length));
         }
         longest.map(|length| Reading { lower_bound, ..Reading::time(length) })

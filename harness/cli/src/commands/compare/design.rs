@@ -13,18 +13,18 @@ use super::wrong;
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 
-/// The trials of one seed. There is at least one.
+/// The runs of one seed. There is at least one.
 pub(super) struct Design {
-    pub(super) trials: Vec<Planned>,
-    /// A description of the settings that all trials share.
+    pub(super) runs: Vec<Planned>,
+    /// A description of the settings that all runs share.
     pub(super) setup: String,
 }
 
-/// A trial with the first seed.
+/// A run with the first seed.
 pub(super) struct Planned {
     pub(super) condition: Condition,
     pub(super) plan: Plan,
-    /// The command that runs this trial alone, without the seed.
+    /// The command that repeats this run alone, without the seed.
     pub(super) command: String,
     facts: Vec<String>,
 }
@@ -36,25 +36,25 @@ impl Design {
             wrong("command line", "name the systems, such as `rashomon compare raft paxos`")
         })?;
         named_once("command line", &systems)?;
-        let (mut trials, mut impossible) = (Vec::new(), Vec::new());
+        let (mut runs, mut impossible) = (Vec::new(), Vec::new());
         for mut variant in Variant::all(arguments)? {
             let request = read(&variant.arguments, &variant.flags(first))?;
             let plans = equalize(&mut variant, &systems, &request)?;
             impossible.extend(plans.iter().flat_map(|plan| plan.impossible_faults.clone()));
             for treatment in treatments(&variant, &request, &plans)? {
                 for system in &systems {
-                    trials.push(Planned::new(&variant, system, &treatment, &plans[0])?);
+                    runs.push(Planned::new(&variant, system, &treatment, &plans[0])?);
                 }
             }
         }
-        let mut facts = trials[0].facts.clone();
-        facts.retain(|fact| trials.iter().all(|trial| trial.facts.contains(fact)));
+        let mut facts = runs[0].facts.clone();
+        facts.retain(|fact| runs.iter().all(|run| run.facts.contains(fact)));
         let mut setup = format!("{}, {}.", facts.join(", "), counted(arguments.seeds, "seed", "seeds"));
         impossible.retain(|fault| arguments.plan.nemesis.is_some() || DEFAULT_KINDS.contains(&fault.kind));
         impossible.sort_unstable();
         impossible.dedup();
         setup.extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
-        Ok(Design { trials, setup })
+        Ok(Design { runs, setup })
     }
 }
 

@@ -1,4 +1,4 @@
-//! The faults of the trials, and their times.
+//! The faults of the runs, and their times.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(super) const DEFAULT_KINDS: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Pa
 const STEADY_TIME: Duration = Duration::from_secs(2);
 const FAULT_TIME: Duration = Duration::from_secs(5);
 
-/// The faults applied to every system in one trial.
+/// The faults applied to every system in one run.
 pub(super) struct Treatment {
     pub(super) name: String,
     pub(super) nemesis: Nemesis,
@@ -48,7 +48,7 @@ pub(super) fn treatments(
     if steady.is_zero() || time_limit <= at.saturating_add(lasts) {
         return Err(wrong(
             "command line",
-            "a trial needs a steady state, a fault and time to recover, all within --time-limit",
+            "a run needs a steady state, a fault and time to recover, all within --time-limit",
         ));
     }
     named_once("--target", &arguments.target)?;
@@ -87,14 +87,14 @@ pub(super) fn treatments(
     Ok(treatments)
 }
 
-/// A trial without a fault, or with all the faults of the first system's plan.
+/// A run without a fault, or with all the faults of the first system's plan.
 fn whole_run(variant: &Variant, request: &PlanRequest, first: &Plan) -> Result<Treatment, PlanError> {
     let arguments = &variant.arguments;
     if !arguments.target.is_empty()
         || arguments.steady_time.or(arguments.fault_time).is_some()
         || !variant.parameters.is_empty()
     {
-        let reason = "--target, --steady-time, --fault-time and the parameters of a fault are for trials of one fault. \
+        let reason = "--target, --steady-time, --fault-time and the parameters of a fault are for runs of one fault. \
             Name faults with --nemesis, and leave out --nemesis-interval";
         return Err(wrong("command line", reason));
     }

@@ -9,9 +9,9 @@ use crate::input::flags::PlanArguments;
 
 /// Compare outages, latencies and costs of systems under the same load and faults.
 ///
-/// Each kind of fault in --nemesis is a trial on a new cluster: steady state, fault, heal, recovery. The
-/// default kinds are kill, partition and pause. A trial ends when the system has recovered, or at
-/// --time-limit. With --nemesis-interval, or the nemesis of a plan file, a trial is a whole run. The results
+/// Each kind of fault in --nemesis gets a run on a new cluster: steady state, fault, heal, recovery. The
+/// default kinds are kill, partition and pause. A run ends when the system has recovered, or at
+/// --time-limit. With --nemesis-interval, or the nemesis of a plan file, a run has many faults. The results
 /// are `comparison.html`, `.json`, `.csv` and `.md` in the folder of the runs.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
@@ -25,7 +25,7 @@ pub(crate) struct CompareArguments {
     pub(crate) plan: PlanArguments,
     /// The other systems.
     pub(crate) others: Vec<String>,
-    /// What faults target, each in trials of its own [default: leader if every system reports one, or else
+    /// What faults target, each in runs of its own [default: leader if every system reports one, or else
     /// one].
     #[arg(long, value_name = "TARGETS", value_delimiter = ',', value_parser = ["leader", "follower", "one", "minority", "majority", "all"])]
     pub(crate) target: Vec<String>,
@@ -35,14 +35,14 @@ pub(crate) struct CompareArguments {
     /// How long a fault lasts [default: 5s, or two fifths of a short time limit].
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) fault_time: Option<Duration>,
-    /// Run the trials for each of these values of an option, a setting, `nodes`, `rate`, `concurrency`,
+    /// Repeat the runs for each of these values of an option, a setting, `nodes`, `rate`, `concurrency`,
     /// `fault-time`, or a parameter such as `fault.percent`. Several lists advance together.
     #[arg(long, value_name = "NAME=A,B,C", value_parser = variable)]
     pub(crate) vary: Vec<(String, Vec<String>)>,
     /// Run reference systems in virtual time.
     #[arg(long, conflicts_with = "fabric")]
     pub(crate) sim: bool,
-    /// Repeat every trial with this many seeds, from --seed on, or else from 0. Five can tell a difference
+    /// Repeat every run with this many seeds, from --seed on, or else from 0. Five can tell a difference
     /// from noise.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) seeds: u64,

@@ -1,4 +1,4 @@
-//! `rashomon compare`: measures trials of several systems or configurations, one at a time.
+//! `rashomon compare`: measures runs of several systems or configurations, one at a time.
 
 pub(crate) mod flags;
 mod design;
@@ -8,7 +8,7 @@ mod vary;
 use std::ops::ControlFlow;
 
 use rashomon_core::{Seed, Validity};
-use rashomon_results::comparison::{Comparison, Trial};
+use rashomon_results::comparison::{Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
 use rashomon_results::{RunVerdict, Status};
 use rashomon_run::progress::NoObserver;
@@ -23,7 +23,7 @@ use design::{Design, Planned, environment};
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     let design = Design::new(arguments)?;
-    let plans = design.trials.iter().map(|trial| &trial.plan);
+    let plans = design.runs.iter().map(|run| &run.plan);
     let mut driver = Driver::start(environment(arguments), plans, &arguments.out)?;
     driver.shared.full_length = true;
     let words = std::env::args_os().skip(1).map(|word| plan::quoted(&word.to_string_lossy()));
@@ -32,15 +32,15 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
         command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),
         setup: design.setup,
         varied: arguments.vary.first().map(|(name, _)| name.clone()),
-        planned: arguments.seeds * design.trials.len() as u64,
-        trials: Vec::new(),
+        planned: arguments.seeds * design.runs.len() as u64,
+        runs: Vec::new(),
     };
-    let exit = run_trials(&design.trials, arguments, &mut comparison, &driver)
+    let exit = execute_all(&design.runs, arguments, &mut comparison, &driver)
         .max(Status::from(comparison.valid()).into());
     if driver.is_interrupted() {
-        errln!("interrupted after {} of {} trials", comparison.trials.len(), comparison.planned);
+        errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
-    if comparison.trials.is_empty() {
+    if comparison.runs.is_empty() {
         return Ok(exit);
     }
     let page = comparison.write(&arguments.out).map_err(|error| CommandError::harness(&error))?;
@@ -52,22 +52,22 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     Ok(exit)
 }
 
-/// Runs all trials of one seed before the next, so that a change in the load of the machine affects all
+/// Executes all runs of one seed before the next, so that a change in the load of the machine affects all
 /// systems. Returns the exit code of an error that has stopped them.
-fn run_trials(
-    trials: &[Planned],
+fn execute_all(
+    runs: &[Planned],
     arguments: &CompareArguments,
     comparison: &mut Comparison,
     driver: &Driver,
 ) -> Exit {
-    let bar = progress::counter(comparison.planned, "{spinner} {pos}/{len} trials  {elapsed}");
+    let bar = progress::counter(comparison.planned, "{spinner} {pos}/{len} runs  {elapsed}");
     let mut exit = Exit::Valid;
-    let rounds = (0..arguments.seeds).flat_map(|round| (0..trials.len()).map(move |trial| (round, trial)));
-    let execute = |(round, trial): (u64, usize)| {
-        let planned = &trials[trial];
+    let rounds = (0..arguments.seeds).flat_map(|round| (0..runs.len()).map(move |run| (round, run)));
+    let execute = |(round, run): (u64, usize)| {
+        let planned = &runs[run];
         let plan = Plan { seed: Seed(planned.plan.seed.0.wrapping_add(round)), ..planned.plan.clone() };
         let command = format!("{} --seed {}", planned.command, plan.seed);
-        let verdict = run_trial(&plan, &command, arguments.sim, round, driver);
+        let verdict = execute_one(&plan, &command, arguments.sim, round, driver);
         (planned, plan, verdict)
     };
     driver.for_each(rounds, execute, |(planned, plan, verdict)| {
@@ -96,10 +96,10 @@ fn run_trials(
                 .and_then(|measurement| measurement.readings.get(&Metric::Outage));
             let outage =
                 outage.map(|outage| format!(", outage {}", Metric::Outage.show(*outage))).unwrap_or_default();
-            let number = comparison.trials.len() + 1;
+            let number = comparison.runs.len() + 1;
             bar.suspend(|| errln!("{number}/{}  {name}: {}{outage}", comparison.planned, verdict.valid));
         }
-        comparison.trials.push(Trial::new(
+        comparison.runs.push(MeasuredRun::new(
             planned.condition.clone(),
             driver.version(&plan),
             plan.seed.0,
@@ -111,9 +111,9 @@ fn run_trials(
     exit
 }
 
-/// A simulated trial has a folder only in the first round, or if it is invalid: any other can be repeated
+/// A simulated run has a folder only in the first round, or if it is invalid: any other can be repeated
 /// exactly.
-fn run_trial(
+fn execute_one(
     plan: &Plan,
     command: &str,
     is_simulated: bool,

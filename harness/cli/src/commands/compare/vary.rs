@@ -75,7 +75,7 @@ fn parse<T: FromStr<Err: Display>>(name: &str, value: &str) -> Result<T, PlanErr
     value.parse().map_err(|error| wrong("--vary", format!("`{value}` is no value of {name}: {error}")))
 }
 
-/// Rejects duplicate names. Trials are grouped by name, so a duplicate would count a seed twice.
+/// Rejects duplicate names. Runs are grouped by name, so a duplicate would count a seed twice.
 pub(super) fn named_once<T: PartialEq + Display>(flag: &str, names: &[T]) -> Result<(), PlanError> {
     match names.iter().enumerate().find(|(position, name)| names[..*position].contains(name)) {
         Some((_, name)) => Err(wrong(flag, format!("`{name}` is named twice"))),

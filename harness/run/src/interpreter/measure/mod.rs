@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage};
-use rashomon_results::measurement::{Observations, Recovery, Request, stall};
+use rashomon_results::measurement::{Observations, Recovery, Request, min_outage};
 use rashomon_workloads::Workload;
 
 use super::Completed;
@@ -143,7 +143,7 @@ impl Meter {
     /// outage.
     pub(super) fn is_serving(&self, now: Time) -> bool {
         let is_recent =
-            |position: &usize| now.since(self.seen.requests[*position].sent) < stall(self.seen.rate);
+            |position: &usize| now.since(self.seen.requests[*position].sent) < min_outage(self.seen.rate);
         !self.writes_fail
             && !self.reads_fail
             && now.since(self.last_ok) < Duration::from_millis(1)
