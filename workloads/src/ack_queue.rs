@@ -29,10 +29,13 @@ impl AckQueue {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "ack-queue",
         summary: "put unique elements into queues, receive them, and acknowledge each to remove it",
-        notes: "`receive` answers `null` if it finds no element. Otherwise it may hide the element for a while, and only `ack` \
-                removes it. `receipt` is a string or an integer, which the same client sends back; where a queue has none, \
-                use the element. An element without an `ack` must be visible again within the `settle` time of the system \
-                file, also if its client stays connected. So the file must have `settle`.",
+        notes: "`receive` returns an element, or `null` if it finds none. The queue may then hide the \
+                element for a while, but only `ack` removes it. The same client sends `receipt`, a string \
+                or an integer, back in its `ack`. If your queue has no receipts, return the element as the \
+                receipt.\n\n\
+                An element without an `ack` must become visible again, even if its client stays connected. \
+                The key `settle` of the system file says how long that may take, so this workload requires \
+                that key.",
         ops: &["enqueue", "receive", "ack"],
         requests: &[
             RequestExample {

@@ -28,11 +28,12 @@ impl AppendOnly {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "append-only",
         summary: "append values to files, flush them, and read the files",
-        notes: "A file is a list of numbers, to which one client writes at a time. `append_file` opens the file if needed, \
-                and is answered when the value is flushed: every later `read_file` shows it at its offset. `close_file` lets \
-                another client write, and succeeds if the file is not open. At the end, `read_file` has a field `replica`, \
-                from 0 to 2, so that differences between the replicas are seen; a system with fewer counts from the first \
-                one again.",
+        notes: "A file is a list of numbers, and only one client at a time may write to it. `append_file` \
+                opens the file if necessary, and returns once the value is flushed. Every later `read_file` \
+                must show the value at the returned offset. `close_file` lets another client write. It also \
+                succeeds if the file is not open.\n\n\
+                To reveal differences between replicas, the final reads have a field `replica`, from 0 to \
+                2. A system with fewer replicas takes that number modulo its number of replicas.",
         ops: &["append", "close", "read"],
         requests: &[
             RequestExample {

@@ -53,10 +53,14 @@ impl ConsumerGroup {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "consumer-group",
         summary: "send messages to logs, and process each message once as members of a group",
-        notes: "The keys `0` to `3` are logs of their own. `subscribe` returns the logs that are assigned to the client, \
-                with the next offsets to process. `init_producer` fences earlier processes of that name: none of their \
-                messages may follow one of the new process. `commit_offsets` names the last offsets that were processed, \
-                and must fail if another generation has begun. At the end every node is polled without a generation.",
+        notes: "The keys `0` to `3` are four logs, which the members of a consumer group divide among \
+                themselves. `subscribe` returns the logs that are assigned to the client, each with the \
+                next offset to process. `generation` numbers these assignments.\n\n\
+                `commit_offsets` stores the offset of the last processed message. It must fail if a newer \
+                generation has begun, since the log may now belong to another client.\n\n\
+                `init_producer` fences off earlier producers with the same name: none of their messages may \
+                follow a message of the new producer. At the end of the run, every node is polled without a \
+                generation.",
         ops: &["init", "subscribe", "send", "poll", "commit"],
         requests: &[
             RequestExample {

@@ -56,12 +56,17 @@ impl Election {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "election",
         summary: "elect a primary among themselves, with ZooKeeper's recipe of sequential nodes and watches",
-        notes: "Sessions and events are those of [`znodes`](#znodes). A candidate creates a sequential child of `/election`, and \
-                lists the `children`. If its own has the lowest number, it is the primary, and writes to that node. Otherwise it \
-                watches the node before its own, or the whole list, which is `/election/` in `watches` and `events`. It sends \
-                `sync` until an event arrives, and then lists the children again. A candidate leaves by deleting its node, by \
-                closing its session, or by letting it expire. The reply to `connect` has `\"closed\":false` if the former session \
-                may not have ended yet.",
+        notes: "Sessions and events work as in [`znodes`](#znodes). Each client is a candidate, and follows \
+                these steps:\n\n\
+                1. It creates a sequential child of `/election`, and lists the `children`.\n\
+                2. If its own child has the lowest number, the client is the primary, and writes to that \
+                child.\n\
+                3. Otherwise it watches the child before its own, or the whole list. The list is written as \
+                `/election/` in `watches` and `events`.\n\
+                4. It sends `sync` until an event arrives, and then lists the children again.\n\n\
+                A candidate leaves by deleting its child, by closing its session, or by letting the session \
+                expire. The reply to `connect` has `\"closed\":false` if the client's previous session may \
+                not have ended yet.",
         ops: &["connect", "create", "children", "get", "sync", "set", "delete"],
         requests: &[
             Znodes::INFO.requests[0],

@@ -24,7 +24,8 @@ impl EventualCounter {
     pub const GROW_ONLY: WorkloadInfo = WorkloadInfo {
         name: "g-counter",
         summary: "add amounts to one counter, whose sum all nodes must return in the end",
-        notes: "Before the end, a read may miss adds that have not spread yet.",
+        notes: "The counter is eventually consistent, so only the final reads of a run must include every \
+                addition.",
         ops: &["add", "read"],
         requests: &[
             RequestExample { request: r#"{"type":"add","delta":3}"#, reply: r#"{"type":"add_ok"}"# },

@@ -31,7 +31,7 @@ impl EventualSet {
     pub const G_SET: WorkloadInfo = WorkloadInfo {
         name: "g-set",
         summary: "add unique elements to one set, which all nodes must show in the end",
-        notes: "Before the end, a read may miss elements that have not spread yet.",
+        notes: "The set is eventually consistent, so only the final reads of a run must show every element.",
         ops: &["add", "read"],
         requests: &[
             RequestExample { request: r#"{"type":"add","element":7}"#, reply: r#"{"type":"add_ok"}"# },
@@ -47,8 +47,8 @@ impl EventualSet {
     pub const BROADCAST: WorkloadInfo = WorkloadInfo {
         name: "broadcast",
         summary: "send unique messages to single nodes, which all nodes must show in the end",
-        notes: "Before the end, a read may miss messages that have not spread yet. Its reply may also have them in \
-                `messages`, as in Maelstrom.",
+        notes: "Messages may take time to spread, so only the final reads of a run must show every message. \
+                As in Maelstrom, the reply to `read` may use the field `messages` instead of `value`.",
         ops: &["broadcast", "read"],
         requests: &[
             RequestExample {

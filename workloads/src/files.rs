@@ -66,12 +66,14 @@ impl Files {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "files",
         summary: "write regions of files, append records to others, and read them",
-        notes: "A file is a sequence of blocks, each with a number, or `null` if it was never written. `write_file` writes `value` \
-                into `length` blocks from `offset` on, and `append_record` into some blocks behind the last one, which it \
-                chooses. At the end, `read_file` has a field `replica`, from 0 to 2, so that differences between the replicas are \
-                seen; a system with fewer counts from the first one again. A `read_file` with `\"fresh\":true` must bypass \
-                caches and show every write and record that was acknowledged before it began. Other reads during the run may \
-                be stale.",
+        notes: "A file is a sequence of blocks. Each block holds a number, or `null` if it was never \
+                written. `write_file` writes `value` into `length` blocks, starting at `offset`. \
+                `append_record` does the same at an offset after the last block, which the system chooses \
+                and returns.\n\n\
+                A `read_file` with `\"fresh\":true` must bypass caches, and show every write and record \
+                that was acknowledged before the read began. Other reads during the run may be stale.\n\n\
+                To reveal differences between replicas, the final reads have a field `replica`, from 0 to \
+                2. A system with fewer replicas takes that number modulo its number of replicas.",
         ops: &["write", "append", "read"],
         requests: &[
             RequestExample {

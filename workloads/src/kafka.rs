@@ -49,9 +49,11 @@ impl Kafka {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "kafka",
         summary: "send unique messages to logs, and poll the logs from committed offsets on",
-        notes: "`poll` returns messages in the order of their offsets, without gaps, from the given offset on; it may \
-                return few of them or none. `commit_offsets` names the last offsets that were processed. A key without \
-                messages, or without a committed offset, may be missing in a reply.",
+        notes: "Each key is a log. `poll` returns the messages from the given offset on, as `[offset, \
+                message]`. It may return only a few messages or none, but must keep their order and skip no \
+                message.\n\n\
+                `commit_offsets` stores the offset of the last processed message of each key. A reply may \
+                leave out a key that has no messages, or no committed offset.",
         ops: &["assign", "send", "poll", "commit"],
         requests: &[
             RequestExample {

@@ -30,7 +30,11 @@ impl Lock {
         name: "lock",
         summary: "work under locks, so that critical sections must not overlap",
         checkers: &["critical-sections", "stats", "availability"],
-        notes: "The system includes the resource that the locks protect. For a lock service alone there is `mutex`.",
+        notes: "A client's belief that it holds a lock proves nothing, since the client may have been \
+                paused. So this workload checks the resource that the lock protects, which must be part of \
+                the system. `work` takes the lock, reads a counter, and increments it one or more times. \
+                `read` returns every access that the resource has accepted, as `[work, token, kind, \
+                value]`. To test a lock service alone, use [`mutex`](#mutex).",
         ops: &["work", "read"],
         requests: &[
             RequestExample {

@@ -22,9 +22,11 @@ impl Lookup {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "lookup",
         summary: "ask all nodes which node owns a key; in the end, all must name the right one",
-        notes: "Keys and nodes have positions on a circle, which are whole numbers from 0 on. The owner of a key is the \
-                first node at or after its position. `asked` is the node that answers, and `hops` how often it asked other \
-                nodes; it may be missing. Before the end, a lookup may name another node.",
+        notes: "As in Chord, keys and nodes have positions on a ring, which are integers from 0 on. The \
+                owner of a key is the first node at or after the key's position. `owner` and `asked`, the \
+                node that answers, are each a name with a position. The optional `hops` counts the other \
+                nodes that the lookup has asked. The ring needs time to repair itself after a fault, so \
+                only the final lookups must name the right owner.",
         ops: &["lookup"],
         requests: &[RequestExample {
             request: r#"{"type":"lookup","key":"0"}"#,

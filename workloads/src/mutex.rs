@@ -57,8 +57,10 @@ impl Mutex {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "mutex",
         summary: "acquire and release locks, which at most one client holds",
-        notes: "A request for a lock that is taken waits, or fails with an error such as 11. Only the `owner` that acquired \
-                a lock may release it. A lease must be longer than the run, since its end hands a lock to another client.",
+        notes: "If the lock is taken, `acquire` may wait, or fail with an error such as 11. Only the \
+                `owner` that acquired a lock may release it. If your locks have leases, make them longer \
+                than the run. An expired lease would give the lock to a second client, which the checker \
+                reports as a violation.",
         ops: &["acquire", "release"],
         requests: &[
             RequestExample {

@@ -32,7 +32,8 @@ impl Queue {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "queue",
         summary: "put unique elements into queues, and take each out exactly once, in any order",
-        notes: "An empty queue answers `null`. An element that is taken must not come out again, even if its reply is lost.",
+        notes: "If the queue is empty, `dequeue` returns `null`. An element that was dequeued must never be \
+                returned again, even if the reply did not reach the client.",
         ops: &["enqueue", "dequeue"],
         requests: &[
             RequestExample {
@@ -63,7 +64,8 @@ impl Queue {
     pub const AT_LEAST_ONCE: WorkloadInfo = WorkloadInfo {
         name: "at-least-once-queue",
         summary: "put unique elements into queues, and take each out at least once, in any order",
-        notes: "An empty queue answers `null`.",
+        notes: "If the queue is empty, `dequeue` returns `null`. An element may be returned more than once, \
+                but must not be lost.",
         checkers: &["total-queue", "stats", "availability"],
         ..Queue::INFO
     };

@@ -40,9 +40,11 @@ impl Records {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "records",
         summary: "create records with unique values, and fetch them by the ids that the server has made",
-        notes: "An id is a string or an integer. For an unknown id, `value` is `null`. For a job that has not \
-                finished, the reply has its state as a string in `pending`. A finished job without a value has \
-                `\"done\":true`. [Test a REST API](../guide/rest.md) maps these requests to HTTP.",
+        notes: "The server chooses each id, which is a string or an integer. For an unknown id, `fetch` \
+                returns the `value` `null`.\n\n\
+                A record can also stand for a background job. While the job has not finished, the reply to \
+                `fetch` has the job's state as a string in `pending`. If a finished job has no value, the \
+                reply has `\"done\":true`. [Test a REST API](../guide/rest.md) maps these requests to HTTP.",
         ops: &["create", "fetch"],
         requests: &[
             RequestExample {

@@ -37,7 +37,11 @@ impl Register {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "register",
         summary: "read, write and compare-and-set registers",
-        notes: "If the register has another value than `from`, the answer to a `cas` is the error 22. That is evidence too: it must not be the answer if `from` was there all the time. A register that was never written has the value `null`. A read returns that, and a `cas` with `from: null` expects it.",
+        notes: "A `cas` must fail with error 22 if the register does not hold the value `from`. These \
+                failures are checked too: error 22 is a violation if the register held `from` throughout \
+                the operation.\n\n\
+                A register that was never written has the value `null`. A read of such a register returns \
+                `null`, and a `cas` with `from: null` succeeds.",
         ops: &["read", "write", "cas"],
         requests: &[
             RequestExample {
@@ -69,7 +73,8 @@ impl Register {
     pub const READ_WRITE: WorkloadInfo = WorkloadInfo {
         name: "read-write",
         summary: "read and write registers, without compare-and-set",
-        notes: "Every system that serves `register` also serves this.",
+        notes: "Use this workload for a store that has no compare-and-set. Every system that supports \
+                `register` supports it too.",
         ops: &["read", "write"],
         requests: &[
             RequestExample {
@@ -99,7 +104,9 @@ impl Register {
     pub const SESSIONS: WorkloadInfo = WorkloadInfo {
         name: "session-register",
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
-        notes: "A reply may have a `context` of any type, such as a version. The client's next request for that key then has the same `context`, whichever node it goes to.",
+        notes: "A node may need to know what a client has already seen at other nodes. For that, a reply \
+                can have a field `context` of any type, such as a version. The client sends the same \
+                `context` with its next request for that key, to whichever node it asks.",
         checkers: &["session-guarantees", "stats", "availability"],
         fields: &[Field::unique("value")],
         ..Register::READ_WRITE

@@ -35,8 +35,9 @@ impl RemovalSet {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "or-set",
         summary: "add unique elements to sets and remove them again; all nodes must agree in the end",
-        notes: "Before the end, a read may miss changes that have not spread yet. `remove` fails with error 22 if the \
-                system finds no such element, and then changes nothing.",
+        notes: "The sets are eventually consistent, so only the final reads of a run must show every \
+                change. If the node finds no such element, `remove` must fail with error 22 and change \
+                nothing.",
         ops: &["add", "remove", "read"],
         requests: &[
             RequestExample {

@@ -75,12 +75,19 @@ impl Stream {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "stream",
         summary: "emit records, read their counts and windows, and rescale the job",
-        notes: "`emit` appends a record to one of 4 partitions. The job numbers the records of each key from 1: `counts` has \
-                `[key, id, n]`. In the same order, it collects them in tumbling windows of length 100: `windows` has `[key, end, ids]`, and \
-                `late` the ids that missed theirs. `results` returns committed output from a cursor on, and the next cursor. \
-                Cursors are integers, the first is 0, and only the end of the output gives an empty reply. `savepoint` and \
-                `rescale` may be answered before they are carried out. Clients send at most 67 requests a second. At the end, \
-                a record with a very high time goes to each partition, and all output is due within the recovery timeout.",
+        notes: "`emit` appends a record to one of 4 input partitions. The job must process each record \
+                exactly once, and has three outputs:\n\n\
+                - `counts` has `[key, id, n]` if the record with this id was the nth of its key, counted \
+                from 1.\n\
+                - `windows` has `[key, end, ids]` for each tumbling window of 100 units of `time`. The ids \
+                are in the order in which they were counted.\n\
+                - `late` has the ids of the records that arrived after their window had closed.\n\n\
+                `results` returns the committed output from `cursor` on, and the cursor for the next \
+                request. Cursors are integers that start at 0. The reply may be empty only at the end of \
+                the output. The system may answer `savepoint` and `rescale` before it carries them out.\n\n\
+                Clients send at most 67 requests a second. At the end of the run, they send each partition \
+                a record with a very high time, which closes the open windows. All output must then appear \
+                within the recovery timeout.",
         ops: &["emit", "results", "savepoint", "rescale"],
         requests: &[
             RequestExample {

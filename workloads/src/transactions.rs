@@ -58,9 +58,11 @@ impl Transactions {
     pub const APPEND: WorkloadInfo = WorkloadInfo {
         name: "append",
         summary: "append unique values to lists and read the lists, several in one transaction",
-        notes: "A transaction is a list of `[f, key, value]`, which take effect together. The reply repeats it with the \
-                values that were read; an empty list is `[]` or `null`. The system promises strict serializability \
-                unless `--isolation` or a plan names another isolation level.",
+        notes: "A transaction is a list of steps that take effect together. Each step is `[operation, key, \
+                value]`. The reply repeats the steps, and fills in the result of each read. An empty list \
+                can be `[]` or `null`.\n\n\
+                Transactions must be strictly serializable, unless the system, the plan or `--isolation` \
+                names another [isolation level](isolation.md).",
         ops: &["txn"],
         requests: &[RequestExample {
             request: r#"{"type":"txn","txn":[["r",3,null],["append",3,2]]}"#,
@@ -76,7 +78,8 @@ impl Transactions {
     pub const RW_REGISTER: WorkloadInfo = WorkloadInfo {
         name: "rw-register",
         summary: "write unique values to registers and read them, several in one transaction",
-        notes: "As for `append`; a register that was never written is `null`.",
+        notes: "Transactions have the same form as in [`append`](#append), but the step `w` replaces the \
+                value of a key. A register that was never written reads as `null`.",
         requests: &[RequestExample {
             request: r#"{"type":"txn","txn":[["r",3,null],["w",3,2]]}"#,
             reply: r#"{"type":"txn_ok","txn":[["r",3,1],["w",3,2]]}"#,

@@ -39,10 +39,13 @@ impl Watch {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "watch",
         summary: "write keys of a store with revisions, and watch every change",
-        notes: "Revisions count the writes to the whole store. `delete` returns null if there was no such key. `watch` \
-                returns all events from the given revision on, at least up to the revision that was current when it \
-                began. It may also have `[10,\"progress\"]`: all events up to revision 10 came before. After `compact`, no \
-                client watches from an earlier revision.",
+        notes: "As in etcd, each write to any key increases the store's *revision*. `delete` returns the \
+                revision `null` if the key did not exist.\n\n\
+                `watch` returns all changes from the given revision on, at least up to the revision that \
+                was current when the request began. The list may also have an entry such as \
+                `[10,\"progress\"]`, which promises that all changes up to revision 10 precede it. \
+                `compact` lets the store discard older changes: no client watches from an earlier revision \
+                afterwards.",
         ops: &["put", "delete", "range", "watch", "compact"],
         requests: &[
             RequestExample {

@@ -420,11 +420,26 @@ mod tests {
     /// `docs/reference/workloads.md`, made from the list of workloads.
     fn page() -> String {
         let mut page = String::from(
-            "# Workloads\n\nA workload decides what clients ask of a system and which checkers verify the answers. \
-             Requests and replies are\nJSON objects, one a line. A request also carries `msg_id`, and the reply \
-             repeats it as `in_reply_to`. `session` and\n`sequence` are the same on each attempt of one operation. An \
-             error is `{\"type\":\"error\",\"code\":11,\"text\":\"...\"}` with\nMaelstrom's error codes. This page is \
-             written by `UPDATE_DOCS=1 cargo test -p rashomon-workloads`.\n",
+            "# Workloads\n\n\
+             <!-- Generated from workloads/src by `UPDATE_DOCS=1 cargo test -p rashomon-workloads`. -->\n\n\
+             A workload decides which requests the clients send, and which [checkers](checkers.md) verify \
+             the replies. Choose the workload that matches what your system promises.\n\n\
+             This page shows each request and reply as a JSON object. A [system \
+             file](system-files.md#clients) can map the fields to another protocol, such as HTTP or SQL. A \
+             program that speaks JSON directly gets one object per line, with three more fields. The reply \
+             must repeat `msg_id` as `in_reply_to`. `session` and `sequence` are the same in every attempt \
+             of one operation, so that a system can recognise a retry.\n\n\
+             An error reply is `{\"type\":\"error\",\"code\":11,\"text\":\"...\"}`, with Maelstrom's codes. \
+             The code matters, because the checkers must know whether the request may have had an \
+             effect:\n\n\
+             | code | meaning |\n\
+             |---|---|\n\
+             | 1, 11 | the request was not started, and another node may accept it |\n\
+             | 10, 12 | the request is not supported, or is malformed |\n\
+             | 14, 30 | the request was aborted, or had a conflict. It has no effect |\n\
+             | 20, 21, 22 | the key is missing, exists already, or has another value. The request has no \
+             effect |\n\
+             | 0, 13, any other | the request may have taken effect, or may still do so |\n",
         );
         for info in all() {
             let checkers: Vec<String> = info.checkers.iter().map(|name| format!("`{name}`")).collect();

@@ -74,13 +74,20 @@ impl Znodes {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "znodes",
         summary: "create, change, watch and delete the nodes of a tree like ZooKeeper's, some of them ephemeral",
-        notes: "`connect` begins a session, and ends the client's `former` one. A session that the system has ended fails with \
-                error 14. A `zxid` numbers the states of the tree: a write returns that of its own change, and a read that of \
-                the state it shows. `client` is what the client knows: its session, the last `zxid` and `connection` number that \
-                it got, and what it watches. `events` are the watched paths that have changed up to this `zxid`; each is \
-                announced once. `mode` is `persistent`, `ephemeral` or `sequential`. A sequential node is ephemeral, too, and the \
-                system adds a number to its name. Without a `version`, any is right. At the end every node is read without a \
-                session.",
+        notes: "`connect` begins a session, and ends the client's previous session, which is in `former`. A \
+                request in a session that the system has ended fails with error 14. The final reads have no \
+                session. The other fields are:\n\n\
+                - `zxid` numbers the states of the tree. A write returns the number of its own change, and \
+                a read returns the number of the state that it shows.\n\
+                - `client` has what a ZooKeeper client library remembers: its session id, the last `zxid` \
+                and `connection` number that it received, and the paths that it watches.\n\
+                - `events` lists the watched paths that have changed up to this `zxid`. A watch fires only \
+                once.\n\
+                - `mode` is `persistent`, `ephemeral` or `sequential`. An ephemeral node is deleted when \
+                its session ends. A sequential node is ephemeral too, and the system appends a number to \
+                its name.\n\
+                - `version` makes a change conditional on the node's current version. Without it, any \
+                version matches.",
         ops: &["connect", "create", "set", "delete", "get", "sync"],
         requests: &[
             RequestExample {

@@ -9,17 +9,18 @@ use crate::zookeeper::config as zookeeper;
 keys! {
     /// The keys of `[client]`.
     pub CLIENT {
-        "value-size": Either(&[Text, Number]) => "none", "sends each value as a string of [so many \
+        "value-size": Either(&[Text, Number]) => "none", "sends each value as a string with [this number of \
             bytes](#sizes-of-values), such as `\"1..65536\"`";
-        "http": Table(&HTTP), "clients speak HTTP. Its other fields are requests, by type";
-        "redis": Table(&REDIS), "clients speak the protocol of Redis. Its other fields are requests, by \
-            type";
-        "postgres": Table(&POSTGRES), "clients speak the protocol of PostgreSQL. Its other fields are \
-            requests, by type";
+        "http": Table(&HTTP), "clients speak HTTP. The table has an entry for each type of request";
+        "redis": Table(&REDIS), "clients speak the protocol of Redis. The table has an entry for each type \
+            of request";
+        "postgres": Table(&POSTGRES), "clients speak the protocol of PostgreSQL. The table has an entry for \
+            each type of request";
         "nats": Table(&NATS), "clients use JetStream of NATS";
         "etcd": Table(&ETCD), "clients use the JSON gateway of etcd";
         "zookeeper": Table(&ZOOKEEPER), "clients speak the protocol of ZooKeeper";
-        "command": Table(&COMMAND), "a program of your own translates requests";
+        "command": Table(&COMMAND), "your own client program receives the requests as JSON, and sends them \
+            to the system";
         "stdio": Table(&STDIO), "the node reads requests on standard input, and writes replies on standard \
             output";
     }
@@ -34,7 +35,7 @@ keys! {
 
     LOGIN: ADDRESS {
         "user": Text, "the name for the login";
-        "password": Text, "its password, such as `\"{env.PASSWORD}\"`";
+        "password": Text, "the password for the login, such as `\"{env.PASSWORD}\"`";
     }
 
     SECURE {
@@ -42,20 +43,21 @@ keys! {
     }
 
     pub(crate) TLS {
-        "ca": Text, "the authorities that clients trust: a PEM file, or PEM text [those of the machine]";
+        "ca": Text, "the certificate authorities that clients trust: a PEM file, or PEM text [those of the \
+            machine]";
         "cert": Text, "the certificate of the clients";
-        "key": Text, "its private key";
+        "key": Text, "the private key of the clients";
         "server-name": Text, "the name that a server's certificate must have [the host of its address]";
     }
 
     pub(crate) HTTP: SECURE, TIMEOUT {
-        "base": Text, "what every URL begins with";
+        "base": Text, "the beginning of every URL, such as `\"http://{ip}:8000\"`";
         "headers": Entries(&Text), "the headers of all requests";
         "any-status": Flag => false, "for the workload [`recovery`](#recovery): `true` accepts any status \
-            below 500, unless the request has had a better one";
-        "fail": List(&Number), "the statuses which say that nothing happened";
-        "error-if": Entries(&Any), "what a reply has if it is an [error with status \
-            200](../guide/rest.md#errors-with-status-200), by selector";
+            below 500, unless the request had a better status before the first fault";
+        "fail": List(&Number), "the status codes which guarantee that a request had no effect";
+        "error-if": Entries(&Any), "the selectors and values that mark a reply as an [error despite status \
+            200](../guide/rest.md#errors-with-status-200)";
         "login": Table(&HTTP_REQUEST), "the request that [logs in](../guide/rest.md#logins). Its field `token` selects \
             `{login.token}`, and its cookies are sent back";
         .. Table(&HTTP_REQUEST)
@@ -71,31 +73,33 @@ keys! {
         "json": Any, "the body, as JSON";
         "text": Text, "the body, as text";
         "form": Entries(&Any), "the body, as the fields of a URL-encoded form";
-        "expect": Entries(&Any), "what the reply has if the request took effect, by selector";
-        "eventually": Entries(&Any), "for `fetch`: what the reply has when the [job](../guide/rest.md#jobs) has \
-            finished, by selector";
+        "expect": Entries(&Any), "the selectors and values that show that the request took effect";
+        "eventually": Entries(&Any), "for `fetch`: the selectors and values that show that the \
+            [job](../guide/rest.md#jobs) has finished";
         .. Text
     }
 
     pub(crate) REDIS: LOGIN {
-        "fail": List(&Text), "the beginnings of more errors which say that nothing happened";
+        "fail": List(&Text), "the prefixes of further error messages which guarantee that a request had no \
+            effect";
         .. Either(&[Text, Table(&REDIS_REQUEST)])
     }
 
     pub(crate) REDIS_REQUEST {
         "command": Text, "the command, such as `\"GET {key}\"`";
-        "expect": Any, "the reply if the request took effect";
+        "expect": Any, "the reply that shows that the request took effect";
     }
 
     pub(crate) POSTGRES: LOGIN {
         "database": Text, "the database [that of the user]";
-        "txn": Either(&[Text, Entries(&Text)]), "a statement for each micro-op of a transaction";
+        "txn": Either(&[Text, Entries(&Text)]), "the SQL statement for each kind of step in a transaction, \
+            such as a read or an append";
         .. Either(&[Text, Table(&POSTGRES_REQUEST)])
     }
 
     pub(crate) POSTGRES_REQUEST {
         "sql": Text, "the statement";
-        "expect": Text, "the command tag if the request took effect, such as `\"UPDATE 1\"`";
+        "expect": Text, "the command tag that shows that the request took effect, such as `\"UPDATE 1\"`";
     }
 
     NATS: LOGIN {
@@ -103,16 +107,21 @@ keys! {
     }
 
     ETCD: SECURE, LOGIN {
-        "read": Choice(|| names(&etcd::READS)) => "linearizable", "how clients read";
-        "watch": Choice(|| names(&etcd::WATCHES)) => "plain", "how clients watch";
+        "read": Choice(|| names(&etcd::READS)) => "linearizable", "`\"linearizable\"`, or \
+            `\"serializable\"` to read from the connected member, which may lag";
+        "watch": Choice(|| names(&etcd::WATCHES)) => "plain", "`\"plain\"` uses only watch features that \
+            are correct in all releases. `\"progress\"` requests progress notifications, and \
+            `\"compaction\"` lets a watch begin at the revision of a compaction";
     }
 
     ZOOKEEPER: ADDRESS {
-        "read": Choice(|| names(&zookeeper::READS)) => "write", "how clients read";
+        "read": Choice(|| names(&zookeeper::READS)) => "write", "`\"local\"` reads from the connected \
+            server, which may lag. `\"sync\"` and `\"write\"` first let that server catch up, by a `sync` \
+            or by a write";
     }
 
     COMMAND: TIMEOUT {
-        "command": Text, "the program, which reads a request and writes a reply in each line";
+        "command": Text, "the client program. It reads one request per line, and writes one reply per line";
     }
 
     STDIO: TIMEOUT {}

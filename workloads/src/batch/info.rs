@@ -14,11 +14,15 @@ impl Batch {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "batch",
         summary: "submit jobs that group numbered rows, poll them, and read their output",
-        notes: "Input row i is `[i, [i]]`: a key and its ids. The step `[\"key\", m]` takes each key modulo m, and \
-                `[\"group\", n]` concatenates the ids of each key, in n partitions. `submit` is idempotent. `state` is \
-                `running`, `succeeded` or `failed`. After a success, `counter` is the number of ids in the output, as the last \
-                stage has counted them. Two jobs run at a time. A job may fail under faults, but each must end within the \
-                recovery timeout after them, and then a last one must succeed.",
+        notes: "A row is a key with a list of ids, and input row i is `[i, [i]]`. A job only regroups the \
+                ids, so its output shows every row that was lost or processed twice. The step `[\"key\", \
+                m]` replaces each key by its remainder modulo m. The step `[\"group\", n]` concatenates the \
+                ids of equal keys, using n partitions.\n\n\
+                `submit` must be idempotent. `state` is `running`, `succeeded` or `failed`. After a \
+                success, `counter` is the number of ids in the output, as the job's last stage has counted \
+                them.\n\n\
+                Two jobs run at a time. A job may fail during faults. But once the faults are healed, every \
+                job must end within the recovery timeout, and one more job must succeed.",
         ops: &["submit", "status", "output"],
         requests: &[
             RequestExample {
@@ -45,9 +49,10 @@ impl Batch {
     pub const DAG: WorkloadInfo = WorkloadInfo {
         name: "batch-dag",
         summary: "submit jobs with several stages, which cache rows and join earlier results",
-        notes: "This is `batch` with three more steps. `[\"repartition\", n]` deals the rows to n partitions, and `[\"cache\"]` \
-                keeps them in memory; neither changes them. `[\"join\", job]` names a job that has succeeded. It leaves one row \
-                for each key that both sides have, with all ids of both.",
+        notes: "This workload adds three steps to [`batch`](#batch). `[\"repartition\", n]` distributes the \
+                rows over n partitions, and `[\"cache\"]` keeps them in memory. Neither changes the rows. \
+                `[\"join\", job]` joins the rows with the output of an earlier successful job. The result \
+                has one row for each key that both sides have, with the ids of both.",
         make: || Box::new(Batch { has_dags: true, ..Batch::default() }),
         ..Batch::INFO
     };
@@ -56,9 +61,11 @@ impl Batch {
     pub const WORD_COUNT: WorkloadInfo = WorkloadInfo {
         name: "word-count",
         summary: "upload a text, and count its words by one job after the other",
-        notes: "`--input FILE` gives the text, and `counts.txt` in the folder of the run has the result. Each part is one split. \
-                Words are separated by ASCII white space. `[\"sum\", n]` adds their counts in n partitions, and `counter` is \
-                the number of all words. The rest is as in `batch`.",
+        notes: "`--input FILE` names the text, and the result is written to `counts.txt` in the folder of \
+                the run. Clients upload the text in parts, and each part is one input split of the job. \
+                Words are separated by ASCII white space. The step `[\"sum\", n]` adds up the counts of \
+                each word, using n partitions, and `counter` is the total number of words. Jobs otherwise \
+                work as in [`batch`](#batch).",
         ops: &["upload", "submit", "status", "counts"],
         requests: &[
             RequestExample {

@@ -134,16 +134,22 @@ impl Cluster {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "cluster",
         summary: "scale and update apps, list their instances, and ask each worker what it runs",
-        notes: "`apply` sets the desired state of an app, unless it has a higher `generation` already. An app of kind `service` or \
-                `stateful` keeps its replicas running, and one of kind `task` keeps as many short tasks going. A new `version` \
-                replaces the replicas. `list` returns the current instances of a tenant, and may leave out ended ones. Its \
-                optional `share` is the percentage of the cluster that the tenant is promised. A replica within that share \
-                preempts those of a tenant above its own; without shares, a higher `priority` preempts a lower one. \
-                `\"preempts\":false` says that the system does neither. `inspect` asks one worker, even \
-                a partitioned one. Every start is a new run, numbered from 0. The reply has the runs from `from` on, and all \
-                that are running. A worker needs at least 2 CPUs and 3 GB. [The checker](checkers.md#cluster) has the \
-                specification. At any rate, an app changes about once a second, and a worker is inspected about ten times a \
-                second.",
+        notes: "This workload tests a cluster manager such as Kubernetes. It compares what the manager \
+                reports with what its workers really run. [The checker](checkers.md#cluster) has the full \
+                specification.\n\n\
+                `apply` sets the desired state of an app, unless the app already has a higher `generation`. \
+                An app of the kind `service` or `stateful` keeps its `replicas` running. An app of the kind \
+                `task` keeps that many short tasks going. A new `version` replaces the replicas.\n\n\
+                `list` returns the current instances of a tenant, and may leave out those that have ended. \
+                The optional `share` is the percentage of the cluster that the tenant is promised. A tenant \
+                within its share preempts the replicas of a tenant that exceeds its own share. Without \
+                shares, a higher `priority` preempts a lower one. A system that does not preempt returns \
+                `\"preempts\":false`.\n\n\
+                `inspect` asks one worker directly, even during a partition. The worker numbers each start \
+                of an instance as a `run`, from 0. It returns the runs from the number `from` on, and all \
+                that are still running. Its `capacity` must be at least 2 CPUs and 3 GB.\n\n\
+                Regardless of `--rate`, an app changes about once a second, and a worker is inspected about \
+                ten times a second.",
         ops: &["apply", "list", "inspect"],
         requests: &[
             RequestExample {

@@ -86,11 +86,17 @@ impl Effects {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "effects",
         summary: "send calls through load balancers, change their weights, and read the ledgers of the backends",
-        notes: "A backend persists an entry `[id, step, \"do\", amount]` before it replies with its name. `ledger` asks one \
-                backend for its entries from a position on: all, or at least 500. Clients never repeat an indeterminate \
-                call, and HTTP 5xx is indeterminate. `configure` asks one balancer, which must keep the weight across \
-                restarts; 0 drains the backend. `sharing` says how exact the shares are: `rotation`, `random` (the default) \
-                or `other`, which only promises to drain. After the faults and the `settle` time, every call must succeed.",
+        notes: "Each backend keeps a *ledger* of the calls that it has executed, which shows whether a call \
+                was lost or ran twice. The backend persists an entry `[id, step, \"do\", amount]`, and then \
+                replies with its own name. `ledger` asks one backend for its entries from the position \
+                `from` on. The reply must have all of them, or at least 500.\n\n\
+                Clients never repeat a call with an unknown outcome, such as HTTP status 5xx. So the system \
+                itself has caused any duplicate. After the faults and the `settle` time, every call must \
+                succeed.\n\n\
+                `configure` sets the weight of a backend at one balancer, which must keep the weight across \
+                restarts. The weight 0 drains the backend. In the reply, `sharing` says how the balancer \
+                follows the weights, and so how exact the shares must be: by `rotation`, at `random` (the \
+                default), or in some `other` way, which promises only to drain.",
         ops: &["call", "configure", "ledger"],
         requests: &[
             RequestExample {
@@ -119,11 +125,14 @@ impl Effects {
     pub const SAGAS: WorkloadInfo = WorkloadInfo {
         name: "saga-effects",
         summary: "begin sagas, poll their outcomes, and read the ledgers of the services",
-        notes: "This is `effects` with several steps. Each names the node that applies it: the nodes with a ledger in their \
-                order, and then the first again. A service may refuse a positive amount, and a compensation is an entry with \
-                `\"undo\"`. The reply to `call` means that the saga will end. Its `state` is `running`, `committed`, \
-                `compensated` or `unknown`. After the faults, all sagas must end, and new ones without positive amounts must commit. \
-                In the shell, a step is only its amount.",
+        notes: "This workload extends [`effects`](#effects) to sagas: calls with several steps, which must \
+                all be applied or else be compensated. Each step names a node and an amount. The steps go \
+                to the nodes with a ledger in turn. A service may refuse a positive amount, and records a \
+                compensation as a ledger entry with `\"undo\"`.\n\n\
+                The reply to `call` promises only that the saga will end. `outcome` returns its `state`: \
+                `running`, `committed`, `compensated` or `unknown`. After the faults, all sagas must end. \
+                New sagas without positive amounts must then commit, since no service may refuse them. In \
+                `rashomon shell`, you type only the amount of each step.",
         ops: &["call", "outcome", "ledger"],
         requests: &[
             RequestExample {
