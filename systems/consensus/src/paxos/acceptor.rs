@@ -14,7 +14,7 @@ use super::system::Cx;
 /// What an acceptor remembers, also after a restart.
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
-    /// It accepts nothing below this ballot.
+    /// The highest ballot promised. The acceptor accepts no proposal with a lower ballot.
     pub(super) promised: Ballot,
     /// The last slot whose vote is discarded. What was chosen up to here is in the node's snapshot.
     pub(super) base: Slot,
@@ -80,8 +80,8 @@ impl PaxosNode {
         }
         self.yield_to(ballot, cx);
         if is_new {
-            // The new proposer gets time to lead. A repeated request gives it no more, since a proposer that
-            // does not receive the answers would otherwise keep all others waiting.
+            // Give the new proposer time to become leader. A repeated request does not reset the timer.
+            // Otherwise a proposer that can send but not receive would keep all other nodes waiting.
             self.reset_election_timer(cx);
         }
         let votes = batch_of_votes(self.acceptor.votes.range(from..).map(|(_, vote)| vote));
@@ -109,8 +109,8 @@ impl PaxosNode {
 
     /// Accepts values in a ballot that no promise forbids, and informs every learner.
     ///
-    /// There is nothing to remember for a slot that is discarded, since later leaders are informed that it is
-    /// chosen. The acceptor reports that it accepted all the same, as if it had kept the vote.
+    /// A vote for a discarded slot is not stored, since promises tell later leaders that the slot is already
+    /// chosen. The acceptor still reports that it has accepted the value.
     pub(super) fn accept(&mut self, ballot: Ballot, first: Slot, values: Vec<Value>, cx: &mut Cx<'_>) {
         let is_promise = ballot > self.acceptor.promised;
         self.acceptor.raise(ballot);

@@ -21,7 +21,7 @@ pub(super) const ACCEPTS_COUNTED_ACROSS_BALLOTS: BugInfo = BugInfo {
     plan: Some(include_str!("plans/accepts-counted-across-ballots.json")),
 };
 
-/// A proposer that restarts takes the ballot on its disk for unused.
+/// A proposer that restarts uses the ballot on its disk again.
 pub(super) const BALLOT_REUSED: BugInfo = BugInfo {
     name: "ballot-reused",
     summary: "a proposer that restarts finds a ballot of its own on its disk and continues with it, although it has \
@@ -31,7 +31,7 @@ pub(super) const BALLOT_REUSED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/ballot-reused.json")),
 };
 
-/// A new leader takes slots that an acceptor has discarded for slots in which nothing was accepted.
+/// A new leader mistakes slots that an acceptor has discarded for empty slots.
 pub(super) const DISCARDED_TAKEN_FOR_EMPTY: BugInfo = BugInfo {
     name: "discarded-taken-for-empty",
     summary: "a new leader that lags behind takes slots that an acceptor has discarded for slots in which nothing was \

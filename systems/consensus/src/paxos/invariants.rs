@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first. A missing probe never violates an invariant.
@@ -57,8 +58,8 @@ fn proposals_end() -> Invariant<Probe> {
     )
 }
 
-/// A leader with a lower ballot keeps the others from an election, although they may refuse all that it
-/// proposes.
+/// Checks that after recovery no node has promised a ballot above the leader's. Such a leader could prevent
+/// an election with its heartbeats, although acceptors refuse its proposals.
 fn leader_is_highest() -> Invariant<Probe> {
     Invariant::once_recovered(
         "leader-is-highest",
@@ -224,7 +225,8 @@ fn nothing_below_promise() -> Invariant<Probe> {
     )
 }
 
-/// An answer that an acceptor did not give, or that it sent before it was on disk. Another node counted it.
+/// Checks that every promise or vote that was counted towards a quorum was really given, and survives a
+/// restart of the acceptor.
 fn answers_survive() -> Invariant<Probe> {
     // What each acceptor reports: the highest ballot that it promised, and the last slot of which it knows.
     let mut acceptors: BTreeMap<NodeId, (Ballot, Slot)> = BTreeMap::new();
@@ -283,8 +285,8 @@ fn answers_survive() -> Invariant<Probe> {
     )
 }
 
-/// Any vote may be the only one that shows a later leader what is chosen. Only a vote of a higher ballot may
-/// replace it.
+/// Checks that no vote is lost in a restart or ignored by a new leader. Any vote may be the only evidence
+/// that a value is chosen, so only a vote of a higher ballot may replace it.
 fn votes_are_kept() -> Invariant<Probe> {
     // The ballot of the last vote of each acceptor, and the quorum of each leader.
     let mut voted: BTreeMap<(Slot, NodeId), Ballot> = BTreeMap::new();
@@ -367,7 +369,8 @@ fn applied_in_order() -> Invariant<Probe> {
     )
 }
 
-/// No node is sent again what it has learned, and its snapshot replaces the votes that it has discarded.
+/// Checks that a node applies the values that it has learned, and restarts with its last snapshot. Learned
+/// values are not sent to it again, and the snapshot is its only record of the discarded votes.
 fn progress_is_kept() -> Invariant<Probe> {
     // For each node: its last snapshot, its last applied slot, and the later slots that it knows to be
     // chosen.

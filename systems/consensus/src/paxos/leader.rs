@@ -16,22 +16,23 @@ use super::proposer::Role;
 use super::protocol::{Ballot, Message, Operation, Probe, Slot, Timer, Value, Vote, batches};
 use super::system::Cx;
 
-/// The most requests that may wait at a leader, so that one that is cut off does not collect them without
-/// limit.
+/// Maximum number of requests that may wait at a leader. Without a limit, an isolated leader would accumulate
+/// requests for as long as it leads.
 const MAX_WAITING: usize = 4096;
 
-/// How many windows of requests may wait for a slot. Each takes a round trip. In a longer queue, clients time
-/// out and send their requests again, so the queue never shrinks and every answer comes too late.
+/// Maximum length of the request queue, in multiples of the option `window`. The leader needs one round trip
+/// for each window of requests. In a longer queue, clients time out and send their requests again, so the
+/// queue never shrinks and every answer comes too late.
 const MAX_QUEUED_WINDOWS: usize = 4;
 
-/// The most slots that are repeated to one acceptor at a time.
+/// Maximum number of slots that are repeated to one acceptor at a time.
 const MAX_REPEATED: usize = 256;
 
 /// A value that is proposed and, as far as the leader knows, not chosen yet.
 #[derive(Debug)]
 struct Open {
     value: Value,
-    /// The acceptors that accepted it.
+    /// The acceptors that have accepted the value.
     accepted: BTreeSet<NodeId>,
     /// Whether it was proposed before the latest heartbeat, so that the next one repeats it.
     due: bool,
@@ -41,15 +42,15 @@ struct Open {
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) ticket: Ticket,
-    /// What it reads, if it does not write.
+    /// The query, if the request is a read.
     pub(super) query: Option<Query>,
 }
 
 /// What a node knows while it leads.
 #[derive(Debug)]
 pub(super) struct Leadership {
-    /// Values were chosen for all slots up to here before it led. It proposes nothing for them, and may have
-    /// to learn them.
+    /// All slots up to this one were chosen before the node became leader. It proposes nothing for them, but
+    /// may still have to learn their values.
     base: Slot,
     /// The slot of its next proposal.
     next: Slot,
@@ -67,7 +68,8 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    /// Refuses all requests that wait. What was proposed may yet be chosen; what was not never will be.
+    /// Answers all waiting requests with an error. The outcome of a proposed request is unknown, since it may
+    /// still be chosen. A request that is only queued has definitely failed.
     pub(super) fn refuse_waiting(self, cx: &mut Cx<'_>) {
         for waiting in self.waiting.into_values() {
             let error = RpcError::new(ErrorCode::Crash, "no longer the leader; it may yet be chosen");
@@ -124,8 +126,9 @@ impl PaxosNode {
         self.repeat(cx);
     }
 
-    /// Phase 2a: proposes values for the next slots. The other acceptors get them before this node's own has
-    /// them on disk: it is an acceptor like the others. `votes` are those whose values it adopted.
+    /// Phase 2a: proposes values for the next slots. The proposals are sent before this node's own acceptor
+    /// persists them, which is safe because its vote counts like any other. `votes` are the votes from phase
+    /// 1 whose values the leader adopted.
     fn propose(&mut self, values: Vec<Value>, votes: &BTreeMap<Slot, Vote>, cx: &mut Cx<'_>) {
         let ballot = self.proposer.ballot;
         let Role::Leading(leadership) = &mut self.proposer.role else { return };

@@ -20,7 +20,8 @@ use super::proposer::Role;
 use super::protocol::{Ballot, Message, Operation, Probe, Slot, Value, batch_of_values};
 use super::system::Cx;
 
-/// How many slots after the last applied one a learner counts for other leaders: a limit for memory.
+/// Maximum number of slots beyond the last applied slot for which a learner counts the votes of another
+/// node's ballot. This bounds its memory.
 const HORIZON: usize = 1 << 14;
 
 /// What a learner knows. Only the snapshot is on disk: after a restart it asks again.
@@ -113,8 +114,8 @@ impl PaxosNode {
 
     /// Asks a node that knows the log up to `chosen` for what is missing here.
     ///
-    /// Each heartbeat and each useful answer leads to one question, so lost ones are repeated and do not
-    /// multiply.
+    /// Each heartbeat, and each answer that brings progress, causes one request. So a lost request is
+    /// repeated, but duplicate answers do not multiply the requests.
     pub(super) fn catch_up(&mut self, from: NodeId, chosen: Slot, cx: &mut Cx<'_>) {
         let applied = self.learner.applied;
         if chosen > applied {

@@ -3,42 +3,55 @@
 //! # The problem
 //!
 //! Several nodes must choose one of the values that are proposed to them, although messages are lost, delayed
-//! and repeated, and nodes stop and restart. They must never choose two values, and only one that was
-//! proposed, and no node may take a value for chosen that is not (2.1). A service that continues when some of
-//! its nodes fail needs such a choice for each position of a log of commands, which every node then applies
-//! in the same order (3).
+//! and repeated, and nodes stop and restart. Only one value may be chosen, and it must be a proposed value.
+//! No node may believe that a value is chosen unless it really is (2.1).
 //!
-//! The chapter follows Leslie Lamport, *Paxos Made Simple* (2001); section numbers without a title are from
-//! this paper. What it leaves open, above all how nodes catch up and discard old slots, follows the needs
-//! that Robbert van Renesse and Deniz Altinbuken describe in *Paxos Made Moderately Complex* (2015), cited as
-//! PMMC.
+//! A service that survives the failure of some nodes makes such a choice for each position in a log of
+//! commands. Every node then applies the same commands in the same order (3).
+//!
+//! The implementation follows Leslie Lamport, *Paxos Made Simple* (2001); section numbers without a title are
+//! from this paper. The paper leaves some questions open, above all how nodes catch up and discard old parts
+//! of the log. For those, the code follows Robbert van Renesse and Deniz Altinbuken, *Paxos Made Moderately
+//! Complex* (2015), cited as PMMC.
 //!
 //! # The protocol
 //!
-//! Every node plays every role. Each position of the log, a *slot*, is an instance of the algorithm that
-//! [`synod`](crate::synod) is about. That chapter begins a ballot for each decree. This one begins a ballot
-//! for all slots to come, so a leader that stays pays only for phase 2.
+//! Every node plays three roles. As a *proposer* it suggests values, as an *acceptor* it votes on them, and
+//! as a *learner* it finds out which value was chosen. A *quorum* is a majority of the acceptors.
 //!
-//! A node that receives nothing from a leader for a while begins a *ballot*: a round and its own name, so
-//! that no two nodes ever use the same. In phase 1 it asks the acceptors to promise that they accept nothing
-//! below this ballot, for all slots at once, and to report what they have accepted so far. Two nodes that
-//! compete can defeat each other in turn, so timeouts are random and grow with every defeat. `proposer.rs`
+//! Each position of the log is a *slot*, and its value is chosen by the two-phase algorithm that
+//! [`synod`](crate::synod) explains. The Synod runs both phases for every value. Multi-Paxos runs phase 1
+//! once for all future slots, so a stable leader needs only phase 2 for each command.
 //!
-//! With the promises of a quorum it leads. For each reported slot it proposes the value that was accepted in
-//! the highest ballot, and no-ops in the gaps between them. The requests of clients follow. This is phase 2,
-//! and all that a command costs while the leader stays. A client names its session and numbers its requests,
-//! so a request that it repeats is answered from memory. Reads take slots as commands do. `leader.rs`
+//! A node that receives nothing from a leader for a while begins a *ballot*, an attempt to become leader. The
+//! ballot's number consists of a counter and the node's name, so two nodes never use the same number. In
+//! phase 1, the node asks the acceptors to promise that they accept nothing below this ballot, for all slots
+//! at once, and to report what they have accepted so far. Two competing nodes can keep interrupting each
+//! other with higher ballots, so timeouts are random and grow with every lost ballot. `proposer.rs`
+//!
+//! When a quorum has promised, the proposer is the leader and starts phase 2: it asks the acceptors to accept
+//! values. A reported value may already be chosen. So for each reported slot, the leader proposes the value
+//! that was accepted in the highest ballot. It fills the gaps between these slots with no-ops, and uses the
+//! following slots for the requests of clients, including reads.
+//!
+//! Each request carries a session id and a sequence number. If a client repeats a command, it gets the stored
+//! answer, and the command does not run twice. `leader.rs`
 //!
 //! An acceptor keeps its promise and what it accepted on disk, and informs every learner about what it
 //! accepts. `acceptor.rs`
 //!
-//! A learner takes a value for chosen when a quorum accepted it in one ballot. Leaders say in their
-//! heartbeats how far they know the log, and a node that missed something asks for it. Every node applies the
-//! chosen values in the order of the slots; the leader then answers the client. From time to time a node
-//! persists its state and discards the votes and values before it. A node that needs them gets the state, in
-//! chunks. `learner.rs`
+//! A learner knows that a value is chosen when a quorum has accepted it in the same ballot. The leader's
+//! heartbeats say up to which slot values are chosen, so a node that missed a value can ask for it. Every
+//! node applies the chosen values in the order of the slots; the leader then answers the client.
+//!
+//! From time to time a node persists a snapshot of its state, and discards old values and its *votes*, the
+//! records of what it accepted. A node that asks for discarded slots gets the snapshot instead, in chunks.
+//! `learner.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against [probes](Probe), the events that nodes report about their own
+//! state.
 //!
 //! | invariant               | says                                                                  | section  |
 //! |-------------------------|-----------------------------------------------------------------------|----------|
@@ -57,43 +70,46 @@
 //! | `applied-in-order`      | a node applies the slots in order, and its state never goes back      | 3        |
 //! | `progress-is-kept`      | a node applies what it has learned, and restarts with its snapshot    | 3        |
 //!
-//! They are checked with the [probes](Probe). A value comes with its ballot of origin and a digest of all of
-//! it, a state with a digest of the whole state.
+//! A probe identifies a value by its hash and by the ballot that first proposed it, and a state by the hash
+//! of the whole state.
 //!
 //! # Disk
 //!
-//! Under the [law of effects](rashomon_core::Effect), what stands below a `persist` happens after it. The
-//! acceptor's promise and votes are persisted before the answer that mentions them (2.5). Apart from the
-//! snapshot, nothing else is on disk. Three things need an argument.
+//! Every node follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`,
+//! all later messages and replies are held back until that record is on disk. An acceptor persists its
+//! promise and its votes before it sends the answer that mentions them (2.5). Apart from the snapshot,
+//! nothing else is on disk. The next three paragraphs explain why that is enough.
 //!
-//! *A proposer never uses a ballot twice,* although it persists none. Before the first request of a ballot
-//! leaves the node, its own acceptor has promised that ballot, durably. After a restart, the node begins
-//! above what its acceptor promised. This matters because proposals leave the node *before* its own acceptor
-//! has them on disk. A node that lost power in between has forgotten what it proposed.
+//! *A proposer never uses a ballot twice,* although it does not persist its ballots. Before the first request
+//! of a ballot leaves the node, its own acceptor has promised that ballot, durably. After a restart, the node
+//! begins above what its acceptor promised. This matters because proposals leave the node *before* its own
+//! acceptor has them on disk. A node that lost power in between has forgotten what it proposed. If it used
+//! the ballot again, it could propose a second value for the same slot.
 //!
-//! *A learner persists nothing.* What is chosen follows from what acceptors have. So a node that restarts
-//! continues from its snapshot and asks others. If all have lost power, the next leader proposes everything
-//! again.
+//! *A learner persists nothing.* The chosen values can always be recovered from the votes of the acceptors.
+//! So a node that restarts continues from its snapshot and asks others. If all have lost power, the next
+//! leader proposes everything again.
 //!
-//! *An acceptor that discards votes* has applied those slots, and says in every promise up to where values
-//! are chosen. A new leader proposes nothing there and fetches the state instead, from any node that has it.
-//! If no live node has it, the leader steps down, because the promises of another quorum may not need it.
+//! *An acceptor may discard votes* for slots that its node has applied. Each promise then says up to which
+//! slot the votes are discarded, so that a new leader does not mistake those slots for empty. The leader
+//! proposes nothing for them, and fetches the state from any node that has it. If no reachable node has the
+//! state, the leader steps down, because a different quorum may still have the votes.
 //!
 //! # What is left out
 //!
 //! - Reconfiguration (3, end; PMMC 4.4): the nodes are fixed.
-//! - Leases, and reads outside the log (PMMC 4.5): a read costs what a write does.
-//! - Sessions never expire; a plan bounds their number. A command without a session runs as often as it is
-//!   sent.
+//! - Leases, and reads outside the log (PMMC 4.5): a read takes a slot, and so costs as much as a write.
+//! - Client sessions never expire, which is acceptable because a test run creates a limited number of them. A
+//!   command without a session is not deduplicated: it runs as often as it is sent.
 //!
 //! # Departures
 //!
-//! - PMMC splits a leader into scouts and commanders. Here they are what a proposer knows while it prepares,
-//!   and what a leader knows about an open slot.
-//! - A leader that gets no answers from a quorum for an election timeout steps down, so that one that is cut
-//!   off does not keep clients waiting. Safety does not rely on it.
-//! - A node whose ballot is not answered does not begin another: it repeats its requests. So one that was cut
-//!   off comes back with a ballot that is only a little too high.
+//! - PMMC splits a leader into subprocesses: *scouts* for phase 1 and *commanders* for phase 2. Here both are
+//!   plain data inside the proposer.
+//! - A leader that gets no answers from a quorum for an election timeout steps down, so that an isolated
+//!   leader does not keep clients waiting. Safety does not rely on it.
+//! - A node that gets no answers repeats its requests instead of beginning a higher ballot. So the ballot
+//!   number of an isolated node does not keep growing.
 //!
 //! # Try it
 //!

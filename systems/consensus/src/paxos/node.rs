@@ -11,7 +11,7 @@ use super::proposer::{Proposer, Role};
 use super::protocol::{Message, PaxosProtocol, Probe, Record, Slot, Timer, Vote};
 use super::system::{Config, Cx};
 
-/// A node of multi-Paxos. Another chapter can contain it.
+/// A node of multi-Paxos. Another system can embed it.
 #[derive(Debug)]
 pub struct PaxosNode {
     pub(super) config: Config,
@@ -21,7 +21,7 @@ pub struct PaxosNode {
 }
 
 impl PaxosNode {
-    /// A node with the state of its records.
+    /// Rebuilds a node from the records on its disk.
     pub fn boot(setup: &Setup, records: Vec<Record>) -> Result<PaxosNode, BootError> {
         let config = Config::new(setup)?;
         let mut acceptor = Acceptor::default();

@@ -11,8 +11,8 @@ use super::node::PaxosNode;
 use super::protocol::{Ballot, Message, Probe, Report, Slot, Timer, Vote};
 use super::system::Cx;
 
-/// How often the election timeout doubles at most, with each lost ballot: competing proposers must leave each
-/// other time.
+/// Maximum number of times that the election timeout doubles. It doubles with each lost ballot, so that one
+/// of the competing proposers gets time to finish.
 const MAX_DOUBLINGS: u32 = 3;
 
 /// What a proposer knows. It is not on disk: see [`PaxosNode::next_ballot`].
@@ -32,7 +32,7 @@ pub(super) struct Proposer {
 /// How far a proposer is with its ballot.
 #[derive(Debug, Default)]
 pub(super) enum Role {
-    /// It follows a leader, or waits for one.
+    /// The proposer follows a leader, or waits for one.
     #[default]
     Follower,
     /// Phase 1: it collects promises.
@@ -57,9 +57,9 @@ pub(super) struct Preparation {
 }
 
 impl PaxosNode {
-    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one
-    /// before any other node knew of it. So the promise is at least as high as every ballot that the node
-    /// used before a restart.
+    /// Returns a ballot that this node has never used, even before a restart. The node's own acceptor
+    /// persists a promise for each of its ballots before the ballot is sent. So any ballot above that promise
+    /// is unused.
     fn next_ballot(&self, cx: &Cx<'_>) -> Ballot {
         let promised = self.acceptor.promised;
         if cx.has(BALLOT_REUSED) && promised.node == self.config.me && promised > self.proposer.ballot {
@@ -91,8 +91,8 @@ impl PaxosNode {
 
     /// Asks every acceptor for the next part of its promise.
     ///
-    /// Long promises can take longer than an election timeout. Other nodes would then interrupt each ballot
-    /// with one of their own.
+    /// Long promises can take longer than an election timeout. While parts keep arriving, the proposer
+    /// therefore broadcasts `Collecting`. Otherwise other nodes would time out and interrupt every ballot.
     pub(super) fn request_promises(&mut self, cx: &mut Cx<'_>) {
         let Role::Preparing(preparation) = &mut self.proposer.role else { return };
         if std::mem::take(&mut preparation.has_progress) {

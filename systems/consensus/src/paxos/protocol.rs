@@ -9,7 +9,7 @@ use rashomon_kit::kv::{Chunk, Digest, Hasher, Proposal, Reply, Request, Snapshot
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The types of multi-Paxos.
+/// The message, timer and record types of multi-Paxos.
 #[derive(Clone, Copy, Debug)]
 pub struct PaxosProtocol;
 
@@ -31,7 +31,7 @@ impl Protocol for PaxosProtocol {
 pub struct Ballot {
     /// The round, from 1.
     pub round: u64,
-    /// The node that began it.
+    /// The node that began the ballot.
     pub node: NodeId,
 }
 
@@ -99,7 +99,8 @@ debug_as_display!(Ballot, Slot);
 pub enum Operation {
     /// Nothing. A new leader fills gaps with it (3).
     Noop,
-    /// The leader answers a read, which only the leader knows.
+    /// A read. The value does not contain the query, because only the leader that proposed it needs to
+    /// answer.
     Read,
     /// A client's command runs.
     Run(Proposal),
@@ -109,7 +110,7 @@ pub enum Operation {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
     /// The ballot in which it was first proposed. A ballot proposes one value for a slot, so ballot and slot
-    /// identify the value. By this a leader recognises its own reads.
+    /// identify the value. A leader uses this to recognise its own proposals when they are applied.
     pub origin: Ballot,
     /// Its content.
     #[serde(rename = "do")]
@@ -158,8 +159,9 @@ pub enum Message {
     Promise { ballot: Ballot, from: Slot, report: Report },
     /// Phase 2a: asks to accept these values (2.2). The first one is for the slot `first`.
     Accept { ballot: Ballot, first: Slot, values: Vec<Value> },
-    /// Phase 2b, to every learner: so many values are accepted, and on disk (2.3). A ballot has one value for
-    /// a slot, so the values are not repeated.
+    /// Phase 2b, to every learner: the sender has accepted and persisted `count` values, from the slot
+    /// `first` on (2.3). A ballot has only one value for each slot, so the message need not contain the
+    /// values.
     Accepted { ballot: Ballot, first: Slot, count: usize },
     /// An acceptor refused a ballot, because it has promised another. The paper recommends this as an
     /// optimisation (2.2).
@@ -189,7 +191,7 @@ pub struct Report {
     pub base: Slot,
     /// Its votes, in the order of slots.
     pub votes: Vec<Vote>,
-    /// The first slot of the next part, which another request must ask for.
+    /// If more votes follow, the slot from which the proposer must request the next part.
     pub next: Option<Slot>,
 }
 
@@ -204,8 +206,8 @@ pub enum Timer {
     Quorum,
 }
 
-/// A record of a node's log on disk. All but the snapshot belong to the acceptor: the proof relies only on
-/// its memory (2.5).
+/// A record of a node's log on disk. All but the snapshot belong to the acceptor: safety depends only on what
+/// acceptors remember (2.5).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -222,7 +224,7 @@ pub enum Record {
     Base(Slot),
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(
@@ -258,13 +260,13 @@ pub enum Probe {
     Restore { slot: Slot, digest: Digest },
 }
 
-/// The most bytes of JSON that the values of one message or record have. With the rest of the message and its
-/// frame, they stay below 8 KiB.
+/// Maximum number of bytes of JSON that the values of one message or record have. With the rest of the
+/// message and its frame, they stay below 8 KiB.
 const BATCH_BYTES: usize = 6 << 10;
 
 impl Value {
-    /// An upper bound of the length of its JSON. It is tight for long keys, since each part of a promise
-    /// costs a round trip.
+    /// An upper bound of the value's length as JSON. The bound is tight for long keys: an overestimate would
+    /// split promises into more parts, and each part costs a round trip.
     fn bytes(&self) -> usize {
         let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         match &self.operation {

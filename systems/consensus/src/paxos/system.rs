@@ -30,7 +30,7 @@ const WINDOW: OptionInfo = OptionInfo {
     range: (4, 64),
 };
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,
@@ -40,7 +40,7 @@ pub(super) struct Config {
     pub(super) timing: Timing,
     /// Applied slots from one snapshot to the next; 0 takes none.
     pub(super) snapshot_every: u64,
-    /// The most slots that a leader proposes at a time.
+    /// Maximum number of slots that a leader proposes at a time.
     pub(super) window: usize,
 }
 

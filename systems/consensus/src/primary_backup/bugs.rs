@@ -1,4 +1,5 @@
-//! The seeded bugs: each is one small mistake, and nothing else. And behaviour that only looks like one.
+//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
+//! bug, and that checkers must not report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 

@@ -40,7 +40,7 @@ const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
 /// All options.
 pub(super) const OPTIONS: &[OptionInfo] = &[PING, DEAD_AFTER, CHECKPOINT_EVERY];
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) view_service: NodeId,

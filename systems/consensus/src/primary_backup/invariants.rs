@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first. A missing probe never violates an invariant.
@@ -89,7 +90,9 @@ fn views_never_go_back() -> Invariant<Probe> {
     )
 }
 
-/// The view service says what it takes for acknowledged. The primary itself says which views it has entered.
+/// Checks that a new view follows an acknowledged view, and that its primary was the primary or the complete
+/// backup before. The acknowledgement that the view service reports is compared with the views that the
+/// primary reports to have entered.
 fn view_succession() -> Invariant<Probe> {
     // The latest view with its primary and backup.
     let mut latest: Option<(ViewNumber, Option<NodeId>, Option<NodeId>)> = None;
@@ -142,8 +145,8 @@ fn view_succession() -> Invariant<Probe> {
     )
 }
 
-/// The view service and the primary say which backup they count as complete. The backup itself says which
-/// state it has.
+/// Checks that a backup really has the state of the view whenever the view service or the primary counts it
+/// as complete. The evidence is the backup's own probes.
 fn backup_complete() -> Invariant<Probe> {
     // The latest view with its backup, and for each server the latest view whose state it may have.
     let mut latest: Option<(ViewNumber, NodeId)> = None;
@@ -241,8 +244,8 @@ fn committed_stays() -> Invariant<Probe> {
     )
 }
 
-/// An operation that the backup does not have, or that it acknowledged before it was on disk. The primary
-/// counted it.
+/// Checks that the primary and the backup really have every committed operation, also after a restart. This
+/// catches a backup that acknowledges an operation before it is on disk.
 fn copies_survive() -> Invariant<Probe> {
     // The last operation of each server, and the copies that primaries counted.
     let mut ends: BTreeMap<NodeId, OpNumber> = BTreeMap::new();
@@ -311,8 +314,8 @@ fn operations_stay() -> Invariant<Probe> {
     )
 }
 
-/// The primary says when a read arrives and when it is answered. The backup itself says when it was in the
-/// view.
+/// Checks that the backup acknowledged the view between the arrival of each read and its answer. The primary
+/// reports the times of the read, and the backup reports its acknowledgements.
 fn reads_confirmed() -> Invariant<Probe> {
     let mut arrivals: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
     let mut acknowledged: BTreeMap<NodeId, (ViewNumber, Time)> = BTreeMap::new();
@@ -350,7 +353,8 @@ fn reads_confirmed() -> Invariant<Probe> {
     )
 }
 
-/// No acknowledgement will release such answers. If they fill the queue, the primary refuses all requests.
+/// Checks that a primary without a backup holds no answers back. No acknowledgement would ever release them,
+/// and once they fill the queue, the primary refuses all requests.
 fn no_wait_alone() -> Invariant<Probe> {
     let promise = "a primary without a backup holds no answer back";
     Invariant::new("no-wait-alone", promise, |_, node, probe| match probe {
@@ -361,7 +365,8 @@ fn no_wait_alone() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold: a primary can be replaced without knowing it. See the control `replaced-and-unaware`.
+/// A plausible invariant that the correct system violates: a primary can be replaced without knowing it. The
+/// control `replaced-and-unaware` uses it to confirm that a run reached this situation.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The servers that are the primary of the last view that they have entered, and that view.
     let mut primaries: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();

@@ -1,50 +1,61 @@
-//! Primary and backup: one server executes the operations, a second one has all of them, and a third party
-//! assigns these roles.
+//! Primary and backup: one server executes the operations, a second one keeps a copy, and a separate view
+//! service assigns these roles.
 //!
 //! # The problem
 //!
 //! Two copies of a service survive the loss of either one, without votes and majorities. The primary accepts
 //! the requests of clients and sends each to the backup before it answers. When the primary fails, the backup
-//! replaces it. The difficulty is to know *when it has failed*. A primary that has only lost its connections
-//! believes that it is still the primary, and if both serve, clients see two histories. So the servers do not
-//! declare each other dead. A *view service* numbers the *views*, each with one primary and at most one
-//! backup, and the servers follow it.
+//! replaces it.
+//!
+//! The difficulty is to know *whether the primary has failed*. A primary that has only lost its connections
+//! believes that it is still the primary, and if both serve, their data diverges. So the servers do not
+//! declare each other dead. A separate *view service* decides instead. It publishes a numbered sequence of
+//! *views*, each of which names one primary and at most one backup.
 //!
 //! Peter Alsberg and John Day, *A Principle for Resilient Sharing of Distributed Resources* (1976), describe
 //! a primary that answers only when its backup has the operation. The view service with its pings is from the
-//! second laboratory of MIT's course 6.824 (2012 to 2015), *Primary/Backup Key/Value Service*. So is the rule
-//! that the primary of a view must acknowledge it before the next one. Departures from the laboratory are
-//! listed below.
+//! second laboratory of MIT's course 6.824 (2012 to 2015), *Primary/Backup Key/Value Service*. That exercise
+//! also has the rule that the primary must acknowledge a view before the next view is formed. Departures from
+//! the laboratory are listed below.
 //!
 //! # The protocol
 //!
 //! The first node is the view service, and the others are servers. Each server sends pings that name its
-//! view; a server without pings for a while counts as dead. The view service forms the next view in three
-//! cases: when the backup is dead or missing and a spare is alive, when the backup is dead and there is no
-//! spare, and when the primary is dead and the backup can replace it. It does so only when the primary of the
-//! present view has acknowledged that view, and it never replaces both members of a view at once.
-//! `service.rs`
+//! view; a server without pings for a while counts as dead. A *spare* is a server that is neither primary nor
+//! backup.
+//!
+//! The view service forms the next view in three cases: when the backup is dead or missing and a spare is
+//! alive, when the backup is dead and there is no spare, and when the primary is dead and the backup can
+//! replace it. It does so only when the primary of the present view has acknowledged that view, and it never
+//! replaces both members of a view at once, since no member would then have the data. `service.rs`
 //!
 //! A server persists the view that it enters before it sends any message in it. The primary of a new view
-//! first transfers its whole state to the backup, in chunks, and only then answers clients. `server.rs`
+//! first transfers its whole state to the backup, in chunks, and only then answers clients. A backup that has
+//! received this state is *complete*. `server.rs`
 //!
 //! The primary gives each command the next number, persists it, executes it, and sends it to the backup,
-//! which does the same and acknowledges it. Only then does the client get its answer. The answer to a read
-//! waits until the backup has acknowledged everything that the read reflects, and a *round* that began after
-//! the read arrived. `primary.rs`
+//! which does the same and acknowledges it. Only then does the client get its answer.
 //!
-//! A server acknowledges only messages of the view that it is in. That makes two primaries harmless: before a
-//! backup serves as primary, it has left the view in which the old primary needs it. A primary without a
-//! backup needs no acknowledgement. But every view after one without a backup has the same primary, until
-//! that primary itself has persisted a later view.
+//! The answer to a read waits for two things. The backup must have acknowledged every command that the read
+//! reflects. It must also have answered a message that was sent after the read arrived, which proves that it
+//! had not replaced the primary by then. `primary.rs`
+//!
+//! A server acknowledges only messages of its current view. So it does no harm if two servers believe that
+//! they are the primary. The backup enters a new view before it serves as primary. From then on, the old
+//! primary gets no acknowledgements, and cannot answer clients.
+//!
+//! A primary without a backup answers without any acknowledgement. This is safe because such a primary cannot
+//! be replaced: it must first persist a later view in which it has a backup.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant              | says                                                                                     |
 //! |------------------------|------------------------------------------------------------------------------------------|
 //! | `one-primary-per-view` | at most one server is the primary of a view                                              |
 //! | `views-never-go-back`  | the view of a node never goes back, also not in a restart                                |
-//! | `view-succession`      | a view follows one that its primary acknowledged, and its primary was the primary or the complete backup of that |
+//! | `view-succession`      | a view follows one that its primary acknowledged, and its primary was the primary or the complete backup of that view |
 //! | `backup-complete`      | other nodes rely on a backup only when it has the state of the view on disk              |
 //! | `same-sequence`        | the primary and the backup of a view have the same state after the same operation        |
 //! | `committed-stays`      | the primary and the backup of a view begin with everything that was committed in earlier views |
@@ -63,35 +74,44 @@
 //! lost.
 //!
 //! A primary that restarts does not know which operations its backup has. It transfers its whole state again,
-//! in the same view. That loses nothing: it persisted each operation before it sent it, so it is never behind
-//! its backup. By the [law of effects](rashomon_core::Effect), the order of the lines in the code ensures all
-//! this.
+//! in the same view. That loses nothing: the primary persisted each operation before it sent it, so it is
+//! never behind its backup.
+//!
+//! Every node follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`,
+//! all later messages and replies are held back until that record is on disk. So the order of the lines in
+//! the code shows that an operation is on disk before it is sent.
 //!
 //! # What is guaranteed, and what is not
 //!
-//! Every answer is linearizable as long as disks keep what was synced. *Availability* is not guaranteed. No
-//! server answers while the view service and a member of the view are down, or while the only complete server
-//! is down. Nor does one while the primary and the backup cannot reach each other and the view service
-//! reaches both. All this ends with the fault. If a disk is lost for good, a view with a complete backup
-//! survives it, and any other does not. That server must then stay down until the view has changed: a backup
-//! that returns with an empty disk would still count as complete.
+//! Every answer is linearizable as long as disks keep what was synced. *Availability* is not guaranteed.
+//! Clients get no answers while the view service and a member of the view are both down, or while the only
+//! server with the whole state is down. They also get none while the primary and the backup cannot reach each
+//! other, if the view service reaches both and so replaces neither. Each of these outages ends when the fault
+//! ends.
+//!
+//! The data survives the permanent loss of a disk only if the view has a complete backup. The server that
+//! lost its disk must stay down until the view has changed, because a backup that returns with an empty disk
+//! would still count as complete.
 //!
 //! # What is left out
 //!
 //! - The view service is one node and not replicated.
-//! - Sessions never expire; a plan bounds their number.
+//! - Client sessions, which detect repeated requests, never expire. A test run creates a limited number of
+//!   them.
 //! - A server that returns as backup gets the whole state, however little it missed.
 //!
 //! # Departures
 //!
-//! - In the laboratory, one acknowledgement by the primary serves two purposes. If the primary sends it
-//!   before the backup has the state, the primary may die, and the state is lost. If it sends it afterwards,
-//!   the backup may die before, which blocks the view service for good. Here the primary acknowledges a view
-//!   when it has entered it, and the backup reports in each ping whether it is complete. Only a complete
-//!   backup is promoted, and an incomplete one may be replaced.
+//! - In the laboratory, the primary's acknowledgement means both that it has entered the view and that the
+//!   backup has the state. If the primary acknowledges before the transfer and then dies, a backup without
+//!   the state is promoted. If it waits for the transfer and the backup dies, the view is never acknowledged,
+//!   and can never change. Here the primary acknowledges a view when it has entered it, and the backup
+//!   reports in each ping whether it is complete. Only a complete backup is promoted, and an incomplete one
+//!   may be replaced.
 //! - In the laboratory servers persist nothing, and a restart counts as a death. Here they persist their
-//!   state, and it does not.
-//! - Reads do not become operations: they are acknowledged, and not persisted.
+//!   state, and keep their role after a restart.
+//! - Reads are not numbered or persisted as commands are. The backup only confirms that it is still in the
+//!   view.
 //!
 //! # Try it
 //!

@@ -12,10 +12,10 @@ use super::config::Cx;
 use super::protocol::{Message, OpNumber, Operation, Probe, Round, Timer, View};
 use super::server::{Role, Server};
 
-/// The most requests that wait for their answers. A primary without its backup refuses further ones.
+/// Maximum number of requests that wait for their answers. A primary without its backup refuses further ones.
 const MAX_WAITING: usize = 4096;
 
-/// The most bytes of JSON that the operations of one message have.
+/// Maximum number of bytes of JSON that the operations of one message have.
 const MESSAGE_BYTES: usize = 5 << 10;
 
 /// What a primary knows, all of it in memory.
@@ -25,7 +25,7 @@ pub(super) struct Primary {
     transfer: Option<SnapshotSender<OpNumber>>,
     /// The last operation that the backup has, once the transfer is complete.
     acknowledged: OpNumber,
-    /// The operations after that one.
+    /// The operations after `acknowledged`.
     unacknowledged: VecDeque<Operation>,
     /// The last operation that was sent.
     sent: OpNumber,
@@ -89,7 +89,7 @@ impl Server {
         }
     }
 
-    /// The backup has the state of the view, or there is no backup.
+    /// Starts to answer clients. Called once the backup has the state of the view, or if there is no backup.
     fn begin_to_answer(&mut self, cx: &mut Cx<'_>) {
         cx.probe(Probe::Primary { view: self.view.number, op: self.number });
         self.commit(cx);
@@ -180,7 +180,7 @@ impl Server {
         cx.set_timer(Timer::Resend, self.config.ping);
     }
 
-    /// Some chunks of the state have arrived.
+    /// Handles the backup's report of how many chunks it has, and sends the next chunk.
     pub(super) fn on_received(&mut self, number: OpNumber, chunks: usize, cx: &mut Cx<'_>) {
         if let Role::Primary(Primary { transfer: Some(transfer), .. }) = &mut self.role
             && *transfer.id() == number
@@ -190,8 +190,8 @@ impl Server {
         }
     }
 
-    /// The backup has all operations up to this one. If it answers a round, it was in the view after the
-    /// round began.
+    /// Handles the backup's acknowledgement of all operations up to `number`. If it names a round, the backup
+    /// was still in the view after that round began.
     pub(super) fn on_acknowledge(&mut self, number: OpNumber, round: Option<Round>, cx: &mut Cx<'_>) {
         let Role::Primary(primary) = &mut self.role else { return };
         // A round of an earlier process confirms nothing.

@@ -5,7 +5,7 @@ use rashomon_kit::kv::{Digest, Proposal, Reply, Request, SnapshotChunk};
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The types of primary and backup.
+/// The message, timer and record types of primary and backup.
 #[derive(Clone, Copy, Debug)]
 pub struct PrimaryBackupProtocol;
 
@@ -52,7 +52,7 @@ pub struct View {
     pub number: ViewNumber,
     /// The server that accepts requests; none before the first view.
     pub primary: Option<NodeId>,
-    /// The server that has everything which the primary answered.
+    /// The server that has a copy of every operation that the primary has answered.
     pub backup: Option<NodeId>,
 }
 
@@ -66,8 +66,8 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// An upper bound of the length of its JSON. It is tight for long keys, since each message costs a round
-    /// trip.
+    /// An upper bound of the operation's length as JSON. The bound is tight for long keys: an overestimate
+    /// would need more messages, and each message costs a round trip.
     pub(super) fn bytes(&self) -> usize {
         let escaped = |byte: u8| if byte < b' ' || byte == b'"' || byte == b'\\' { 6 } else { 1 };
         224 + self.proposal.command.key().bytes().map(escaped).sum::<usize>()
@@ -75,7 +75,7 @@ impl Operation {
 }
 
 /// A round of messages from a primary. The backup repeats it in its answer, which proves that the backup was
-/// in the view after the round began. A read needs that.
+/// in the view after the round began. The primary needs this proof before it answers a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// A random number that identifies the primary's process.
@@ -135,7 +135,7 @@ pub enum Record {
     Operation(Operation),
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(
@@ -145,8 +145,9 @@ pub enum Record {
 pub enum Probe {
     /// A node starts, in this view. A server has executed the operations up to `op`.
     Boot { view: ViewNumber, op: OpNumber },
-    /// The view service forms a view. Its status has the present one. The flags say of the view before
-    /// whether its primary had acknowledged it, and whether its backup was complete.
+    /// The view service forms a view, or reports the current view as its status. For a new view, the flags
+    /// describe the previous view: whether its primary had acknowledged it, and whether its backup was
+    /// complete.
     View {
         view: ViewNumber,
         primary: Option<NodeId>,
@@ -162,7 +163,7 @@ pub enum Probe {
     Restore { view: ViewNumber, op: OpNumber, digest: Digest },
     /// A primary begins to answer requests.
     Primary { view: ViewNumber, op: OpNumber },
-    /// A server executes an operation. Its status has the last one.
+    /// A server executes an operation, or reports its last operation as its status.
     Apply { view: ViewNumber, op: OpNumber, digest: Digest },
     /// A primary learns that the backup has all operations up to this one.
     Commit { view: ViewNumber, op: OpNumber, backup: Option<NodeId> },

@@ -32,7 +32,7 @@ pub(super) struct Server {
 /// The role of a server in its view.
 #[derive(Debug)]
 pub(super) enum Role {
-    /// No other node needs its state.
+    /// Neither primary nor backup. No other node depends on its state.
     Spare,
     Backup {
         /// Whether it has the state of the view. On disk, and in every ping.
@@ -55,7 +55,7 @@ impl Role {
 }
 
 impl Server {
-    /// A server with the state of its log.
+    /// Rebuilds a server from the records of its log.
     pub(super) fn boot(config: Config, me: NodeId, records: Vec<Record>) -> Result<Server, BootError> {
         let (mut view, mut complete, mut logged) = (View::default(), false, 0);
         let (mut number, mut machine) = (OpNumber::default(), Machine::new());
@@ -156,7 +156,7 @@ impl Server {
         cx: &mut Cx<'_>,
     ) {
         if view == self.view.number {
-            // The operations follow the state of the view.
+            // Operations can be applied only after the state of the view has arrived.
             if !self.is_complete() {
                 return;
             }

@@ -17,7 +17,7 @@ use super::protocol::{Message, OpNumber, PrimaryBackupProtocol, Probe, Record, T
 pub(super) struct ViewService {
     config: Config,
     view: View,
-    /// Whether the primary of the view has entered it.
+    /// Whether the primary has entered the view.
     acknowledged: bool,
     /// Whether the backup of the view is complete. Not on disk, since every ping repeats it.
     complete: bool,
@@ -25,7 +25,7 @@ pub(super) struct ViewService {
 }
 
 impl ViewService {
-    /// A view service with the state of its log.
+    /// Rebuilds a view service from its log.
     pub(super) fn boot(config: Config, records: &[Record]) -> Result<ViewService, BootError> {
         let (view, acknowledged) = match records.last() {
             None => (View::default(), false),

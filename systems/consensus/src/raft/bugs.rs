@@ -35,9 +35,9 @@ pub(super) const COMMIT_EARLIER_TERM: BugInfo = BugInfo {
     summary: "a leader commits entries of earlier terms by counting replicas: the trap of the paper's Figure 8, which \
               many first implementations fell into",
     anomaly: "a committed entry is overwritten by the leader of a later term",
-    // A leader must lose its lead between two messages to one follower, and the next leader must win with a
-    // log that ends in a term between theirs. A plan can target that instant in virtual time, but not against
-    // real processes.
+    // For the bug to show, a leader must be deposed between two messages to one follower, and the next leader
+    // must win with a log that ends in a term between theirs. A plan can target that instant in virtual time,
+    // but not against real processes.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/commit-earlier-term.json")),
 };
@@ -68,7 +68,8 @@ pub(super) const MEMBERSHIP_BEFORE_COMMIT: BugInfo = BugInfo {
     summary: "a new leader starts a change of the membership before an entry of its own term is committed, as the \
               algorithm was published; Ongaro reported the bug, and the condition that fixes it, in 2015",
     anomaly: "two configurations without a common quorum: a committed entry is lost",
-    // Two leaders in a row must each start a change that the other does not see, within a few messages.
+    // For the bug to show, two leaders in a row must each start a change that the other does not see, within
+    // a few messages.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/membership-before-commit.json")),
 };
@@ -79,8 +80,8 @@ pub(super) const READ_BEFORE_NOOP: BugInfo = BugInfo {
     summary: "a new leader uses its commit index as the read index before an entry of its own term is committed: a step of \
               ReadIndex that is easy to forget",
     anomaly: "a new leader serves a read that misses acknowledged writes",
-    // The round that confirms the read carries the very entry for whose commitment it should wait. So the
-    // window is only a few messages to a follower whose log needs repair.
+    // The heartbeats that confirm the read also carry the new leader's first entry, and usually commit it. So
+    // the bug shows only during the few messages in which a follower's log is being repaired.
     found_in: FoundIn::Sim,
     plan: None,
 };
@@ -109,7 +110,7 @@ pub(super) const STALE_SNAPSHOT_INSTALLED: BugInfo = BugInfo {
     name: "stale-snapshot-installed",
     summary: "a snapshot that was delayed or repeated is installed over a newer state",
     anomaly: "the state of a node goes back",
-    // A chunk must be repeated after its snapshot was installed and more was applied.
+    // For the bug to show, a chunk must be repeated after its snapshot was installed and more was applied.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/stale-snapshot-installed.json")),
 };

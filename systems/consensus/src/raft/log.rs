@@ -8,8 +8,8 @@ use rashomon_kit::kv::{Digest, Hasher, Machine};
 use super::protocol::{Entry, Index, Payload, Position, Prefix, Term};
 use super::state::StateMachine;
 
-/// The most bytes of JSON that the entries of one message have. With the rest of the message and its frame,
-/// they stay below 8 KiB.
+/// Maximum number of bytes of JSON that the entries of one message have. With the rest of the message and its
+/// frame, they stay below 8 KiB.
 const BATCH_BYTES: usize = 6 << 10;
 
 impl<M: StateMachine> Entry<M> {
@@ -66,7 +66,7 @@ impl<M: StateMachine> Log<M> {
         self.configurations.back().map_or(self.base.last.index, |(index, _)| *index)
     }
 
-    /// What is discarded.
+    /// The summary of the discarded entries.
     pub(super) fn base(&self) -> &Prefix {
         &self.base
     }

@@ -23,8 +23,8 @@ use super::protocol::{Answer, Index, Message, Payload, Prefix, Probe, Record, Re
 use super::state::StateMachine;
 use super::system::Cx;
 
-/// The most requests that may wait at a leader, so that one that is cut off does not collect them without
-/// limit.
+/// Maximum number of requests that may wait at a leader. Without a limit, an isolated leader would accumulate
+/// requests for as long as it leads.
 const MAX_WAITING: usize = 4096;
 
 /// A read that waits.
@@ -177,8 +177,8 @@ impl<M: StateMachine> RaftNode<M> {
     ) {
         let last = chunk.id.last;
         let answer = if last.index <= self.commit && !cx.has(STALE_SNAPSHOT_INSTALLED) {
-            // The node has all of this and perhaps more, and what it knows to be committed is in the log of
-            // every leader (5.4.3).
+            // The node has already committed everything in the snapshot. It can acknowledge its commit index,
+            // because committed entries are in the log of every leader (5.4.3).
             self.incoming = SnapshotReceiver::default();
             Answer::Matched(self.commit)
         } else {

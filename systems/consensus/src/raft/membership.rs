@@ -19,9 +19,9 @@
 //! round began. After a round that took less than an election timeout, the server is added. After ten that
 //! took longer, the change fails.
 //!
-//! A server that was removed receives from no leader any more, and asks for pre-votes forever. Servers with
-//! an active leader refuse them, so it does no harm (4.2.3, 9.6). Servers answer others whether these belong
-//! to their configuration or not: it may be older than the active one (4.1).
+//! A removed server gets no more heartbeats. If it does not know that it was removed, it asks for pre-votes
+//! forever. Servers with an active leader refuse them, so it does no harm (4.2.3, 9.6). A server also answers
+//! nodes outside its configuration, because its own configuration may be out of date (4.1).
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ const SLOW_ROUNDS: usize = 10;
 #[derive(Debug)]
 pub(super) struct CatchUp {
     node: NodeId,
-    /// The request to add it.
+    /// The client's request to add the server.
     pub(super) ticket: Ticket,
     /// The end of the log when the round began. The round ends when the server has it.
     goal: Index,
@@ -88,8 +88,8 @@ impl<M: StateMachine> RaftNode<M> {
                 }
                 self.configure(members, ticket, cx);
             }
-            // The membership is as requested if this node still leads. An entry that changes nothing proves
-            // that.
+            // Nothing needs to change, unless this leader was replaced and its configuration is stale.
+            // Committing a no-op proves that it still leads.
             MembershipChange::Add(_) | MembershipChange::Remove(_) => self.propose(ticket, Payload::Noop, cx),
         }
     }

@@ -7,33 +7,44 @@
 //! effect at one instant between its request and its answer. Nodes that run the same commands in the same
 //! order have the same state, so the problem is to agree on a log.
 //!
-//! The chapter follows Diego Ongaro and John Ousterhout, *In Search of an Understandable Consensus Algorithm*
-//! (extended version, 2014); section numbers without a title are from this paper. Ongaro's dissertation,
-//! *Consensus: Bridging Theory and Practice* (2014), is cited as such for what the paper only mentions.
+//! The implementation follows Diego Ongaro and John Ousterhout, *In Search of an Understandable Consensus
+//! Algorithm* (extended version, 2014); section numbers without a title are from this paper. Ongaro's
+//! dissertation, *Consensus: Bridging Theory and Practice* (2014), is cited as such for what the paper only
+//! mentions.
 //!
 //! # The protocol
 //!
 //! Time is divided into terms, and each term has at most one leader (5.1). A node that receives nothing from
 //! a leader for an election timeout first asks whether others would vote for it (*pre-vote*). Only then does
-//! it start a term and ask for votes. A node votes once in a term, and only for a candidate whose log is at
-//! least as up-to-date as its own. `node.rs`
+//! it start a term and ask for votes, so a node that cannot win does not disturb the others. A node votes
+//! once in a term, and only for a candidate whose log is at least as up-to-date as its own. The votes of a
+//! majority, also called a *quorum*, make the candidate the leader. `node.rs`
 //!
 //! Only the leader adds entries to the log. It sends each follower the entries that the follower lacks, with
-//! the position right before them. A follower whose log differs at that position says so, and the leader goes
-//! back, a term at a time, until the logs agree. What a majority has is committed, if it ends with an entry
-//! of the leader's own term. `replication.rs`
+//! the index and term of the entry right before them. A follower whose log differs at that position says so,
+//! and the leader goes back, a term at a time, until the logs agree. An entry of the leader's own term is
+//! *committed* once a majority has it, and so are all entries before it. A committed entry is never lost.
+//! `replication.rs`
 //!
-//! Every node applies committed entries in order; the leader then answers the client. A client names its
-//! session and numbers its requests. So a request that it repeats, to any leader, is answered from memory.
+//! Every node applies committed entries in order; the leader then answers the client. Each request carries a
+//! session id and a sequence number. If a client repeats a command, even to a new leader, it gets the stored
+//! answer, and the command does not run twice.
+//!
 //! Reads do not go through the log: the leader has a majority confirm that it still leads, and answers when
-//! its state has caught up with what was committed when the read arrived. From time to time a node replaces
-//! the beginning of its log by a snapshot of its state. A follower that needs discarded entries gets the
-//! snapshot in chunks. `machine.rs`, and for the state itself `state.rs`
+//! its state has caught up with what was committed when the read arrived.
 //!
-//! Servers are added and removed while the cluster serves, one at a time. A configuration is an entry of the
-//! log and is active as soon as it is there. A server that is to be added catches up first. `membership.rs`
+//! From time to time a node replaces the beginning of its log by a snapshot of its state. A follower that
+//! needs discarded entries gets the snapshot in chunks. `machine.rs`, and for the state itself `state.rs`
+//!
+//! Servers are added and removed while the cluster serves, one at a time. The set of members, the
+//! *configuration*, is stored as an entry of the log. A server uses a configuration as soon as the entry is
+//! in its log, even before it is committed. A new server first catches up with the log, so that it does not
+//! delay commits once it is a member. `membership.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against [probes](Probe), the events that nodes report about their own
+//! state.
 //!
 //! | invariant              | says                                                                 | section  |
 //! |------------------------|----------------------------------------------------------------------|----------|
@@ -56,42 +67,46 @@
 //! | `all-caught-up`        | once the faults are over, every node gets the whole log              | 5.3      |
 //! | `one-server-at-a-time` | a configuration differs by one server from the one before it, which is committed | dissertation 4.1 |
 //!
-//! They are checked with the [probes](Probe). An `append` carries a digest of the whole log up to its last
-//! entry, and an `apply` one of the whole state after it, so equality is checked and not assumed. Matching
-//! logs must also lead to the same configuration, also in a snapshot. Followers do not report their commit
-//! index, so an assertion checks that it never falls.
+//! The probe `append` carries a hash of the whole log, and `apply` a hash of the whole state. So the
+//! invariants compare the contents of logs and states, and not only their indices and terms. Equal logs must
+//! also have the same configuration, including in snapshots. Followers do not report their commit index, so
+//! an assertion in the node checks that it never falls.
 //!
 //! # Disk
 //!
-//! The term, the vote and the log are persisted before any message that depends on them. Under the
-//! [law of effects](rashomon_core::Effect) this is the order of lines. Two things need an argument.
+//! The term, the vote and the log must be on disk before any message that depends on them is sent. Every node
+//! follows the rule [persist before send](rashomon_core::Effect): when its code calls `persist`, all later
+//! messages and replies are held back until that record is on disk. So the code only has to call `persist`
+//! before `send`. Two details look unsafe, but are not.
 //!
-//! *A leader counts its own entry at once,* in memory, although the record may still be on its way to the
-//! disk. That is safe because the record comes before everything that could follow from counting it. The
-//! entry is persisted in the step that appends it. So the messages that carry it, the answers to clients, the
-//! commit index and every probe of it are emitted after it, in that step or later ones, and none of them
-//! leaves the node before the record is durable. If the power fails first, no other node knows of the entry,
-//! as if the leader had never counted it. By the same argument a follower may add entries to its log in
-//! memory before they are durable: its acknowledgement comes after the record, also when it answers a
-//! repeated message that has nothing new. (The dissertation's 10.2.1 lets a leader write in parallel with
-//! sending; then it may not count itself early.)
+//! *A leader counts its own copy of an entry at once,* although the entry may not be on disk yet. That is
+//! safe because the leader calls `persist` when it appends the entry. Every later message, reply and probe
+//! waits until the entry is durable. If the power fails first, no other node or client knows of the entry, as
+//! if the leader had never counted it.
+//!
+//! For the same reason, a follower may add entries to its log in memory before they are durable. Its
+//! acknowledgement waits for the disk, even if it answers a repeated message with no new entries. (Section
+//! 10.2.1 of the dissertation lets a leader write and send in parallel. Such a leader must not count its own
+//! copy early.)
 //!
 //! *The commit index is not persisted.* A node that restarts knows what its snapshot covers and learns the
 //! rest from a leader. It applies the entries in between again, to the state of the snapshot.
 //!
 //! # What is left out
 //!
-//! - Joint consensus (6): membership changes one server at a time, which needs less (dissertation 4.1).
-//! - Sessions never expire; a plan bounds their number. A command without a session runs as often as it is
-//!   sent.
+//! - Joint consensus (6), which can replace several servers at once. Here membership changes one server at a
+//!   time, which is simpler (dissertation 4.1).
+//! - Client sessions never expire, which is acceptable because a test run creates a limited number of them. A
+//!   command without a session is not deduplicated: it runs as often as it is sent.
 //! - A leader does not transfer its leadership, and does not use leases: each read costs a round of
 //!   heartbeats, which reads that arrive meanwhile share.
 //! - A follower gets one batch of entries per round trip; there is no pipeline.
 //!
 //! # Departures
 //!
-//! - A voter with an active leader refuses pre-votes, but not votes: with pre-vote, a node asks for votes
-//!   only if a majority would elect it (dissertation 9.6, and 4.2.3 for what this replaces).
+//! - A node that has an active leader refuses pre-votes, but not real votes. The dissertation refuses votes
+//!   too, so that removed servers cannot disrupt the cluster (4.2.3). With pre-vote this is not needed, since
+//!   a node asks for votes only if a majority would elect it (dissertation 9.6).
 //! - A timer decides whether the leader is active, and not a comparison of clocks, because the wall clock may
 //!   jump.
 //! - The log keeps the entries since the snapshot before the last, so that a slightly slow follower needs no

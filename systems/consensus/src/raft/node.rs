@@ -16,13 +16,13 @@ use super::system::{Config, Cx};
 /// The role of a node in its term.
 #[derive(Debug)]
 pub(super) enum Role<M: StateMachine> {
-    /// It follows a leader, or waits for one.
+    /// The node follows a leader, or waits for one.
     Follower,
-    /// It asks whether it could win an election. These nodes would vote for it; it is one of them.
+    /// The node asks whether it could win an election. These nodes would vote for it; it is one of them.
     PreCandidate(BTreeSet<NodeId>),
-    /// It asks for votes. These nodes voted for it; it is one of them.
+    /// The node asks for votes. These nodes voted for it; it is one of them.
     Candidate(BTreeSet<NodeId>),
-    /// It replicates its log and serves clients.
+    /// The node replicates its log and serves clients.
     Leader(Leadership<M>),
 }
 
@@ -34,13 +34,13 @@ pub struct RaftNode<M: StateMachine = Machine> {
     pub(super) term: Term,
     /// `votedFor`: its vote in that term.
     pub(super) vote: Option<NodeId>,
-    /// `log[]`.
+    /// The replicated log: `log[]` in Figure 2 of the paper.
     pub(super) log: Log<M>,
     /// The latest snapshot, from which the node continues after a restart.
     pub(super) snapshot: Arc<Snapshot<Prefix, M::Chunk>>,
-    /// `commitIndex`.
+    /// `commitIndex`: the highest index that the node knows to be committed.
     pub(super) commit: Index,
-    /// `lastApplied`.
+    /// `lastApplied`: the highest index applied to the state machine.
     pub(super) applied: Index,
     /// The state after the entry at `applied`.
     pub machine: M,
@@ -54,7 +54,7 @@ pub struct RaftNode<M: StateMachine = Machine> {
 }
 
 impl<M: StateMachine> RaftNode<M> {
-    /// A node with the state of its records.
+    /// Rebuilds a node from the records on its disk.
     pub fn boot(config: Config, records: Vec<Record<M>>) -> Result<RaftNode<M>, BootError> {
         let empty = Prefix { members: config.nodes.iter().copied().collect(), ..Prefix::default() };
         let mut node = RaftNode {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::StateMachine;
 
-/// The types of Raft, for a cluster that replicates this state machine.
+/// The message, timer and record types of a Raft cluster that replicates the state machine `M`.
 #[derive(Clone, Copy, Debug)]
 pub struct RaftProtocol<M = Machine>(PhantomData<M>);
 
@@ -101,7 +101,8 @@ pub enum Payload<M: StateMachine = Machine> {
     Noop,
     /// A client's command runs.
     Run(M::Command),
-    /// Nothing. These nodes are the cluster from the moment when the entry is in a log (dissertation 4.1).
+    /// A new set of members. It takes effect as soon as the entry is in a log, so applying it does nothing
+    /// (dissertation 4.1).
     Configuration(BTreeSet<NodeId>),
 }
 
@@ -111,7 +112,7 @@ impl<M: StateMachine> fmt::Debug for Entry<M> {
     }
 }
 
-/// The beginning of a log, without its entries. It identifies a snapshot, and stands for entries that are
+/// A summary of the log up to some entry. It identifies a snapshot, and replaces the entries that were
 /// discarded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prefix {
@@ -136,8 +137,8 @@ pub enum Message<M: StateMachine = Machine> {
     PreVote { term: Term, last: Position },
     /// Answers a pre-vote for the term `asked`. It promises nothing and is not on disk.
     PreVoted { term: Term, asked: Term, granted: bool },
-    /// `RequestVote`: asks for a vote (5.2). The sender's log ends at `last`, by which voters protect
-    /// committed entries (5.4.1).
+    /// `RequestVote`: asks for a vote (5.2). The sender's log ends at `last`. A voter with a more up-to-date
+    /// log refuses, which protects committed entries (5.4.1).
     Vote { term: Term, last: Position },
     /// Answers a request for a vote.
     Voted { term: Term, granted: bool },
@@ -221,7 +222,7 @@ pub enum Record<M: StateMachine = Machine> {
     Base(Prefix),
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -240,12 +241,13 @@ pub enum Probe {
     /// whole log. `members` is the configuration that the node uses from now on. A leader has had no answers
     /// from a majority for `isolated` election timeouts.
     Append { index: Index, term: Term, chain: Digest, members: BTreeSet<NodeId>, isolated: u32 },
-    /// A node in `term` that knows `commit` removes its entries from an index on.
+    /// A node removes its entries from the index `from` on. `term` is its current term, and `commit` its
+    /// commit index.
     Truncate { term: Term, from: Index, commit: Index },
     /// The leader of the term `during` commits this entry, and all before it. These nodes have it on disk.
     Commit { index: Index, term: Term, during: Term, copies: BTreeSet<NodeId> },
-    /// A leader that knows `commit` replaces the configuration `before`, which is at the index
-    /// `before_index`.
+    /// A leader replaces the configuration `before`, at the index `before_index`, with `members`. `commit` is
+    /// its commit index.
     Configuration { members: BTreeSet<NodeId>, before: BTreeSet<NodeId>, before_index: Index, commit: Index },
     /// A node applies an entry. `digest` is that of its state afterwards.
     Apply { index: Index, term: Term, digest: Digest },

@@ -37,7 +37,7 @@ pub(super) struct Progress<M: StateMachine> {
 }
 
 impl<M: StateMachine> Progress<M> {
-    /// Nothing is known about the follower: its log may agree with the leader's up to `last`.
+    /// The initial progress of a follower. The leader guesses that their logs agree up to `last`.
     pub(super) fn new(last: Index) -> Progress<M> {
         let next = last.next();
         Progress { matched: Index(0), next, in_flight: None, round: 0, silent: 0, transfer: None }
@@ -91,8 +91,8 @@ impl<M: StateMachine> Leadership<M> {
 }
 
 impl<M: StateMachine> RaftNode<M> {
-    /// Starts to lead, with an entry of its own term. As soon as that is committed, the leader knows what
-    /// else is (8).
+    /// Becomes leader, and appends a no-op entry. Committing that entry also commits all earlier entries, so
+    /// the leader then knows the true commit index (8).
     pub(super) fn lead(&mut self, cx: &mut Cx<'_, M>) {
         let last = self.log.last();
         let voters = if let Role::Candidate(voters) = &self.role { voters.clone() } else { BTreeSet::new() };
@@ -115,7 +115,8 @@ impl<M: StateMachine> RaftNode<M> {
         self.advance_commit(cx);
     }
 
-    /// Appends an entry of its term to its own log. What follows waits until the entry is on disk.
+    /// Appends an entry of its term to its own log. Later messages and replies wait until the entry is on
+    /// disk.
     pub(super) fn append(&mut self, payload: Payload<M>, cx: &mut Cx<'_, M>) -> Index {
         let first = self.log.last().index.next();
         self.extend_log(first, vec![Entry { term: self.term, payload }], cx);
@@ -258,7 +259,7 @@ impl<M: StateMachine> RaftNode<M> {
                 self.advance_commit(cx);
                 self.replicate_to(from, cx);
             }
-            // An answer to any but the latest question is old.
+            // Ignore stale conflicts: only the answer for the current `next` index counts.
             Answer::Conflict { prev, term, first }
                 if progress.transfer.is_none() && prev == progress.next.previous() && prev > Index(0) =>
             {
@@ -315,8 +316,8 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Steps down if less than a quorum answered for a whole election timeout (dissertation 6.2).
     ///
-    /// Safety does not need this. It lets the clients of a leader that is cut off go elsewhere, and frees
-    /// followers that receive from a leader which does not receive from them.
+    /// Safety does not need this. It lets the clients of a leader that is cut off go elsewhere, and lets
+    /// followers elect a new leader when the old one can send heartbeats but cannot receive.
     pub(super) fn check_quorum(&mut self, cx: &mut Cx<'_, M>) {
         let Role::Leader(leadership) = &mut self.role else { return };
         let active = std::mem::take(&mut leadership.active);
@@ -345,7 +346,8 @@ impl<M: StateMachine> RaftNode<M> {
         }
         let matched = prev.index.plus(entries.len());
         let acknowledgement = Message::Answer { term: self.term, answer: Answer::Matched(matched), round };
-        // Entries that the log has already stay: an old message must not undo what a newer one did.
+        // Keep the entries that the log already has: a delayed message must not remove what a newer message
+        // appended.
         let base = self.log.base().last.index;
         let present = (prev.index.next().0..)
             .map(Index)

@@ -1,6 +1,6 @@
 //! The state machine that a cluster replicates.
 //!
-//! The system `raft` replicates registers and sets. Another chapter can replicate a state machine of its own,
+//! The system `raft` replicates registers and sets. Another system can replicate a state machine of its own,
 //! inside its nodes: `sharding` does.
 
 use std::fmt::Debug;
@@ -35,7 +35,8 @@ pub trait StateMachine: Clone + Debug + Default + Send + 'static {
     fn digest(&self) -> Digest;
     /// The whole state.
     fn chunks(&self, cx: &Cx<'_, Self>) -> Vec<Self::Chunk>;
-    /// The state that [`chunks`](StateMachine::chunks) returned. Without any, it is the first state.
+    /// Rebuilds the state from the result of [`chunks`](StateMachine::chunks). An empty list gives the
+    /// initial state.
     fn restore(chunks: &[Self::Chunk]) -> Result<Self, RestoreError>;
 }
 

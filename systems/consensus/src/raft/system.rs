@@ -34,7 +34,7 @@ pub const BATCH: OptionInfo = OptionInfo {
     range: (8, 64),
 };
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub struct Config {
     pub(super) me: NodeId,
@@ -43,7 +43,7 @@ pub struct Config {
     pub(super) timing: Timing,
     /// Applied entries from one snapshot to the next; 0 takes none.
     pub(super) snapshot_every: u64,
-    /// The most entries of one message.
+    /// Maximum number of entries of one message.
     pub(super) batch: usize,
 }
 

@@ -11,7 +11,7 @@ use crate::paxos::Ballot;
 /// What an acceptor remembers, also after a restart.
 #[derive(Debug, Default)]
 pub(super) struct Acceptor {
-    /// It accepts nothing below this ballot.
+    /// The highest ballot promised. The acceptor accepts no proposal with a lower ballot.
     pub(super) promised: Ballot,
     /// The last proposal that it accepted, which has the highest ballot of all that it accepted.
     pub(super) accepted: Option<Vote>,

@@ -27,7 +27,7 @@ const RETRY_MAX: OptionInfo = OptionInfo {
 /// All options.
 pub(super) const OPTIONS: &[OptionInfo] = &[RETRY_MIN, RETRY_MAX];
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) nodes: Vec<NodeId>,

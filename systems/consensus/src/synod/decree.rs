@@ -12,7 +12,8 @@ use super::config::{Config, Cx};
 use super::proposer::Proposer;
 use super::protocol::{Probe, Reply, Value, Vote};
 
-/// The most clients that wait for one decree at one node. A node without a majority refuses further ones.
+/// Maximum number of clients that wait for one decree at one node. A node without a majority refuses further
+/// ones.
 const MAX_WAITING: usize = 1024;
 
 /// What a node knows of one decree. It plays every role in it (2.5).
@@ -38,7 +39,7 @@ struct Learner {
 #[derive(Clone, Copy, Debug)]
 struct Client {
     ticket: Ticket,
-    /// Whether it proposed a value. If not, "none is chosen" is an answer to it.
+    /// Whether the client proposed a value. Only a client that did not can get the answer "none is chosen".
     proposed: bool,
 }
 

@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first. A missing probe never violates an invariant.
@@ -94,8 +95,9 @@ fn chosen_is_kept() -> Invariant<Probe> {
     )
 }
 
-/// An acceptor accepts nothing in a lower ballot after its promise, so everything that it accepted below the
-/// ballot was in its answer to the proposer.
+/// Checks that a proposer adopts the value with the highest ballot that any acceptor of its majority had
+/// accepted. An acceptor accepts nothing in a lower ballot after its promise, so everything that it accepted
+/// below the ballot was in its answer to the proposer.
 fn highest_is_adopted() -> Invariant<Probe> {
     // What each acceptor accepted.
     let mut accepted: BTreeMap<(String, NodeId, Ballot), Value> = BTreeMap::new();
@@ -207,7 +209,8 @@ fn nothing_below_promise() -> Invariant<Probe> {
     )
 }
 
-/// An answer that an acceptor did not give, or that it sent before it was on disk. Another node counted it.
+/// Checks that every promise or vote that was counted towards a quorum was really given, and survives a
+/// restart of the acceptor.
 fn answers_survive() -> Invariant<Probe> {
     // For each acceptor and key: the highest ballot that counted its answer, and when that was.
     let mut counted: BTreeMap<(NodeId, String), (Ballot, Time)> = BTreeMap::new();
@@ -276,8 +279,9 @@ fn answers_survive() -> Invariant<Probe> {
     )
 }
 
-/// A promise of the same ballot satisfies `answers-survive`, but only a vote shows later proposers what may
-/// be chosen.
+/// Checks that every vote that a learner counted was really cast, and that an acceptor restarts with its last
+/// vote. `answers-survive` is not enough: it is satisfied by a promise of the same ballot, but only a vote
+/// shows later proposers what may be chosen.
 fn votes_survive() -> Invariant<Probe> {
     // The ballot in which each acceptor accepted last. Like the acceptors, it keeps every key.
     let mut last: BTreeMap<(NodeId, String), Option<Ballot>> = BTreeMap::new();

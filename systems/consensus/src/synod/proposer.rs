@@ -12,20 +12,20 @@ use super::decree::Decree;
 use super::protocol::{Message, Probe, Timer, Value, Vote};
 use crate::paxos::Ballot;
 
-/// How often the waiting time doubles at most, with each lost ballot: competing proposers must leave each
-/// other time (2.4).
+/// Maximum number of times that the wait before a retry doubles. It doubles with each lost ballot, so that
+/// one of the competing proposers gets time to finish (2.4).
 const MAX_DOUBLINGS: u32 = 4;
-/// It does not grow beyond this, since clients wait meanwhile.
+/// Limit for the growing wait before a retry, since clients are waiting for an answer.
 const LONGEST_WAIT: Duration = Duration::from_secs(4);
 
 /// What a proposer knows. It is not on disk: see [`Decree::next_ballot`].
 #[derive(Debug, Default)]
 pub(super) struct Proposer {
-    /// The value of its first client. It proposes this one if it may choose.
+    /// The value of the first client. It is proposed if phase 1 finds no accepted value.
     own: Option<Value>,
     /// Its latest ballot since the process started.
     ballot: Ballot,
-    /// The highest ballot for which an acceptor refused one of its own.
+    /// The highest promised ballot that an acceptor has named in a refusal.
     highest: Ballot,
     phase: Phase,
     /// The ballots that it lost since it last stopped.
@@ -38,7 +38,7 @@ enum Phase {
     /// No client waits.
     #[default]
     Idle,
-    /// It lost its ballot, and waits before it begins another.
+    /// The proposer lost its ballot, and waits before it begins another.
     Waiting,
     /// Phase 1: it collects promises.
     Preparing {
@@ -59,9 +59,9 @@ impl Decree {
         }
     }
 
-    /// A ballot that this node has never used. Its own acceptor has promised, on disk, each earlier one
-    /// before any other node knew of it. So the promise is at least as high as every ballot that the node
-    /// used before a restart.
+    /// Returns a ballot that this node has never used, even before a restart. The node's own acceptor
+    /// persists a promise for each of its ballots before the ballot is sent. So any ballot above that promise
+    /// is unused.
     fn next_ballot(&self, cx: &Cx<'_>) -> Ballot {
         let promised = self.acceptor.promised;
         if cx.has(BALLOT_REUSED) && promised.node == cx.me() && promised > self.proposer.ballot {

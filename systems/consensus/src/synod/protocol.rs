@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::paxos::Ballot;
 
-/// The types of the Synod.
+/// The message, timer and record types of the Synod.
 #[derive(Clone, Copy, Debug)]
 pub struct SynodProtocol;
 
@@ -73,17 +73,17 @@ pub enum Record {
     Accept { key: String, ballot: Ballot, value: Value },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`key`, `ballot` and `value` mean the same as in messages")]
 pub enum Probe {
-    /// The acceptor of a node that starts remembers this decree: its promise, and the ballot in which it
-    /// accepted last.
+    /// A starting node reports what its acceptor has on disk for one key: its promise, and the ballot in
+    /// which it last accepted a value.
     Restore { key: String, promised: Ballot, accepted: Option<Ballot> },
     /// A node starts. It has reported every decree that it remembers.
     Boot,
-    /// The status of a node: clients wait for these decrees.
+    /// The status of a node: the keys for which clients still wait for a decision.
     Status { waiting: Vec<String> },
     /// A proposer begins a ballot.
     Prepare { key: String, ballot: Ballot },
@@ -122,12 +122,12 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `propose`.
+    /// The reply to `propose`.
     ProposeOk {
         /// The chosen value, which need not be the proposed one.
         value: Value,
     },
-    /// To `learn`.
+    /// The reply to `learn`.
     LearnOk {
         /// The chosen value; null if none is chosen.
         value: Option<Value>,

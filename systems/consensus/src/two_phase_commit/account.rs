@@ -4,13 +4,14 @@ use rashomon_core::NodeId;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The number of accounts of a bank. Every name is the name of a bank, whose accounts all exist.
+/// The number of accounts of a bank. Banks need not be created: any key names a bank with this many accounts.
 pub const ACCOUNTS: u32 = 6;
 
 /// The amount in each account at first.
 pub const OPENING: i64 = 20;
 
-/// The most transfers that an account takes part in. A read returns them all, and must fit into a message.
+/// Maximum number of transfers that an account takes part in. A read returns them all, and must fit into a
+/// message.
 pub const MAX_TRANSFERS: usize = 200;
 
 /// The number of an account in its bank, from 0.

@@ -11,7 +11,7 @@ pub(super) type Cx<'a> = Context<'a, TwoPhaseCommitProtocol>;
 pub(super) const COORDINATOR: RoleInfo =
     RoleInfo { at_most: 1, ..RoleInfo::new("coordinator", "accepts requests, and decides on transactions") };
 pub(super) const PARTICIPANT: RoleInfo = RoleInfo {
-    // One participant would keep all accounts, and its answer to a read would not fit into a message.
+    // A single participant would keep all accounts, and its answer to a read would not fit into a message.
     at_least: 2,
     serves: Serves::Nothing,
     ..RoleInfo::new("participant", "keeps some of the accounts, and votes on transactions")
@@ -56,7 +56,7 @@ const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
 /// All options.
 pub(super) const OPTIONS: &[OptionInfo] = &[RESEND, GIVE_UP, INQUIRE, IDLE, CHECKPOINT_EVERY];
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) coordinator: NodeId,

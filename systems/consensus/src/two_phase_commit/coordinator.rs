@@ -14,10 +14,10 @@ use super::protocol::{
 };
 use super::sessions::{RequestState, Sessions};
 
-/// The most undecided transactions. A coordinator without its participants refuses further ones.
+/// Maximum number of undecided transactions. A coordinator without its participants refuses further ones.
 const MAX_UNDECIDED: usize = 4096;
 
-/// The most sessions that a probe names, so that it fits into a line of output.
+/// Maximum number of sessions that a probe names, so that it fits into a line of output.
 pub(super) const REPORTED_SESSIONS: usize = 1000;
 
 /// The coordinator. A decision to commit is on disk before any other node can know it.
@@ -27,7 +27,8 @@ pub(super) struct Coordinator {
     epoch: u64,
     /// The number of transactions in this epoch.
     begun: u64,
-    /// Only in memory: the coordinator presumes that a transaction which it does not know is aborted.
+    /// The transactions without a decision. Only in memory: the coordinator presumes that a transaction which
+    /// it does not know is aborted.
     undecided: BTreeMap<TransactionId, Undecided>,
     /// The committed transactions that some participants have not acknowledged.
     committed: BTreeMap<TransactionId, Committed>,
@@ -66,7 +67,7 @@ struct Committed {
 }
 
 impl Coordinator {
-    /// A coordinator with the state of its log.
+    /// Rebuilds a coordinator from its log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Coordinator, BootError> {
         let (logged, mut epoch) = (records.len() as u64, 0);
         let (mut committed, mut sessions) = (BTreeMap::new(), Sessions::default());
@@ -210,8 +211,8 @@ impl Coordinator {
         }
     }
 
-    /// Sends the decision on a transaction that is not undecided. If it has committed and a participant needs
-    /// to know, it is on disk. So any other is presumed aborted.
+    /// Sends the decision on a transaction that is no longer in progress. The coordinator remembers a commit
+    /// until all writers have acknowledged it, so any other transaction is presumed aborted.
     fn send_decision(&self, to: NodeId, id: TransactionId, cx: &mut Cx<'_>) {
         let decision = if self.committed.contains_key(&id) { Decision::Commit } else { Decision::Abort };
         cx.send(to, Message::Decide { transaction: id, decision });

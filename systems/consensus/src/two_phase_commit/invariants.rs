@@ -158,7 +158,8 @@ fn non_triviality() -> Invariant<Probe> {
     )
 }
 
-/// Only a restart lets a request begin again, since it aborts what was undecided.
+/// Checks that transaction ids are never reused, and that a request begins at most one transaction in each
+/// epoch. The request may begin again after a restart, because the restart aborts all undecided transactions.
 fn begun_once() -> Invariant<Probe> {
     let mut last = TransactionId::default();
     let mut requests: BTreeMap<(u64, RequestId), TransactionId> = BTreeMap::new();
@@ -178,8 +179,8 @@ fn begun_once() -> Invariant<Probe> {
     })
 }
 
-/// A request to vote names only the incarnation. After a second execution, the vote could be for one whose
-/// locks are gone.
+/// Checks that a participant's process executes a transaction at most once. A request to vote identifies only
+/// the process, so after a second execution it could vote for the first one, whose locks were released.
 fn executed_once() -> Invariant<Probe> {
     let mut executed: BTreeMap<(TransactionId, NodeId, u32), bool> = BTreeMap::new();
     let promise = "an incarnation of a participant executes a transaction at most once";
@@ -202,8 +203,9 @@ enum Step {
     End,
 }
 
-/// Two-phase locking, and the rules for forced records. A probe waits for the record before it, so a message
-/// that does not wait shows in the times, even without a crash.
+/// Checks that the steps of a transaction happen in order across all nodes, as two-phase locking and forced
+/// records require. A probe is held back until the preceding record is on disk. So if a message is sent too
+/// early, the times of the probes show it, even without a crash.
 fn steps_in_order() -> Invariant<Probe> {
     let mut locked: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
     let mut transactions: BTreeMap<TransactionId, Vec<(Step, Time, NodeId)>> = BTreeMap::new();
@@ -273,7 +275,8 @@ fn votes_survive() -> Invariant<Probe> {
     )
 }
 
-/// Otherwise late messages could make the participant install the transaction again.
+/// Checks that a participant still knows after a restart that a committed transaction is over. Otherwise late
+/// messages could make the participant install the transaction again.
 fn commits_survive() -> Invariant<Probe> {
     let mut commits: BTreeMap<(TransactionId, NodeId), Time> = BTreeMap::new();
     let promise = "a participant that committed and restarts knows that the transaction is over";
@@ -293,7 +296,8 @@ fn commits_survive() -> Invariant<Probe> {
     })
 }
 
-/// Otherwise a repeated transfer could take effect twice, or succeed without an effect.
+/// Checks that the coordinator still knows after a restart which requests committed. Otherwise a repeated
+/// transfer could take effect twice, or succeed without an effect.
 fn sessions_survive() -> Invariant<Probe> {
     let mut requests: BTreeMap<TransactionId, (RequestId, Option<Decision>)> = BTreeMap::new();
     let promise = "a coordinator that restarts knows which requests committed";
@@ -378,7 +382,8 @@ fn exclusive_locks() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold: a participant can be blocked. See the control `blocking`.
+/// A plausible invariant that the correct system violates: a participant can be blocked. The control
+/// `blocking` uses it to confirm that a run reached this situation.
 pub(super) fn doubt_is_short() -> Invariant<Probe> {
     Invariant::new(
         "doubt-is-short",
@@ -392,7 +397,8 @@ pub(super) fn doubt_is_short() -> Invariant<Probe> {
     )
 }
 
-/// An account that outgrows a message can no longer be read.
+/// Checks that no account exceeds its limit of transfers. An account that outgrows a message can no longer be
+/// read.
 fn bounded_accounts() -> Invariant<Probe> {
     Invariant::new("bounded-accounts", "no transfer is prepared for a full account", |_, node, probe| {
         match probe {

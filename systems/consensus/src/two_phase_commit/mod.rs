@@ -8,9 +8,9 @@
 //! has gone ahead all must follow, whatever crashes meanwhile. That is *atomic commitment*.
 //!
 //! Two-phase commit is by Jim Gray, *Notes on Data Base Operating Systems* (1978), and Butler Lampson and
-//! Howard Sturgis, *Crash Recovery in a Distributed Data Storage System* (1979). This chapter follows the
-//! variant *presumed abort* of C. Mohan, Bruce Lindsay and Ron Obermarck, *Transaction Management in the R\*
-//! Distributed Database Management System* (1986), which most databases use. It also follows Philip
+//! Howard Sturgis, *Crash Recovery in a Distributed Data Storage System* (1979). This implementation follows
+//! the variant *presumed abort* of C. Mohan, Bruce Lindsay and Ron Obermarck, *Transaction Management in the
+//! R\* Distributed Database Management System* (1986), which most databases use. It also follows Philip
 //! Bernstein, Vassos Hadzilacos and Nathan Goodman, *Concurrency Control and Recovery in Database Systems*
 //! (1987), chapter 7.
 //!
@@ -24,26 +24,32 @@
 //! # The protocol
 //!
 //! *Execution.* The coordinator sends the operation to all participants that it concerns. A participant takes
-//! the locks, shared to read and exclusive to change, and computes the after-images. If a lock is not free or
-//! the balance is too small, it refuses, and the transaction aborts. No transaction waits for a lock, so
-//! there is no deadlock. Until it votes, a participant may abort on its own. `participant.rs`
+//! the locks, shared to read and exclusive to change, and computes the new balances (the *after-images*)
+//! without storing them in the accounts yet. If a lock is not free or the balance is too small, it refuses,
+//! and the transaction aborts. No transaction waits for a lock, so there is no deadlock. Until it votes, a
+//! participant may abort on its own. `participant.rs`
 //!
 //! *The first phase.* When all have executed the operation, the coordinator asks them to vote. A participant
-//! that changes something persists its after-images and votes *yes*. From then on it is *in doubt*: it may
-//! neither abort nor commit before it knows the decision. One that only reads votes *read-only*, releases its
-//! locks, and is finished. One that has lost its part votes *no*. `coordinator.rs`
+//! that changes something, a *writer*, persists its after-images and votes *yes*. From then on it is *in
+//! doubt*: it may neither abort nor commit before it knows the decision. A participant that only reads votes
+//! *read-only*, releases its locks, and is finished. A participant that has aborted its part, or lost it in a
+//! crash, votes *no*. `coordinator.rs`
 //!
 //! *The second phase.* When all have voted, and none voted no, the coordinator persists a record that it
-//! commits. That record is the decision: before it nothing has happened, and after it everything has. The
-//! coordinator answers the client and informs the participants. They install the after-images, persist the
-//! decision, release their locks, and acknowledge. Then the coordinator may forget the transaction.
+//! commits. That record is the decision: a crash before it is on disk aborts the transaction, and no crash
+//! afterwards can undo the commit. The coordinator answers the client and informs the participants. They
+//! install the after-images, persist the decision, release their locks, and acknowledge. Then the coordinator
+//! may forget the transaction.
 //!
 //! *Locks.* There is a moment at which a transaction holds all its locks: after the last execution and before
 //! the first vote. A changed account is locked until the decision is known. This is strict two-phase locking,
-//! so transactions are serializable, in an order that agrees with real time. Two details serve it. Execution
-//! is separate from the vote: a reader that released one account before it locked another could see half of a
-//! transfer. And a request to vote names the incarnation of the process that executed the operation: locks
-//! are in memory, so a participant that crashed in between did not hold them all the time.
+//! so transactions are serializable, in an order that agrees with real time.
+//!
+//! Two details make sure that all locks are really held at the same time. First, voting starts only after all
+//! participants have executed. Otherwise a reader could release one account before it locked another, and see
+//! half of a transfer. Second, a request to vote names the *incarnation* that executed the operation, a
+//! random id of the participant's process. Locks are only in memory, so a participant that has restarted
+//! since then has lost them, and votes no.
 //!
 //! # Presumed abort
 //!
@@ -57,28 +63,38 @@
 //! | coordinator: end            | no      | without it, all writers get the decision again, and acknowledge it again  |
 //! | a participant that reads    | none    | the decision makes no difference to it                                    |
 //!
-//! The presumption needs names that are used only once, so the coordinator counts its starts on disk. A
-//! *forced* record is durable before what follows it in the code happens, by the [law of
-//! effects](rashomon_core::Effect). A record that is not forced comes last in its step.
+//! *Presumed abort* means that the coordinator answers "aborted" for any transaction that it does not know,
+//! so it never has to log an abort. This requires that transaction ids are never reused. Each id therefore
+//! contains the coordinator's *epoch*, a count of its starts that it keeps on disk.
+//!
+//! A *forced* record must be on disk before the node goes on. Every node follows the rule
+//! [persist before send](rashomon_core::Effect): when its code calls `persist`, all later messages and
+//! replies are held back until that record is on disk. So the code forces a record by persisting it before it
+//! sends, and persists the other records last.
 //!
 //! # Failures
 //!
 //! A participant in doubt asks the coordinator and the other writers. Any of them that knows the decision
-//! sends it. A writer that has not voted aborts, and then knows it. If none knows, the participant is
-//! *blocked* and keeps its locks; it reports this with the probe `blocked`. **That is allowed**: while the
-//! coordinator is down, possibly no other node knows what it decided. `termination.rs`
+//! sends it. A writer that has not voted aborts, which settles the decision, since a commit needs its vote.
+//! If none knows, the participant is *blocked* and keeps its locks; it reports this to the harness with the
+//! event `blocked`. **That is allowed**: while the coordinator is down, possibly no other node knows what it
+//! decided. `termination.rs`
 //!
 //! A coordinator that restarts sends the decision for all committed transactions in its log that have not
 //! ended, and presumes all others aborted. A participant that restarts is in doubt of the transactions that
-//! its log shows as prepared; it locks their accounts and asks. Every message can be lost, duplicated and
-//! late. An unanswered message is repeated, a duplicate gets the same answer as the first, and a finished
-//! transaction does not start again.
+//! its log shows as prepared; it locks their accounts and asks for the decision.
 //!
-//! A client without an answer repeats its request under the same name. The coordinator knows what happened to
-//! it: from the log for a commit, and from memory for an abort. What it forgot in a crash is aborted, and may
-//! start again. `sessions.rs`
+//! Every message can be lost, duplicated and late. An unanswered message is repeated, a duplicate gets the
+//! same answer as the first, and a finished transaction does not start again.
+//!
+//! A client without an answer repeats its request with the same session id and sequence number. The
+//! coordinator knows what happened to it: from the log for a commit, and from memory for an abort. If the
+//! coordinator has forgotten the request in a crash, its transaction is aborted, so the request can safely
+//! run again. `sessions.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant             | says                                                                                     |
 //! |-----------------------|------------------------------------------------------------------------------------------|
@@ -97,7 +113,8 @@
 //! | `exclusive-locks`     | an account that a transaction may change is locked by no other                           |
 //! | `bounded-accounts`    | no transfer is prepared for a full account                                               |
 //!
-//! Clients see a violation of AC5 in the final reads, which need every lock.
+//! Clients can also see a violation of AC5. The reads at the end of a test need every lock, so they fail if a
+//! transaction never releases its locks.
 //!
 //! # What is left out
 //!
@@ -105,7 +122,8 @@
 //!   form a tree.
 //! - The last participant's vote and the decision are not combined, and a transaction with one participant
 //!   takes both phases.
-//! - Sessions never expire; a plan bounds their number. An account takes a bounded number of transfers.
+//! - Client sessions never expire; a test run creates a limited number of them. An account accepts a limited
+//!   number of transfers, because its list of transfers must fit into one message.
 //! - No operator can decide for a participant in doubt.
 //!
 //! # Try it

@@ -18,7 +18,7 @@ use super::protocol::{
 };
 use super::termination::{Outcome, Outcomes, REMEMBERED};
 
-/// The most transfers that an account takes part in.
+/// Maximum number of transfers that an account takes part in.
 fn max_transfers(cx: &Cx<'_>) -> usize {
     cx.limit(MAX_TRANSFERS, 24)
 }
@@ -62,7 +62,7 @@ pub(super) struct Doubt {
 }
 
 impl Participant {
-    /// A participant with the state of its log.
+    /// Rebuilds a participant from its log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Participant, BootError> {
         let mut participant = Participant {
             config,
@@ -80,11 +80,13 @@ impl Participant {
             };
             match record {
                 ParticipantRecord::Prepared { transaction, writes, writers } => {
-                    // Not 0: the decision may have been sent while the process was down, so it asks at once.
+                    // Start at 1 to skip the initial wait: the decision may have been sent while the process
+                    // was down.
                     participant.doubts.insert(transaction, Doubt { writes, writers, inquiries: 1 });
                 }
                 ParticipantRecord::Decided(transaction, decision) => {
-                    // A checkpoint has decisions without doubts. Its accounts include the writes.
+                    // In a checkpoint, a decision has no `Prepared` record before it, because the stored
+                    // accounts already include its writes.
                     let doubt = participant.doubts.remove(&transaction);
                     participant.end(transaction, doubt.map_or_else(Vec::new, |doubt| doubt.writes), decision);
                 }
@@ -163,7 +165,8 @@ impl Participant {
         }
     }
 
-    /// The first phase. The participant can commit if this process has executed the transaction.
+    /// Handles a request to vote. The participant can commit only if its current process has executed the
+    /// transaction.
     fn on_prepare(&mut self, id: TransactionId, incarnation: u32, writers: Vec<NodeId>, cx: &mut Cx<'_>) {
         let earlier_vote = match self.outcomes.get(id) {
             _ if self.doubts.contains_key(&id) => Some(Vote::Yes),

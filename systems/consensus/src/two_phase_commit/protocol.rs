@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::{ACCOUNTS, Account, AccountId, AccountNumber, Transfer, Write};
 
-/// The types of two-phase commit.
+/// The message, timer and record types of two-phase commit.
 #[derive(Clone, Copy, Debug)]
 pub struct TwoPhaseCommitProtocol;
 
@@ -47,9 +47,10 @@ pub enum Message {
     /// Coordinator to participant: vote. This is the first phase.
     Prepare {
         transaction: TransactionId,
-        /// The participant's process that did its part. Another process did not hold the locks all the time.
+        /// The id of the participant's process that executed the operation. A process with another id has
+        /// restarted since then and lost the locks, so it votes no.
         incarnation: u32,
-        /// All participants that change something, which one in doubt can ask.
+        /// All participants that change something. A participant in doubt can ask them for the decision.
         writers: Vec<NodeId>,
     },
     /// The decision: the second phase. It comes from the coordinator, or from a participant that knows it.
@@ -64,16 +65,16 @@ pub enum Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// To `execute`: it is done, and the participant holds the locks.
+    /// The reply to `execute`: it is done, and the participant holds the locks.
     Executed {
         /// A random number that identifies the participant's process. Its locks end with it.
         incarnation: u32,
         /// The accounts that were read.
         accounts: Vec<(AccountNumber, Account)>,
     },
-    /// To `execute`: it is not done, and the participant holds no locks.
+    /// The reply to `execute`: it is not done, and the participant holds no locks.
     Refused(Refusal),
-    /// To `prepare`.
+    /// The reply to `prepare`.
     Voted(Vote),
     /// To the decision to commit: it is on disk, so the coordinator may forget it. An abort needs no such
     /// answer.
@@ -84,11 +85,11 @@ pub enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Vote {
-    /// It can commit, whatever happens: its part of the transaction is on disk.
+    /// The participant can commit, whatever happens: its part of the transaction is on disk.
     Yes,
-    /// It changed nothing and has released its locks. It does not need the decision.
+    /// The participant changed nothing and has released its locks. It does not need the decision.
     ReadOnly,
-    /// It cannot commit, and has aborted its part.
+    /// The participant cannot commit, and has aborted its part.
     No,
 }
 
@@ -112,7 +113,7 @@ pub enum Refusal {
     Insufficient,
     /// The account takes no more transfers.
     Full,
-    /// It has already aborted its part.
+    /// The participant has already aborted its part.
     Aborted,
 }
 
@@ -133,9 +134,9 @@ pub enum Timer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Record {
-    /// Of the coordinator.
+    /// A record of the coordinator.
     Coordinator(CoordinatorRecord),
-    /// Of a participant.
+    /// A record of a participant.
     Participant(ParticipantRecord),
 }
 
@@ -145,7 +146,7 @@ pub enum Record {
 pub enum CoordinatorRecord {
     /// The coordinator starts, and numbers its transactions from 1.
     Epoch(u64),
-    /// It decides to commit.
+    /// The coordinator decides to commit.
     Commit {
         /// The transaction.
         transaction: TransactionId,
@@ -164,7 +165,7 @@ pub enum CoordinatorRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ParticipantRecord {
-    /// It can commit, and will vote yes.
+    /// The participant can commit, and will vote yes.
     Prepared {
         /// The transaction.
         transaction: TransactionId,
@@ -173,7 +174,7 @@ pub enum ParticipantRecord {
         /// All participants that change something.
         writers: Vec<NodeId>,
     },
-    /// It has received the decision. Forced only for a commit.
+    /// The participant has received the decision. Forced only for a commit.
     Decided(TransactionId, Decision),
     /// Checkpoint: this transaction and all before it are over, except those that are prepared.
     Forgotten(TransactionId),
@@ -181,7 +182,7 @@ pub enum ParticipantRecord {
     Account(AccountId, Account),
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`transaction` means the same in every probe")]
@@ -194,8 +195,8 @@ pub enum Probe {
         aborted: Vec<TransactionId>,
         forgotten: TransactionId,
     },
-    /// The coordinator accepts requests. `committed` has the last request that committed, for the first
-    /// sessions.
+    /// The coordinator accepts requests. `committed` has the last request that committed in each session, up
+    /// to a limit on the number of sessions.
     Coordinator { epoch: u64, committed: Vec<RequestId> },
     /// The coordinator begins a transaction. A transfer has the name of its request, if there is one.
     Begin { transaction: TransactionId, request: Option<RequestId> },
@@ -205,7 +206,8 @@ pub enum Probe {
     Lock { transaction: TransactionId, accounts: Vec<AccountId>, exclusive: bool },
     /// A participant releases all locks of a transaction.
     Unlock { transaction: TransactionId },
-    /// A participant prepares a transfer, after which an account has up to so many `transfers`.
+    /// A participant prepares a transfer. `transfers` is the resulting length of an account's list of
+    /// transfers, and `most` is the limit.
     Grow { transfers: usize, most: usize },
     /// A participant votes.
     Vote { transaction: TransactionId, vote: Vote },
@@ -226,7 +228,7 @@ pub enum Probe {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Map<String, Value>")]
 pub struct Request {
-    /// The name that the client repeats with each attempt.
+    /// The request id, which is the same in each retry.
     pub id: Option<RequestId>,
     /// What to do.
     pub operation: Operation,
@@ -257,9 +259,9 @@ pub enum Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `transfer`.
+    /// The reply to `transfer`.
     TransferOk,
-    /// To `read_accounts`.
+    /// The reply to `read_accounts`.
     ReadAccountsOk {
         /// The accounts in order.
         accounts: Vec<Account>,

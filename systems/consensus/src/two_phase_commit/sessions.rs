@@ -21,7 +21,7 @@ pub(super) enum RequestState {
     Past,
 }
 
-/// What is known of each session. Sessions never expire; a plan bounds their number.
+/// What is known of each session. Sessions never expire; a test run creates a limited number of them.
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     /// The sequence number and state of its latest request.

@@ -23,7 +23,7 @@ pub(super) const REMEMBERED: usize = 512;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Decided(Decision),
-    /// It only read, and did not need the decision.
+    /// The participant only read, and did not need the decision.
     Read,
 }
 
@@ -41,7 +41,8 @@ impl Outcomes {
         self.latest.iter().rev().find(|(other, _)| *other == id).map(|(_, outcome)| *outcome)
     }
 
-    /// Whether a transaction is over, unless it is in progress here.
+    /// Whether a transaction is over. Meaningful only for a transaction that is not in progress at this
+    /// participant.
     ///
     /// This may be wrong for a transaction that arrives after hundreds of later ones. It is then refused.
     pub(super) fn is_over(&self, id: TransactionId) -> bool {
@@ -74,7 +75,7 @@ impl Outcomes {
 }
 
 impl Participant {
-    /// The decision arrives. A transaction on which the participant has not voted can only have aborted.
+    /// Handles a decision. A transaction on which the participant has not voted can only have aborted.
     pub(super) fn on_decide(&mut self, from: NodeId, id: TransactionId, decision: Decision, cx: &mut Cx<'_>) {
         if self.doubts.contains_key(&id) {
             self.decide(id, decision, cx);
@@ -134,8 +135,8 @@ impl Participant {
         }
     }
 
-    /// Another writer asks for a decision. If this participant has not voted, it aborts, and so knows the
-    /// decision.
+    /// Handles another writer's request for a decision. If this participant has not voted, it aborts, and so
+    /// knows the decision.
     pub(super) fn on_inquire(&mut self, from: NodeId, id: TransactionId, cx: &mut Cx<'_>) {
         if self.executed.contains_key(&id) {
             self.abort(id, cx);

@@ -47,7 +47,7 @@ struct Connection {
 /// A request that waits for the leader.
 #[derive(Debug)]
 struct Waiting {
-    /// One for each copy that has arrived.
+    /// One ticket for each copy of the request that has arrived.
     tickets: Vec<Ticket>,
     session: Option<SessionId>,
     ask: Ask,

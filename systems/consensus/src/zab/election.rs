@@ -51,7 +51,8 @@ impl Server {
         }
         self.start_round(self.election.round + 1, self.own_vote(), cx);
         cx.set_timer(Timer::Heartbeat, self.config.timing.heartbeat);
-        // The vote of a single server decides. Others receive more votes, and then set this timer again.
+        // In a cluster of one server, its own vote decides. In a larger cluster, this timer is set again when
+        // a quorum agrees.
         cx.set_timer(Timer::Decide, self.config.timing.heartbeat);
     }
 
@@ -92,7 +93,7 @@ impl Server {
             Role::Leading(_) | Role::Following(_) => return,
             Role::Looking => {}
         }
-        // The timer runs already. Votes arrive all the time and must not move it.
+        // If a quorum already agreed, the timer is running. Votes keep arriving, and must not postpone it.
         let was_decided = self.election.is_decided(&self.config);
         if round > self.election.round && is_looking {
             self.start_round(round, vote.max(self.own_vote()), cx);

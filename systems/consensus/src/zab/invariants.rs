@@ -1,4 +1,5 @@
-//! What must hold of the servers, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that servers report about
+//! themselves.
 //!
 //! Probes of different servers arrive in any order, so no invariant depends on which of two servers reported
 //! first. A missing probe never violates an invariant.
@@ -61,9 +62,12 @@ struct Activity {
     promised: BTreeMap<SessionId, Time>,
 }
 
-/// A follower reports its clients with each heartbeat. When a later sync is answered, the leader has that
-/// report, and the follower has delivered all that was proposed before. A leader is not checked: its probes
-/// wait for the disk, its timers do not.
+/// Checks that a session does not expire within its timeout after a read at a follower.
+///
+/// A follower reports its active sessions with each heartbeat. A read is checked only once a sync after that
+/// heartbeat is answered. Then the leader has the report, and the follower has delivered all earlier
+/// proposals. Reads at the leader are not checked, because its probes wait for the disk while its timers do
+/// not.
 fn sessions_last() -> Invariant<Probe> {
     let mut followers: BTreeMap<NodeId, Activity> = BTreeMap::new();
     let promise = "a read at a follower extends the session, if clocks are right and no process pauses";
@@ -142,8 +146,8 @@ fn total_order() -> Invariant<Probe> {
     )
 }
 
-/// A history that lacks a committed transaction ends before it, or in an earlier epoch, unless servers
-/// deliver different histories.
+/// Checks that a new leader has every transaction committed in earlier epochs, by comparing the end of its
+/// history with their zxids. `total-order` covers histories that differ before their end.
 fn primary_integrity() -> Invariant<Probe> {
     // The last transaction that was committed in each epoch, and the history with which each epoch began.
     let mut committed: BTreeMap<Epoch, (Zxid, NodeId)> = BTreeMap::new();
@@ -268,8 +272,9 @@ fn quorum_has_stored() -> Invariant<Probe> {
     })
 }
 
-/// The reason why an epoch has one leader, and why that has everything. A follower whose probe is late is not
-/// checked.
+/// Checks that each follower counted in discovery accepted the epoch from this leader, and had no later
+/// history. This is why an epoch has only one leader, and why that leader has all committed transactions. A
+/// follower whose probe has not arrived yet is skipped.
 fn quorum_has_promised() -> Invariant<Probe> {
     let mut all: Vec<NodeId> = Vec::new();
     let mut leaders: BTreeMap<NodeId, NodeId> = BTreeMap::new();
@@ -311,7 +316,8 @@ fn quorum_has_promised() -> Invariant<Probe> {
     })
 }
 
-/// Elections prefer the later current epoch, whatever the history is.
+/// Checks that a server has the history with which its current epoch began. Elections prefer the later
+/// current epoch, so a server without that history could win and lose committed transactions.
 fn history_before_epoch() -> Invariant<Probe> {
     let mut initial: BTreeMap<Epoch, Zxid> = BTreeMap::new();
     let promise = "a server has the history with which its current epoch began";
@@ -330,7 +336,8 @@ fn history_before_epoch() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold, since servers answer reads on their own. See the control `stale-read`.
+/// A plausible invariant that the correct system violates, since servers answer reads from their own state.
+/// The control `stale-read` uses it to confirm that a run had a stale read.
 pub(super) fn latest_read() -> Invariant<Probe> {
     let mut latest = (Time::ZERO, Zxid::default());
     Invariant::new("latest-read", "a read shows everything that is committed", move |at, node, probe| {
@@ -347,7 +354,8 @@ pub(super) fn latest_read() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold, since no quorum is asked. See the control `stale-sync`.
+/// A plausible invariant that the correct system violates, since a leader answers a sync without asking a
+/// quorum. The control `stale-sync` uses it to confirm that a run had a stale sync.
 pub(super) fn latest_sync() -> Invariant<Probe> {
     let mut latest = Zxid::default();
     // What was committed when each request arrived.

@@ -32,14 +32,14 @@ pub(super) struct Leadership {
 /// The phases of the protocol (IV).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    /// It waits for a quorum of followers, to propose an epoch.
+    /// The leader waits for a quorum of followers, to propose an epoch.
     #[default]
     Gathering,
-    /// It waits until a quorum has accepted the epoch.
+    /// The leader waits until a quorum has accepted the epoch.
     Discovery,
-    /// It waits until a quorum has its history.
+    /// The leader waits until a quorum has its history.
     Synchronisation,
-    /// It serves clients.
+    /// The leader serves clients.
     Broadcast,
 }
 
@@ -51,7 +51,8 @@ struct Follower {
     accepted: Option<Epoch>,
     /// The last transaction of each epoch in its history, once it has said so.
     ends: Option<Vec<Zxid>>,
-    /// The end of the history that it was sent. From then on it gets every proposal.
+    /// The end of the history that the leader sent to this follower. Once this is set, the follower gets
+    /// every proposal.
     sent: Option<Zxid>,
     /// The last transaction that it has on disk, once it has the leader's history.
     acknowledged: Option<Zxid>,
@@ -91,7 +92,8 @@ impl Leadership {
 }
 
 impl Server {
-    /// Begins to lead, as far as the election is concerned.
+    /// Becomes leader after winning the election. Discovery and synchronisation must follow before it serves
+    /// clients.
     pub(super) fn lead(&mut self, cx: &mut Cx<'_>) {
         self.role = Role::Leading(Leadership::default());
         cx.set_timer(Timer::Quorum, self.config.timing.election_max);
@@ -124,7 +126,8 @@ impl Server {
                 if leadership.phase == Phase::Gathering {
                     self.propose_epoch(cx);
                 } else if accepted > self.accepted {
-                    // It can only follow a leader of a later epoch.
+                    // The follower has accepted a later epoch, and cannot follow this leader. Start a new
+                    // election.
                     self.look(cx);
                 } else {
                     leadership.send(from, Packet::NewEpoch(self.accepted), cx);
@@ -231,7 +234,7 @@ impl Server {
         let Role::Leading(leadership) = &mut self.role else { return };
         leadership.ahead = self.clients.tree.clone();
         leadership.send_if(|follower| follower.acknowledged.is_some(), &Packet::CommitLeader(last), cx);
-        // The clients get time to find a server.
+        // Restart all session timeouts, so that clients have time to reconnect.
         let sessions = leadership.ahead.sessions().clone();
         self.touch(&sessions, cx);
     }
@@ -283,8 +286,8 @@ impl Server {
         self.commit(cx);
     }
 
-    /// Commits what a quorum has on disk. The leader counts itself: nothing that follows leaves it before its
-    /// own record is durable.
+    /// Commits what a quorum has on disk. The leader counts itself: its messages and replies are held back
+    /// until its own record is durable.
     fn commit(&mut self, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         let followers = leadership.followers.iter().filter(|(node, _)| self.config.is_voter(**node));
@@ -317,7 +320,7 @@ impl Server {
         }
     }
 
-    /// The clients of these sessions are alive.
+    /// Restarts the timeouts of these sessions, whose clients have shown that they are alive.
     fn touch(&mut self, sessions: &BTreeSet<SessionId>, cx: &mut Cx<'_>) {
         let Role::Leading(leadership) = &mut self.role else { return };
         for session in sessions.intersection(leadership.ahead.sessions()) {

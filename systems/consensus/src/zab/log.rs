@@ -1,13 +1,14 @@
 //! The history of a server: transactions in the order of their zxids.
 //!
-//! Two histories with the same transaction are equal up to it. A leader gives a number only once, a follower
-//! has the leader's history before it gets anything new, and a channel loses and reorders nothing.
+//! Two histories with the same transaction are equal up to that transaction, for three reasons: a leader
+//! assigns each zxid only once, a follower has the leader's history before it gets anything new, and a
+//! channel loses and reorders nothing.
 
 use super::protocol::{Epoch, Transaction, Zxid};
 
-/// The most bytes of transactions in a message.
+/// Maximum number of bytes of transactions in a message.
 const MAX_BYTES: usize = 6 << 10;
-/// The most epochs that a follower names. All of them fit into a message.
+/// Maximum number of epochs that a follower names. All of them fit into a message.
 const MAX_EPOCHS: usize = 300;
 
 /// A history.
@@ -25,7 +26,7 @@ impl Log {
         self.0.partition_point(|transaction| transaction.zxid <= zxid)
     }
 
-    /// The transactions after one, up to another.
+    /// The transactions after `after`, up to and including `to`.
     pub(super) fn range(&self, after: Zxid, to: Zxid) -> &[Transaction] {
         let end = self.place(to);
         &self.0[self.place(after).min(end)..end]
@@ -59,10 +60,11 @@ impl Log {
         ends
     }
 
-    /// The last transaction that this history shares with the one that has these ends.
+    /// The last transaction that this history shares with another. `ends` has the other history's last zxid
+    /// of each epoch.
     ///
-    /// In the latest epoch that both have, each has the first transactions without a gap, so the shorter part
-    /// is common.
+    /// Within the latest epoch that both histories contain, one is a prefix of the other. So the lower of
+    /// their two ends is the answer.
     pub(super) fn common(&self, ends: &[Zxid]) -> Zxid {
         let shared = ends.iter().rev().find_map(|end| self.end_of(end.epoch).map(|own| own.min(*end)));
         shared.unwrap_or_default()
@@ -93,7 +95,7 @@ mod tests {
         Zxid { epoch: Epoch(epoch), counter }
     }
 
-    /// A history with so many transactions of each epoch.
+    /// A history with the given number of transactions in each epoch.
     fn log(epochs: &[(u64, u64)]) -> Log {
         let mut log = Log::default();
         for (epoch, count) in epochs {

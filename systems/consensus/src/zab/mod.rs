@@ -16,13 +16,17 @@
 //! # The protocol
 //!
 //! One server is the *leader*. It executes all writes, and broadcasts only the changes, its *transactions*
-//! (III). A transaction has a *zxid*: the number of the leader's *epoch*, and its place in that. Since it
-//! says what is true afterwards, and not what to do, it makes sense only after exactly those before it. So a
-//! new leader must first settle what the leader before it left behind. A server's *history* is the
-//! transactions on its disk, and a *quorum* is a majority of the servers that vote.
+//! (III). A transaction has a *zxid*, which consists of the leader's *epoch* and a counter. Each new leader
+//! has a higher epoch.
 //!
-//! Servers without a leader vote for the latest history that they know of, until a quorum agrees
-//! (`election.rs`). The others become *followers* of the winner, which goes through three phases (IV):
+//! A transaction contains the result of a write, such as "the value is 7 and the version is 3", and not the
+//! request. It is correct only if it is applied after exactly the transactions from which the leader computed
+//! it. So a new leader must first settle which transactions of its predecessor count. A server's *history* is
+//! the transactions on its disk, and a *quorum* is a majority of the servers that vote.
+//!
+//! Servers without a leader vote for the server with the latest history that they know of, until a quorum
+//! agrees (`election.rs`). The others become *followers* of the winner, which goes through three phases (IV).
+//! The words in capitals are the paper's names for the messages.
 //!
 //! 1. *Discovery*: each follower names the latest epoch that it has accepted (CEPOCH). The leader proposes
 //!    one that is later than those of a quorum (NEWEPOCH). A follower that accepts it (ACK-E) no longer
@@ -35,32 +39,37 @@
 //!    to their trees, in the order of zxids.
 //!
 //! A follower whose leader is silent returns to the election, and so does a leader without a quorum. An
-//! *observer* is a follower that neither votes nor counts in a quorum. It serves more reads, and no write
-//! waits for it. `leader.rs`, `follower.rs`, `log.rs`
+//! *observer* is a follower that neither votes nor counts in a quorum. Observers add capacity for reads
+//! without slowing down writes. `leader.rs`, `follower.rs`, `log.rs`
 //!
-//! The files are *znodes*. Each has a value and a *version*, which counts its changes. A write can require a
-//! version (ATC 2.2).
+//! The files are *znodes*. Each has a value and a *version*, which counts its changes. A write can name the
+//! version that it expects, and fails if the znode has another (ATC 2.2).
 //!
 //! A client has a *session* at one server, and moves to another one if it must. Its writes go to the leader.
 //! Its reads are answered by its server alone, and so may be old. Every answer has the zxid of the state that
-//! it shows. A server that is behind what the client has seen does not accept the client. So each client sees
-//! states that follow each other (ATC 2.3, 4.4). A `sync` waits until the server has all that its leader has
-//! committed. A read after it can still be old if that leader was replaced without noticing: the control
-//! `stale-sync`. `clients.rs`
+//! it shows. A server that is behind what the client has seen does not accept the client. So the state that a
+//! client sees never goes back in time (ATC 2.3, 4.4).
 //!
-//! A read can leave a *watch*. The next change of that path is announced once, before the client sees any
-//! later state. A client that loses its connection brings its watches to its next server. *Ephemeral* nodes
-//! end with the session that created them. The leader ends a session with a transaction, if the client is
-//! silent for too long. A *sequential* node gets a number that is higher than all before. `tree.rs`,
-//! `leader.rs`
+//! A `sync` waits until the server has all that its leader has committed. A read after it can still be old if
+//! that leader was replaced without noticing. This is allowed, and the test case `stale-sync` makes sure that
+//! the checkers do not report it. `clients.rs`
+//!
+//! A read can leave a *watch*. The client is then notified once, at the next change of that path, before it
+//! sees any later state. A client that loses its connection brings its watches to its next server.
+//!
+//! An *ephemeral* znode is deleted when the session that created it ends. The leader ends a session with a
+//! transaction, if the client is silent for too long. A *sequential* znode gets an increasing number appended
+//! to its name. `tree.rs`, `leader.rs`
 //!
 //! A client can also list the *children* of a path, and watch that list. This is enough for clients to elect
 //! a primary among themselves (ATC 2.4). Each candidate creates a sequential child of one path, and the
 //! lowest number is the primary. Every other candidate watches the one before it, and lists the children
-//! again when that changes. If the primary fails, its node ends with its session. The workload `election`
-//! follows this recipe.
+//! again when that changes. If the primary fails, its session expires, which deletes its znode. The workload
+//! `election` follows this recipe.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant              | says                                                                           | section |
 //! |------------------------|--------------------------------------------------------------------------------|---------|
@@ -72,58 +81,65 @@
 //! | `epochs-rise`          | the epochs of a server never fall, not even when it restarts                   | IV      |
 //! | `quorum-is-majority`   | a leader ends a phase or commits only with a majority of the voters            | IV      |
 //! | `quorum-has-stored`    | a server that counts for a phase has its epoch and history on disk             | IV      |
-//! | `quorum-has-promised`  | a quorum accepts an epoch from its leader, and has no later history than that  | IV      |
+//! | `quorum-has-promised`  | a quorum accepts an epoch from its leader, and has no later history than the leader | IV      |
 //! | `history-before-epoch` | a server has the history with which its current epoch began                    | IV      |
 //! | `all-synchronised`     | once the faults are over, all have one epoch and deliver the whole history     | IV      |
 //! | `requests-end`         | once the faults are over, no request is left waiting for a leader              |         |
 //! | `sessions-last`        | a read at a follower extends the session, if clocks are right and none pauses  | ATC 2.1 |
 //! | `sessions-expire`      | once all clients are silent, their sessions end                                | ATC 2.1 |
 //!
-//! What clients are promised is checked by the workload `znodes` from their histories alone: writes in one
-//! order, views that never go back, watches, ephemeral and sequential nodes.
+//! The workload `znodes` checks the guarantees for clients, using only their requests and replies. Writes
+//! must have one order, no client may see the state go back, and watches, ephemeral znodes and sequential
+//! znodes must behave as described above.
 //!
 //! # Why a new leader has everything
 //!
-//! A committed transaction is on the disks of a quorum. A quorum also accepts the new epoch, so one server
-//! did both, and it stored the transaction first: afterwards it would have refused it. When it accepts the
-//! epoch, it names the last leader whose history it has, and its last transaction. A leader whose own pair is
-//! lower gives up. Of two histories that follow the same leader, the longer one includes the other.
+//! A committed transaction is on the disks of a quorum. A quorum also accepts the new epoch, and any two
+//! quorums overlap, so at least one server did both. That server stored the transaction first, because after
+//! accepting the new epoch it would have refused the old leader's proposal.
 //!
-//! This relies on the order of two writes to disk. A server may name an epoch as its *current* one only when
-//! it has the history with which that epoch began. By the [law of effects](rashomon_core::Effect) the disk
-//! gets them in the order in which the code persists them.
+//! When a server accepts an epoch, it reports its last zxid and its *current* epoch: that of the last leader
+//! with which it synchronised. The new leader compares them with its own, epoch first, and gives up if it is
+//! behind. This comparison is enough, because of two histories from the same leader, the longer one includes
+//! the other.
+//!
+//! This argument relies on the order of two writes to disk. A server must store the leader's history before
+//! it stores that leader's epoch as its current epoch. Otherwise a crash in between would leave a server that
+//! looks up to date and lacks transactions. Records reach the disk in the order in which the code persists
+//! them, and later messages wait for them: the rule [persist before send](rashomon_core::Effect).
 //!
 //! # What is left out
 //!
-//! - Snapshots: a server that starts reads its whole log. A plan bounds its length.
-//! - Changes of the servers while they run.
+//! - Snapshots: a server that starts reads its whole log. The log stays small enough in a test run.
+//! - Reconfiguration: the set of servers is fixed.
 //! - Several outstanding requests of a client. A write that timed out may take effect after the client's
 //!   later requests, which ZooKeeper's FIFO client order forbids (ATC 2.3).
 //! - Access rights, and several operations in one transaction.
 //!
 //! # Departures
 //!
-//! - The paper assumes channels that lose and reorder nothing. ZooKeeper uses TCP. Here the network does all
-//!   of that, so leader and followers have channels of their own that repeat and sort messages.
-//! - The paper lets the leader take over the latest history of a quorum. As in ZooKeeper, the election finds
-//!   the server that has it.
-//! - A server that has accepted a later epoch than the present one makes the leader start again. Otherwise it
-//!   could not join.
+//! - The paper assumes channels that lose and reorder nothing. ZooKeeper uses TCP. Here the network loses,
+//!   duplicates and reorders messages, so leader and followers have channels of their own that repeat and
+//!   sort messages.
+//! - In the paper, a new leader fetches the latest history from its quorum. Here, as in ZooKeeper, the server
+//!   that already has that history is elected.
+//! - If a server has accepted a later epoch than the leader's, the leader returns to the election. Otherwise
+//!   that server could never join, since it refuses earlier epochs.
 //! - An observer gets proposals and commits like a follower. ZooKeeper sends it only committed transactions
 //!   (INFORM).
 //! - A path can have children without having a node. In ZooKeeper, a parent is created first and deleted
 //!   last, and numbers only its own sequential children.
 //! - The event of a watch arrives with the client's next answer, and requests replace the client's
 //!   heartbeats.
-//! - A follower names the ends of all epochs in its history, so that the leader finds the common part in one
-//!   step.
+//! - A follower reports the last zxid of each epoch in its history, so that the leader finds the common
+//!   prefix of their histories in one step.
 //! - `write`, `read` and `cas` serve registers for comparisons with other systems. Such a `read` goes through
 //!   the leader like a write, so it is linearizable.
 //!
 //! # Try it
 //!
-//! An ephemeral node lives as long as its session, which survives a change of leader. A watch announces its
-//! end.
+//! An ephemeral znode lives as long as its session, which survives a change of leader. A watch notifies
+//! another client when the znode is deleted.
 //!
 //! ```sh
 //! rashomon shell zab --set session-timeout=60000 <<'END'

@@ -19,11 +19,11 @@ use rashomon_core::rpc::RequestId;
 /// The role of a server.
 #[derive(Debug)]
 pub(super) enum Role {
-    /// It takes part in an election.
+    /// The server takes part in an election.
     Looking,
-    /// It follows a leader, or tries to.
+    /// The server follows a leader, or tries to.
     Following(Following),
-    /// It leads, or tries to.
+    /// The server leads, or tries to.
     Leading(Leadership),
 }
 
@@ -31,11 +31,11 @@ pub(super) enum Role {
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) config: Config,
-    /// `f.p`: it accepts no leader of an earlier epoch.
+    /// The latest accepted epoch (`f.p` in the paper). The server follows no leader of an earlier epoch.
     pub(super) accepted: Epoch,
-    /// `f.a`: it has the history with which this epoch began.
+    /// The current epoch (`f.a` in the paper). The server has the history with which this epoch began.
     pub(super) current: Epoch,
-    /// `h_f`: its history.
+    /// The server's history (`h_f` in the paper).
     pub(super) log: Log,
     pub(super) clients: Clients,
     pub(super) election: Election,
@@ -43,7 +43,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// A server with the state of its records.
+    /// Rebuilds a server from its records.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Server {
         let (mut accepted, mut current, mut log) = (Epoch::default(), Epoch::default(), Log::default());
         for record in records {

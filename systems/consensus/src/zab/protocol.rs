@@ -9,7 +9,7 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{Frame, debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The types of Zab.
+/// The message, timer and record types of Zab.
 #[derive(Clone, Copy, Debug)]
 pub struct ZabProtocol;
 
@@ -40,7 +40,7 @@ pub struct Zxid {
     pub counter: u64,
 }
 
-/// As ZooKeeper does, a number has the epoch in its upper half.
+/// Packs a zxid into one number with the epoch in the upper 32 bits, as ZooKeeper does.
 impl From<Zxid> for u64 {
     fn from(zxid: Zxid) -> u64 {
         zxid.epoch.0 << 32 | zxid.counter
@@ -122,17 +122,17 @@ pub struct Znode {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
-    /// This path has this node.
+    /// Creates or replaces the znode at this path.
     Put(String, Znode),
-    /// This path has no node.
+    /// Deletes the znode at this path.
     Delete(String),
     /// A session begins. The client's former one ends.
     OpenSession(Option<SessionId>),
     /// A session ends, and its ephemeral nodes with it.
     CloseSession(SessionId),
-    /// Nothing: what was asked is impossible at this place.
+    /// No change: the request is refused in the state that the earlier transactions produced.
     Refuse(Refusal),
-    /// Nothing: a read waits for its place in the order.
+    /// No change. A linearizable read uses this to get a position in the order of transactions.
     Nothing,
 }
 
@@ -202,7 +202,7 @@ pub enum Packet {
     Truncate(Zxid),
     /// Synchronisation, to a follower: the next transactions of the leader's history.
     History(Vec<Transaction>),
-    /// Synchronisation, to a follower: that was the leader's history (NEWLEADER).
+    /// Synchronisation, to a follower: the leader has sent its whole history (NEWLEADER).
     NewLeader(Epoch),
     /// Synchronisation, to the leader: the follower has that history on its disk (ACK-LD).
     AckLeader,
@@ -215,7 +215,7 @@ pub enum Packet {
     Ack(Zxid),
     /// Broadcast, to a follower: a quorum has this transaction, and all before it (COMMIT).
     Commit(Zxid),
-    /// To the leader: a client of the follower wants this.
+    /// To the leader: the follower forwards a request of one of its clients.
     Request {
         /// Identifies the request.
         id: RequestId,
@@ -250,9 +250,9 @@ pub enum Timer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Record {
-    /// It accepts no earlier epoch.
+    /// The latest epoch that the server has accepted. It follows no leader of an earlier epoch.
     Accepted(Epoch),
-    /// It has the history with which this epoch began.
+    /// The server's current epoch: it has the history with which this epoch began.
     Current(Epoch),
     /// Transactions at the end of its history.
     Append(Vec<Transaction>),
@@ -263,9 +263,9 @@ pub enum Record {
 /// What a server has on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
-    /// It accepts no earlier epoch.
+    /// The latest epoch that the server has accepted. It follows no leader of an earlier epoch.
     pub accepted: Epoch,
-    /// It has the history with which this epoch began.
+    /// The server's current epoch: it has the history with which this epoch began.
     pub current: Epoch,
     /// The last transaction of its history.
     pub last: Zxid,
@@ -292,11 +292,11 @@ pub enum Probe {
     Deliver { place: u64, zxid: Zxid, origin: Option<RequestId>, change: Change },
     /// A server removes what is after `to`.
     Truncate { to: Zxid, committed: Zxid },
-    /// A server answers a client's read of a znode from this state, after so many heartbeats of its own.
+    /// A server answers a read from its state at `zxid`. `heartbeats` counts its heartbeats since it started.
     Read { zxid: Zxid, session: Option<SessionId>, heartbeats: u64 },
     /// A server receives a request to sync. A silent session ends after `timeout_ms` milliseconds.
     Sync { id: RequestId, heartbeats: u64, timeout_ms: u64 },
-    /// It answers the request from this state.
+    /// A server answers a request to sync, with its state at `zxid`.
     Synced { id: RequestId, zxid: Zxid },
     /// The status of a server: the last transaction that it has delivered, its open sessions and waiting
     /// requests.
@@ -317,8 +317,9 @@ pub struct Request {
     pub client: Option<Client>,
 }
 
-/// What a client knows about its session. A server with another connection number is new to the client, or
-/// the last answer was lost. Then the rest says how to go on.
+/// The session state that a client sends with each request. If `connection` differs from the server's number,
+/// the client has changed servers or missed an answer. The server then restores the client's watches from the
+/// other fields.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Client {
     /// The session.
@@ -372,7 +373,7 @@ pub enum Ask {
         path: String,
         /// Its data.
         value: i64,
-        /// How long it lives, and who names it.
+        /// Whether the znode is persistent, ephemeral or sequential.
         mode: Mode,
     },
     /// Replace the data of a znode.
@@ -417,11 +418,11 @@ pub enum Ask {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// It exists until it is deleted.
+    /// The znode exists until it is deleted.
     Persistent,
-    /// It ends with the session that creates it.
+    /// The znode ends with the session that creates it.
     Ephemeral,
-    /// It is ephemeral, and the leader adds a number to its name, higher than all before.
+    /// The znode is ephemeral, and the leader adds a number to its name, higher than all before.
     Sequential,
 }
 
@@ -451,43 +452,43 @@ pub struct View {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Answer {
-    /// To `read`.
+    /// The reply to `read`.
     ReadOk {
         /// The value; none if the register was never written.
         value: Option<i64>,
     },
-    /// To `write`.
+    /// The reply to `write`.
     WriteOk,
-    /// To `cas`.
+    /// The reply to `cas`.
     CasOk,
-    /// To `connect`.
+    /// The reply to `connect`.
     ConnectOk {
         /// The new session.
         id: SessionId,
     },
-    /// To `create`.
+    /// The reply to `create`.
     CreateOk {
         /// The path of the node.
         path: String,
     },
-    /// To `set`.
+    /// The reply to `set`.
     SetOk {
         /// The new version.
         version: u64,
     },
-    /// To `delete`.
+    /// The reply to `delete`.
     DeleteOk,
-    /// To `get`.
+    /// The reply to `get`.
     GetOk {
         /// The node, if there is one.
         node: Option<Stat>,
     },
-    /// To `children`.
+    /// The reply to `children`.
     ChildrenOk {
         /// The names, without the path of their parent.
         children: Vec<String>,
     },
-    /// To `sync`.
+    /// The reply to `sync`.
     SyncOk,
 }
 

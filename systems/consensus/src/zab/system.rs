@@ -31,7 +31,7 @@ const OBSERVERS: OptionInfo = OptionInfo {
     range: (0, 1),
 };
 
-/// What a server knows from its start.
+/// The configuration of a server, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,

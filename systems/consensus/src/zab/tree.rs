@@ -78,7 +78,7 @@ impl Tree {
             || self.lists.get(path).is_some_and(|list| list.modified > since)
     }
 
-    /// The change that a request means in this state, if it gets this zxid.
+    /// Computes the change that a request causes in this state, as the transaction `zxid`.
     pub(super) fn prepare(&self, zxid: Zxid, session: Option<SessionId>, ask: Ask) -> Change {
         let created = |value, owner| Znode { value, version: 0, created: zxid, owner };
         let expected = |path: &str, version: Option<u64>| match self.node(path) {

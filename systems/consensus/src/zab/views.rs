@@ -1,4 +1,4 @@
-//! What the report shows of the service's state.
+//! The views that the HTML report shows of the service's state.
 
 use rashomon_core::StateView;
 
@@ -52,7 +52,7 @@ fn znodes() -> StateView<Probe> {
     )
 }
 
-/// `7, version 2, session 1.4`
+/// Describes a znode for the report, such as `7, version 2, session 1.4`.
 fn describe(stat: &Stat) -> String {
     let owner = stat.node.owner.map(|session| format!(", session {session}")).unwrap_or_default();
     format!("{}, version {}{owner}", stat.node.value, stat.node.version)

@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first. A missing probe never violates an invariant.
@@ -85,8 +86,7 @@ fn one_vote() -> Invariant<Probe> {
     )
 }
 
-/// A vote that was not given, or that its node sent before it was on disk. The node that it elected counted
-/// it.
+/// Checks that every vote that a leader counted was really cast, and survives a restart of the voter.
 fn votes_survive() -> Invariant<Probe> {
     // The votes that each node reports, and those that leaders counted.
     let mut votes: BTreeMap<(NodeId, Term), NodeId> = BTreeMap::new();
@@ -138,7 +138,8 @@ fn votes_survive() -> Invariant<Probe> {
     )
 }
 
-/// A candidate's vote for itself shows its log, which does not change while it asks for votes.
+/// Checks that no node votes for a candidate whose log is behind its own. The candidate's log is known from
+/// its vote for itself, and does not change during the election.
 fn election_restriction() -> Invariant<Probe> {
     // For each term and candidate, the end of each voter's log.
     let mut elections: BTreeMap<(Term, NodeId), BTreeMap<NodeId, Position>> = BTreeMap::new();
@@ -230,7 +231,9 @@ fn log_matching() -> Invariant<Probe> {
     )
 }
 
-/// Terms never fall along a log. So a log with an entry ends neither before its index nor in an earlier term.
+/// Checks that every new leader has the entries committed in earlier terms, by looking at the end of its log.
+/// Terms never decrease along a log, so a log that ends at a lower index or term than an entry cannot contain
+/// that entry.
 fn leader_completeness() -> Invariant<Probe> {
     // The last entry that was committed in each term, with the leader.
     let mut committed: BTreeMap<Term, (Position, NodeId)> = BTreeMap::new();
@@ -269,8 +272,8 @@ fn leader_completeness() -> Invariant<Probe> {
     )
 }
 
-/// An entry that a node does not have, or that it acknowledged before it was on disk. The leader counted the
-/// copy.
+/// Checks that a node really has each entry for which the leader counted its copy, also after a restart. This
+/// catches a follower that acknowledges an entry before it is on disk.
 fn copies_survive() -> Invariant<Probe> {
     // The end of each log, and the copies that leaders counted.
     let mut ends: BTreeMap<NodeId, Index> = BTreeMap::new();
@@ -315,7 +318,8 @@ fn copies_survive() -> Invariant<Probe> {
     )
 }
 
-/// A leader begins its term with an entry. That probe shows the configuration in which it was elected.
+/// Checks that each election and each commit counts a majority of the leader's configuration. For an
+/// election, the configuration comes from the probe of the new leader's first entry.
 fn majority_decides() -> Invariant<Probe> {
     let mut configurations: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
     let mut elected: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
@@ -349,7 +353,8 @@ fn majority_decides() -> Invariant<Probe> {
     )
 }
 
-/// Until an entry of its own term is committed, a leader cannot know which earlier entries will stay.
+/// Checks that a new leader's commits, reads and membership changes wait for an entry of its own term. Until
+/// an entry of its own term is committed, a leader cannot know which earlier entries will stay.
 fn own_term_first() -> Invariant<Probe> {
     // The end of each node's log when it last became leader.
     let mut inherited: BTreeMap<NodeId, Index> = BTreeMap::new();
@@ -374,8 +379,8 @@ fn own_term_first() -> Invariant<Probe> {
     )
 }
 
-/// Rounds begin anew in each term. An answer from an earlier term would confirm reads that have yet to
-/// arrive.
+/// Checks that a leader counts no answer to a round of heartbeats that it has not sent yet. Round numbers
+/// restart in each term, so an answer from an earlier term could otherwise confirm future reads.
 fn rounds_were_sent() -> Invariant<Probe> {
     Invariant::new(
         "rounds-were-sent",
@@ -389,8 +394,8 @@ fn rounds_were_sent() -> Invariant<Probe> {
     )
 }
 
-/// A leader that sends and does not receive keeps its followers from electing another, for as long as the
-/// fault lasts.
+/// Checks that a leader steps down when no majority answers. Otherwise the heartbeats of a leader that can
+/// send but not receive would prevent an election for as long as the fault lasts.
 fn isolated_leader_resigns() -> Invariant<Probe> {
     /// The last answers may arrive right after one check of the quorum. Then they still count at the next.
     const MAX_TIMEOUTS: u32 = 2;
