@@ -1,4 +1,5 @@
-//! What the chapters on file systems share: the options of storage servers, short logs, and reports in parts.
+//! Code that `gfs` and `hdfs` share: the options of storage servers, checkpoints of logs, and replica reports
+//! that are split over several heartbeats.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -41,7 +42,7 @@ pub(crate) const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
     range: (16, 512),
 };
 
-/// Counts the records of a node's log, which its state replaces when there are many.
+/// Counts the records in a node's log, and replaces the log with a checkpoint when there are too many.
 #[derive(Debug)]
 pub(crate) struct Journal {
     /// The records since the last checkpoint.
@@ -55,7 +56,8 @@ impl Journal {
         Journal { records: records as u64, checkpoint_every }
     }
 
-    /// Logs a change that the node has already made. `state` returns the records of everything that it knows.
+    /// Logs a change that the node has already made. If a checkpoint is due, `state` supplies the records for
+    /// the node's whole state.
     pub(crate) fn log<P: Protocol>(
         &mut self,
         record: P::Record,
@@ -71,11 +73,11 @@ impl Journal {
     }
 }
 
-/// The most replicas that a heartbeat names.
+/// Maximum number of replicas that a heartbeat names.
 const REPORTED_AT_ONCE: usize = 64;
 
-/// The replicas that the next heartbeat names. `reported` is the last one before them. After the last replica
-/// of all, the next heartbeat begins again.
+/// Returns the next page of replicas to report in a heartbeat. `reported` is the cursor: the last replica of
+/// the previous page. After the last page, the reports start over.
 pub(crate) fn next_report<K: Copy + Ord, R, S>(
     replicas: &BTreeMap<K, R>,
     reported: &mut Option<K>,

@@ -54,7 +54,7 @@ const DOWN_OUT: OptionInfo =
 pub(super) const OPTIONS: &[OptionInfo] =
     &[GROUPS, SIZE, MIN_SIZE, LOG_LENGTH, BACKFILL, MAX_DRIFT, LEASE, GRACE, DOWN_OUT];
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     pub(super) monitors: Vec<NodeId>,
@@ -66,7 +66,8 @@ pub(super) struct Config {
     pub(super) log_length: u64,
     pub(super) backfill_ticks: u32,
     pub(super) lease: Duration,
-    /// The ticks of the fastest clock after which a lease has expired on the slowest.
+    /// How many ticks to wait until another node's lease has certainly expired, even if this node's clock is
+    /// as fast, and the holder's as slow, as `max-drift` allows.
     pub(super) lease_ticks: u32,
     pub(super) grace_ticks: u32,
     pub(super) down_out_ticks: u32,
@@ -90,7 +91,7 @@ impl Config {
             log_length: setup.count(&LOG_LENGTH, 128)? as u64,
             backfill_ticks: ticks(milliseconds(&BACKFILL)?),
             lease: setup.milliseconds(&LEASE)?,
-            // The first tick may come at once.
+            // Add one, because the first tick may come immediately.
             lease_ticks: 1 + ticks((milliseconds(&LEASE)? * (100 + drift)).div_ceil(100 - drift)),
             grace_ticks: ticks(milliseconds(&GRACE)?),
             down_out_ticks: ticks(milliseconds(&DOWN_OUT)?),

@@ -2,9 +2,9 @@
 
 use rashomon_core::Seed;
 
-/// The number of failure domains. OSDs are dealt to them in turn.
+/// The number of racks, which are the failure domains. OSDs are assigned to them round-robin.
 pub(super) const RACKS: usize = 4;
-/// The draws for one replica, after which it is given up.
+/// Maximum number of attempts to find a suitable OSD for one replica.
 const TRIES: u64 = 100;
 
 /// The binary logarithm with 16 bits after the point. Integers give the same result on every machine.
@@ -20,8 +20,9 @@ fn log2(number: u32) -> u64 {
 
 /// Chooses one of the items of a bucket, each with a probability in proportion to its weight.
 ///
-/// Each item draws an exponential waiting time with its weight as the rate, and the shortest wins. No draw
-/// depends on another item, so adding or removing one moves nothing between the others (CRUSH 3.3, 3.4.4).
+/// A hash gives each item an exponentially distributed waiting time with its weight as the rate, and the
+/// shortest wins. An item's time does not depend on the other items, so adding or removing an item moves
+/// nothing between the others (CRUSH 3.3, 3.4.4).
 pub(super) fn straw2(input: Seed, items: impl Iterator<Item = (usize, usize)>) -> Option<usize> {
     let straw = |&(item, weight): &(usize, usize)| {
         ((32 << 16) - log2(input.split_number(item as u64).0 as u32 | 1)) / weight as u64
@@ -31,8 +32,8 @@ pub(super) fn straw2(input: Seed, items: impl Iterator<Item = (usize, usize)>) -
 
 /// Up to `size` OSDs in different racks (CRUSH 3.2).
 ///
-/// An OSD that is out stays in the hierarchy, and a draw that hits it is repeated. So only its own groups
-/// move (CRUSH 3.2.1).
+/// An OSD that is out stays in the hierarchy, and the choice is repeated if it falls on that OSD. So only the
+/// groups of that OSD move (CRUSH 3.2.1).
 pub(super) fn select(group: usize, size: usize, is_in: &[bool]) -> Vec<usize> {
     let members = |rack| (rack..is_in.len()).step_by(RACKS);
     let draw = |attempt| {

@@ -9,7 +9,7 @@ use super::config::{Config, TICK};
 use super::map::ClusterMap;
 use super::protocol::{Body, CephProtocol, Cx, Message, Op, Outcome, Timer};
 
-/// The ticks after which a request is sent again, and those after which it times out.
+/// The number of ticks after which a request is sent again, and those after which it times out.
 const RESEND: u32 = 2;
 const TIMEOUT: u32 = 8;
 

@@ -1,4 +1,5 @@
-//! What must hold of Ceph, and what only seems as if it should.
+//! The invariants of Ceph. Also some plausible invariants that the correct system violates, which the
+//! controls in `bugs.rs` use.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -144,7 +145,8 @@ fn all_clean() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold: a write to a single copy would be lost with one disk.
+/// A plausible invariant that the correct system violates. A group below `min-size` refuses to serve, because
+/// a write to a single copy would be lost with one disk.
 pub(super) fn one_copy_serves() -> Invariant<Probe> {
     // Groups are also too small while the OSDs boot.
     let mut has_served = false;
@@ -159,7 +161,8 @@ pub(super) fn one_copy_serves() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold: the last writes may be on OSDs that are down.
+/// A plausible invariant that the correct system violates. A group with enough OSDs must still wait if its
+/// last writes may be on OSDs that are down.
 pub(super) fn enough_osds_serve() -> Invariant<Probe> {
     Invariant::new("enough-osds-serve", "a group with `min-size` OSDs serves", |_, node, probe| match probe {
         Probe::Down { group, .. } => Err(format!("{node} has enough replicas, and group {group} blocks")),
@@ -167,7 +170,8 @@ pub(super) fn enough_osds_serve() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold for writes that were neither acknowledged nor read.
+/// A plausible invariant that the correct system violates. Peering may roll back a stored write that was
+/// neither acknowledged nor read.
 pub(super) fn stored_writes_stay() -> Invariant<Probe> {
     Invariant::new("stored-writes-stay", "a write that is on a disk takes effect", |_, node, probe| {
         match probe {

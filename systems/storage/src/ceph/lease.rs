@@ -1,8 +1,9 @@
 //! Reads at the primary (3.2).
 //!
-//! A later interval needs an OSD of this one. So none had started when all replicas granted a lease, and none
-//! starts before that lease expires. A read is safe during a lease, and also once a lease is granted that was
-//! requested after its arrival.
+//! A later interval cannot start without an answer from an OSD of the current one. So if all replicas grant a
+//! lease, no later interval has started yet, and none will start before the lease expires. A read is
+//! therefore safe during a lease. It is also safe once a lease is granted that was requested after the read
+//! arrived, even if that lease has already expired.
 
 use std::time::Duration;
 
@@ -27,12 +28,13 @@ pub(super) struct Lease {
     /// The number of the last lease that was requested, and the replicas that have not granted it.
     number: u64,
     awaited: Vec<NodeId>,
-    /// Whether its time, which counts from the request, is still running.
+    /// Whether the lease has not expired yet. Its time counts from the request, not from the grant.
     is_running: bool,
     reads: Vec<Read>,
 }
 
-/// Timers fire in the order of their times. So after a pause, the end of the lease comes before the reads.
+/// Serves the reads from a timer instead of directly. Timers fire in the order of their deadlines, so after a
+/// pause of the process, an expired lease ends before any read is served.
 fn serve_soon(group: &Group<'_>, cx: &mut Cx<'_>) {
     cx.set_timer(Timer::Reads(group.id), Duration::ZERO);
 }

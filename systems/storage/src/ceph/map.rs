@@ -6,30 +6,30 @@ use super::config::Config;
 use super::crush;
 use super::protocol::{Body, Cx, Epoch, Message};
 
-/// The most OSDs: an [`Increment`] has five bits for the number of one.
+/// Maximum number of OSDs, since an [`Increment`] stores the number of an OSD in five bits.
 pub(super) const MAX_OSDS: u16 = 32;
-/// An *incarnation* names a process of an OSD: a random name of its disk, followed by so many bits that count
-/// its starts.
+/// Number of low bits of an *incarnation* that count the starts of an OSD. The higher bits are a random id of
+/// its disk. Together they identify one process of the OSD.
 pub(super) const START_BITS: u32 = 22;
-/// The most increments in a message.
+/// Maximum number of increments in a message.
 const PAGE: usize = 256;
 
 /// The change from one epoch to the next. A set of OSDs has a bit for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Increment {
-    /// An OSD is up and in.
+    /// An OSD has started, and is marked up and in.
     Boot {
         osd: usize,
         incarnation: u64,
     },
     Down(u64),
     Out(u64),
-    /// These OSDs are up through this epoch.
+    /// Sets the `up_thru` of these OSDs: they were alive up to this epoch.
     Alive(u64),
 }
 
 impl Increment {
-    /// As the value of a register, which is what Paxos stores.
+    /// Encodes the increment as one integer, because the monitors store it in a register of Paxos.
     pub(super) fn encode(self) -> i64 {
         (match self {
             Increment::Boot { osd, incarnation } => incarnation << 7 | (osd as u64) << 2,
@@ -63,13 +63,14 @@ pub(super) struct OsdState {
     pub(super) up_thru: Epoch,
 }
 
-/// The epochs in which a group has the same processes.
+/// A sequence of epochs in which a group keeps its acting set, and none of those OSDs restarts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Interval {
     pub(super) first: Epoch,
-    /// The primary comes first.
+    /// The acting set, with the primary first.
     pub(super) acting: Vec<NodeId>,
-    /// Whether it has `min-size` OSDs, and the `up_thru` of its primary has reached it.
+    /// Whether the interval may accept writes: it has `min-size` OSDs, and the primary's `up_thru` has
+    /// reached its first epoch.
     pub(super) may_write: bool,
 }
 
@@ -110,7 +111,7 @@ impl ClusterMap {
         self.config.osds.iter().position(|osd| *osd == node)
     }
 
-    /// The state of an OSD. Other nodes have always been down.
+    /// The state of an OSD. A node that is not an OSD counts as down.
     pub(super) fn osd(&self, node: NodeId) -> OsdState {
         self.number_of(node).map(|osd| self.osds[osd]).unwrap_or_default()
     }

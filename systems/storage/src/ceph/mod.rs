@@ -3,50 +3,66 @@
 //!
 //! # The problem
 //!
-//! A directory of all objects grows with the data, and its server is asked for every access. Ceph has none. A
-//! small *cluster map* lists the storage nodes, the *OSDs*, and a function maps each object to some of them.
-//! The price is paid when the map changes: nodes learn of it at different times, and the new OSDs of an
-//! object may share none with those that had its last write.
+//! A central directory of all objects grows with the data, and every access has to ask its server. Ceph has
+//! no such directory. A small *cluster map* lists the storage nodes, called *OSDs* (object storage devices),
+//! and a function computes from the map which OSDs store an object.
 //!
-//! The function is in Sage Weil et al., *CRUSH: Controlled, Scalable, Decentralized Placement of Replicated
-//! Data* (2006). The protocol is in their *RADOS: A Scalable, Reliable Storage Service for Petabyte-scale
-//! Storage Clusters* (2007), to which plain section numbers refer. Later names, such as `up_thru`, are those
-//! of Ceph's documentation.
+//! The hard part is a change of the map. Nodes learn of it at different times, and possibly none of an
+//! object's new OSDs has its last write.
+//!
+//! The function, CRUSH, is described in Sage Weil et al., *CRUSH: Controlled, Scalable, Decentralized
+//! Placement of Replicated Data* (2006). The protocol is in their *RADOS: A Scalable, Reliable Storage
+//! Service for Petabyte-scale Storage Clusters* (2007), to which plain section numbers refer. Later names,
+//! such as `up_thru`, are those of Ceph's documentation.
 //!
 //! # The protocol
 //!
-//! Three *monitors* agree by [Paxos](rashomon_consensus::paxos) on each *epoch* of the map. An OSD that stops
-//! answering is marked *down*: it leaves its groups, and no data moves. If it stays down it is marked *out*,
-//! and others take its place. Messages carry the sender's epoch, and the node with the newer map shares it.
-//! `monitor.rs`, `map.rs`
+//! Three *monitors* use [Paxos](rashomon_consensus::paxos) to agree on each version of the map, called an
+//! *epoch*. An OSD that stops answering is marked *down*: the other replicas continue without it, but no data
+//! is copied yet. If it stays down, it is marked *out*, and other OSDs take over its data. Messages carry the
+//! sender's epoch, so the node with the newer map can update the other. `monitor.rs`, `map.rs`
 //!
-//! An object hashes to a *placement group*. CRUSH chooses `size` OSDs for it, each in another rack (CRUSH
-//! 3.2), by straw2. Those that are up are the *acting set*, and the first is the *primary*. An *interval*
-//! lasts while this set and its processes stay the same. A *gateway* sends each request to the primary in its
-//! cached map, and repeats it. `crush.rs`, `gateway.rs`
+//! Objects are hashed into *placement groups*, and each group is replicated as a unit. The option `size` is
+//! the number of replicas. CRUSH chooses that many OSDs for a group, each in a different rack (CRUSH 3.2),
+//! with a weighted hash called straw2. The chosen OSDs that are up form the *acting set*, and the first of
+//! them is the *primary*. An *interval* is a sequence of epochs in which the acting set stays the same and
+//! none of its OSDs restarts.
+//!
+//! Clients talk to a *gateway*. It finds the primary in its cached map, forwards the request, and retries if
+//! it gets no answer. `crush.rs`, `gateway.rs`
 //!
 //! The primary appends a write to the group's log, and answers when the whole acting set has it on disk
 //! (3.1). Old entries are trimmed, but their request ids stay, so a repeated request runs once. An OSD
 //! ignores the messages of intervals that have ended, so a replaced primary cannot commit (3.2). `osd.rs`,
 //! `primary.rs`, `store.rs`
 //!
-//! The primary answers reads alone, under a *lease* from the acting set (3.2). `lease.rs`
+//! The primary answers reads from its own copy. To do so it needs a *lease* from the acting set: a promise
+//! that no other primary will serve for a limited time (3.2). `lease.rs`
 //!
-//! Each interval with at least `min-size` OSDs begins with *peering* (3.4.1). `peering.rs`
+//! Each interval begins with *peering*, in which the primary finds every write that may have been
+//! acknowledged (3.4.1). A group with fewer OSDs than the option `min-size` does not peer or serve.
+//! `peering.rs`
 //!
-//! 1. The primary has the monitors record its `up_thru`. An interval without that has certainly not written.
-//! 2. It queries the OSDs of all intervals that may have written since the group last started. It needs one
-//!    of each that has kept its disk. Otherwise the group is *down*.
-//! 3. The *authoritative log* is the longest among the complete copies with the latest `last_epoch_started`.
-//!    If that is older than the group's, the group is *incomplete*. Otherwise the primary pulls what it
-//!    lacks.
-//! 4. It *activates* the replicas. They roll back *divergent* entries and get the missing ones (3.4.2). A
-//!    replica whose log does not overlap is emptied and *backfilled* in the background. It takes part in
-//!    writes, but is incomplete until then. `peer.rs`
-//! 5. It waits until `min-size` copies are complete, and until the leases of former primaries that did not
-//!    answer have expired. Then all record the group's new `last_epoch_started`, and the group is *active*.
+//! 1. The primary asks the monitors to record in the map that it is alive in this interval (its `up_thru`).
+//!    Later primaries can skip an interval without this record, because it cannot have accepted writes.
+//! 2. The primary queries the OSDs of all intervals that may have accepted writes since the group last became
+//!    active. From each such interval, it needs the answer of one OSD that has kept its disk. Otherwise it
+//!    could miss a write, so the group waits in the state *down*.
+//! 3. The primary chooses the *authoritative log*. Each copy records in `last_epoch_started` the last
+//!    interval whose log it adopted. Among the complete copies with the latest such interval, the longest log
+//!    wins. If the group is known to have served in an even later interval, it waits in the state
+//!    *incomplete*. Otherwise the primary fetches the entries that it lacks.
+//! 4. The primary *activates* the replicas. They remove *divergent* entries, which the authoritative log does
+//!    not have, and get the missing entries (3.4.2). A replica whose log does not overlap with the primary's
+//!    is emptied and *backfilled*: it gets a copy of all objects in the background. Meanwhile it takes part
+//!    in writes, but does not count as a complete copy. `peer.rs`
+//! 5. The primary waits until `min-size` copies are complete, and until the leases of former primaries that
+//!    did not answer have expired. Then all OSDs of the acting set record the group's new
+//!    `last_epoch_started`, and the group is *active*.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant           | says                                                                                   |
 //! |---------------------|----------------------------------------------------------------------------------------|
@@ -56,32 +72,38 @@
 //! | `leases-hold`       | a read arrives before the end of a lease, and later intervals wait for it (3.2)        |
 //! | `all-clean`         | after the faults, every group is active, and its acting set has equal objects (3.4.2)  |
 //!
-//! Histories show the rest: every object is linearizable. That survives the loss of one disk, unless
-//! `min-size` is 1.
+//! In addition, the clients' history must show that every object is linearizable. This holds even if one disk
+//! is lost, unless `min-size` is 1.
 //!
 //! # Clocks
 //!
-//! Leases are measured by timers, so jumps and pauses do no harm. They do rely on clock *rates*, which may be
-//! off by `max-drift` percent. The default of 90 covers the worst single fault of the harness, and a new
-//! primary then waits for 19 leases. So leases are short, and a read that finds none asks for one.
+//! Leases are measured with timers, so jumps of the wall clock and pauses do no harm. But leases do assume
+//! that clocks run at about the right *rate*, within `max-drift` percent. The default of 90 covers the worst
+//! single clock fault of the harness. One clock may then run at 10% of the real speed and another at 190%, so
+//! a new primary must wait for 19 times the length of a lease. Leases are therefore short, and the primary
+//! requests one only when a read needs it.
 //!
 //! # What is left out
 //!
 //! - Pools, erasure codes, snapshots, scrubbing, and splitting of groups. All OSDs have the same weight.
-//! - OSDs do not report each other's failures. A group waits while its OSDs reach the monitors but not each
-//!   other.
-//! - Old maps, request ids, and the copies that an OSD no longer needs are never deleted; a plan bounds them.
+//! - OSDs do not report each other's failures. So a group is unavailable while its OSDs reach the monitors
+//!   but not each other.
+//! - Old maps, request ids, and the copies that an OSD no longer needs are never deleted. They stay small
+//!   enough in a test run.
 //!
 //! # Departures
 //!
-//! - An object is a number, so an entry of the log contains it, and recovering the log recovers the objects.
-//! - There is no `pg_temp`: a primary without the data pulls it before the group is active.
-//! - An OSD with a new disk keeps its name. The map records since when it has this disk.
+//! - An object is just a number, so each log entry contains the whole object. Recovering the log therefore
+//!   also recovers the objects.
+//! - Ceph can let another OSD act as a temporary primary (`pg_temp`). Here a primary without the data fetches
+//!   it before the group becomes active.
+//! - An OSD that gets a new, empty disk keeps its name. The map records the epoch in which it got that disk,
+//!   so that peering does not rely on it for earlier writes.
 //!
 //! # Try it
 //!
-//! Reads and writes do not pass the monitors, since gateways compute where an object is. But only a new map
-//! from the monitors lets a group go on without a dead OSD.
+//! Reads and writes do not involve the monitors, since gateways compute where an object is. But only a new
+//! map from the monitors lets a group go on without a dead OSD.
 //!
 //! ```sh
 //! rashomon shell ceph <<'END'

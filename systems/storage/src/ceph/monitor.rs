@@ -22,7 +22,8 @@ pub(super) struct Monitor {
     paxos: PaxosNode,
     map: ClusterMap,
     beacons: Vec<Option<Beacon>>,
-    /// The OSDs that may stay up, and those that may stay in.
+    /// Two failure detectors: an OSD is marked down when it expires in `up`, and out when it expires in
+    /// `stays_in`.
     up: FailureDetector,
     stays_in: FailureDetector,
 }
@@ -72,7 +73,8 @@ impl Monitor {
                 Effect::Probe(paxos::Probe::Apply { .. } | paxos::Probe::Restore { .. }) => {
                     has_applied = true;
                 }
-                // The registers show what became of a proposal.
+                // Replies can be ignored, since the monitor reads the outcome of a proposal from the
+                // registers.
                 Effect::Probe(_) | Effect::Reply(..) => {}
             }
         }
@@ -181,11 +183,12 @@ impl Node<CephProtocol> for Monitor {
         }
         let ClusterMap { config, osds, .. } = &self.map;
         if self.leads() {
-            // Beacons that are answers do not depend on the clocks of the OSDs.
+            // The monitor asks for each beacon, so that an OSD with a slow clock does not look dead.
             cx.broadcast(&config.osds, &Message::Ping(self.map.epoch()));
             cx.broadcast(&config.gateways, &Message::Ping(self.map.epoch()));
         } else {
-            // A new leader begins with what the map says.
+            // Only the leader tracks beacons. Other monitors keep their detectors in line with the map, in
+            // case they become leader.
             for (node, _) in config.osds.iter().zip(osds).filter(|(_, osd)| osd.is_up || osd.since == 0) {
                 self.up.heartbeat(*node);
                 self.stays_in.heartbeat(*node);

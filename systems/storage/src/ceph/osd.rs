@@ -14,7 +14,7 @@ use super::store::{Replica, Store, batch};
 /// The part that an OSD plays in the current interval of a group.
 #[derive(Debug)]
 enum Role {
-    /// It does what a primary asks, and has stored so many of its changes.
+    /// The OSD follows a primary. Contains the number of changes that it has stored in this interval.
     Replica(usize),
     Peering(Peering),
     Primary(Primary),
@@ -26,11 +26,12 @@ pub(super) struct Group<'a> {
     pub(super) map: &'a ClusterMap,
     pub(super) interval: &'a Interval,
     store: &'a mut Journal<Store>,
-    /// The ticks after which every lease that this OSD knows of has expired.
+    /// The number of ticks after which every lease that this OSD knows of has expired.
     pub(super) lease_bound: &'a mut u32,
 }
 
-/// A lease bound from another OSD in the own ticks, of which the first may come at once.
+/// Converts a lease bound from another OSD into local ticks. Adds one tick, because the first may come
+/// immediately.
 pub(super) fn received_bound(ticks: u32) -> u32 {
     ticks + u32::from(ticks > 0)
 }
@@ -103,7 +104,7 @@ pub(super) struct Osd {
     store: Journal<Store>,
     roles: Vec<Role>,
     lease_bounds: Vec<u32>,
-    /// Messages from nodes with a newer map.
+    /// Messages from nodes with a newer map. They wait until this OSD has that map too.
     early: Vec<(NodeId, Message)>,
 }
 
@@ -120,7 +121,8 @@ impl Osd {
         }
     }
 
-    /// Whether the map has this very process as up. Only then does it act, so no interval outlasts a restart.
+    /// Whether the map lists the current process of this OSD as up. The OSD acts only then, so a restart
+    /// always begins a new interval.
     fn is_up(&self) -> bool {
         let state = self.map.osd(self.me);
         state.is_up && Some(state.incarnation) == self.store.incarnation

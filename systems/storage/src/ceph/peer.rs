@@ -6,7 +6,7 @@ use super::osd::Group;
 use super::protocol::{Body, Change, Cx, Progress};
 use super::store::batch;
 
-/// With so many changes in the queue, a backfill pauses.
+/// A backfill pauses while the queue holds this many changes.
 const MAX_BACKLOG: usize = 256;
 
 #[derive(Debug)]
@@ -14,10 +14,10 @@ pub(super) struct Peer {
     pub(super) osd: NodeId,
     /// What it has last acknowledged.
     pub(super) progress: Progress,
-    /// How many changes it has stored, and those that follow.
+    /// The number of changes that the replica has stored. `queue` holds the following ones.
     stored: usize,
     pub(super) queue: Vec<Change>,
-    /// The ticks since the batch in flight was sent.
+    /// The number of ticks since the batch in flight was sent.
     in_flight: Option<u32>,
     /// The rest of its backfill. It enters the queue bit by bit, so that writes do not wait for it.
     pub(super) backfill: Vec<Change>,
@@ -48,7 +48,8 @@ impl Peer {
         self.in_flight = self.in_flight.map(|ticks| ticks + 1).filter(|ticks| *ticks < 2);
     }
 
-    /// Queues the next part of a backfill that should end in so many ticks, unless the replica is behind.
+    /// Queues the next part of the backfill, sized so that it finishes in `ticks` ticks. Does nothing if the
+    /// replica is behind.
     pub(super) fn continue_backfill(&mut self, ticks: u32) {
         if self.queue.len() < MAX_BACKLOG {
             self.queue.extend(self.backfill.drain(..self.backfill.len() / ticks.max(1) as usize));

@@ -52,7 +52,8 @@ impl Peering {
         osd == group.interval.acting[0] || self.infos.iter().any(|(other, _)| *other == osd)
     }
 
-    /// The OSDs of the *prior set* that are up and have not answered.
+    /// The OSDs whose answers peering still needs. They are up, and belong to the current interval or to an
+    /// earlier one that may have written (Ceph's *prior set*).
     fn awaited(&self, group: &Group<'_>) -> Vec<NodeId> {
         let is_prior = |osd| {
             self.past(group).iter().chain([group.interval]).any(|interval| interval.acting.contains(&osd))

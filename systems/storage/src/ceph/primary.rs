@@ -14,7 +14,7 @@ use super::protocol::{Body, Change, Cx, Entry, Message, Op, Outcome, Probe, Vers
 enum Phase {
     /// The replicas get the log.
     Activating,
-    /// It waits for `min-size` complete copies, and for the end of earlier leases.
+    /// The primary waits for `min-size` complete copies, and for the end of earlier leases.
     Peered,
     /// The replicas record that the interval has started.
     Starting,
@@ -36,9 +36,9 @@ struct Waiting {
 pub(super) struct Primary {
     phase: Phase,
     peers: Vec<Peer>,
-    /// The ticks until the leases of earlier intervals have expired.
+    /// The number of ticks until the leases of earlier intervals have expired.
     wait: u32,
-    /// The ticks until backfills should end.
+    /// The number of ticks until backfills should end.
     backfill_ticks: u32,
     /// The position up to which the whole acting set has the log.
     pub(super) committed: u64,
@@ -46,7 +46,7 @@ pub(super) struct Primary {
     pub(super) lease: Lease,
 }
 
-/// The answer to a command, and the object afterwards.
+/// Executes a command. Returns its answer and the new value of the object.
 fn execute(command: &Command, old: Option<i64>) -> (Answer, Option<i64>) {
     match *command {
         Command::Write { value, .. } => (Answer::Written, Some(value)),
@@ -83,7 +83,8 @@ impl Primary {
         1 + self.peers.iter().filter(|peer| !peer.progress.is_incomplete).count()
     }
 
-    /// Requests that it cannot take now are dropped, and their gateways repeat them.
+    /// Handles a message for the group. Requests that the primary cannot accept now are dropped, and their
+    /// gateways repeat them.
     pub(super) fn on_message(&mut self, from: NodeId, body: Body, group: &mut Group<'_>, cx: &mut Cx<'_>) {
         match body {
             Body::Op { tag, op: Op::Read(key) } if self.is_active() => {
@@ -129,7 +130,8 @@ impl Primary {
         let (answer, value) = execute(command, replica.read(&key, position));
         let version = Version(group.interval.first, position);
         let mut changes = vec![Change::Append(Entry { version, request, answer, key, value })];
-        // A backfill copies the objects as of the tail, so the tail must stay until it is queued.
+        // A backfill copies the objects as of the tail, so the log must not be trimmed until the whole
+        // backfill is queued.
         let to = self.committed.saturating_sub(group.map.config.log_length);
         if to > replica.tail.1 && self.peers.iter().all(|peer| peer.backfill.is_empty()) {
             changes.push(Change::Trim { to, keeps_requests: !cx.has(REQUEST_IDS_TRIMMED) });
@@ -158,7 +160,8 @@ impl Primary {
         self.advance(group, cx);
     }
 
-    /// Goes as far as the acknowledgements allow, and sends what is queued.
+    /// Advances the phase and the commit position as far as the replicas' acknowledgements allow, and sends
+    /// the queued changes.
     fn advance(&mut self, group: &mut Group<'_>, cx: &mut Cx<'_>) {
         let (interval, config) = (group.interval.first, &group.map.config);
         let complete = self.complete();

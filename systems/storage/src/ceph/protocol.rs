@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) type Cx<'a> = Context<'a, CephProtocol>;
 
-/// The types of Ceph.
+/// The message, timer and record types of Ceph.
 #[derive(Clone, Copy, Debug)]
 pub struct CephProtocol;
 
@@ -24,7 +24,8 @@ impl Protocol for CephProtocol {
     type Probe = Probe;
 }
 
-/// The number of changes in a map. An interval is named by its first epoch.
+/// The version of the cluster map: the number of changes so far. An interval is identified by its first
+/// epoch.
 pub(super) type Epoch = usize;
 
 /// The name of an entry: the interval that wrote it, and its position in the log from 1.
@@ -38,7 +39,7 @@ pub struct Entry {
     pub request: RequestId,
     pub answer: Answer,
     pub key: String,
-    /// The object afterwards.
+    /// The value of the object after the write.
     pub value: Option<i64>,
 }
 
@@ -56,9 +57,9 @@ pub enum Change {
     RollBack(u64),
     /// A backfill begins: the copy is empty and incomplete, and its log continues from here.
     Reset(Version),
-    /// An object at the tail of the log.
+    /// Backfill: an object as of the tail, the last entry that was trimmed from the log.
     Object(String, i64),
-    /// The last request of a session before the tail.
+    /// Backfill: the last trimmed request of a session, with its answer.
     Request(RequestId, Answer),
     /// The backfill ends.
     Complete,
@@ -68,15 +69,16 @@ pub enum Change {
     Start(Epoch),
 }
 
-/// How far a copy is.
+/// How up to date one copy of a placement group is.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Progress {
     /// Its last entry.
     pub head: Version,
     pub is_incomplete: bool,
-    /// The copy's `last_epoch_started`.
+    /// The last interval whose authoritative log this copy adopted: the copy's `last_epoch_started`.
     pub activated: Epoch,
-    /// The group's `last_epoch_started`, as far as this copy knows.
+    /// The last interval in which the group was allowed to serve, as far as this copy knows: the group's
+    /// `last_epoch_started`.
     pub started: Epoch,
 }
 
@@ -114,11 +116,12 @@ pub enum Message {
     Paxos(paxos::Message),
     /// The leading monitor has this epoch, and asks an OSD for a beacon.
     Ping(Epoch),
-    /// An OSD runs as this incarnation, has this epoch, and needs this `up_thru`.
+    /// An OSD's heartbeat to a monitor, with its epoch, the id of its process, and the `up_thru` that it
+    /// wants recorded in the map.
     Beacon { epoch: Epoch, incarnation: u64, up_thru: Epoch },
     /// Asks for the changes of the map after an epoch.
     GetMap(Epoch),
-    /// Such changes.
+    /// The answer to `GetMap`: the changes of the map after the epoch `after`.
     Map { after: Epoch, increments: Vec<i64> },
     /// A message about an interval of a placement group, from a node with this epoch.
     Group { epoch: Epoch, group: usize, interval: Epoch, body: Body },
@@ -135,20 +138,20 @@ pub enum Body {
     Op { tag: u64, op: Op },
     /// A primary asks for the state of a copy.
     Query,
-    /// The answer. The sender has left all earlier intervals.
+    /// The answer to `Query`. The sender has left all earlier intervals.
     Notify { info: Info, lease_bound: u32 },
     /// A primary asks for the changes that its copy needs, from an offset on. It began to pull in the epoch
     /// `since`.
     Pull { since: Epoch, info: Info, offset: usize },
-    /// Some of these changes.
+    /// The answer to `Pull`: the next batch of changes.
     Push { since: Epoch, offset: usize, changes: Vec<Change>, is_last: bool },
     /// The changes for a replica in this interval, from an offset on.
     Replicate { offset: usize, changes: Vec<Change>, lease_bound: u32 },
-    /// So many of them are on disk.
+    /// The answer to `Replicate`: the replica has the first `count` changes on disk.
     Stored { count: usize, progress: Progress },
     /// A primary asks for the lease with this number.
     Lease(u64),
-    /// A replica grants it.
+    /// A replica grants the lease with this number.
     Granted(u64),
 }
 
@@ -177,7 +180,7 @@ pub enum Record {
     Changes(usize, Vec<Change>),
 }
 
-/// What nodes report.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Probe {
@@ -189,7 +192,7 @@ pub enum Probe {
     Start { lease: Duration, lease_bound: Duration },
     /// A primary requests a lease, at this time on its clock.
     Lease { group: usize, interval: Epoch, now: Time },
-    /// All replicas have granted it.
+    /// All replicas have granted the lease that the primary requested.
     Granted { group: usize },
     /// A primary answers a read that arrived at this time on its clock.
     Read { group: usize, arrived: Time },
@@ -203,7 +206,8 @@ pub enum Probe {
     Peering { group: usize, interval: Epoch },
     /// The acting set is smaller than `min-size`.
     Undersized { group: usize, interval: Epoch },
-    /// No OSD is left of an interval that may have written.
+    /// The group must wait: an earlier interval may have accepted writes, and none of its OSDs is up with its
+    /// disk intact.
     Down { group: usize, interval: Epoch },
     /// No complete copy is recent enough.
     Incomplete { group: usize, interval: Epoch },

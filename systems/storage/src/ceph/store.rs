@@ -9,7 +9,7 @@ use rashomon_kit::kv::{Answer, Digest, Hasher};
 use super::bugs::DIVERGENT_ENTRIES_KEPT;
 use super::protocol::{Change, Cx, Entry, Info, Progress, Record, Version};
 
-/// The most bytes of JSON that the changes in one message have.
+/// Maximum number of bytes of JSON that the changes in one message have.
 const BATCH_BYTES: usize = 7 << 10;
 
 /// One copy of a group: the objects as of the tail, and the log after it. So an entry is rolled back by
@@ -53,7 +53,7 @@ impl Replica {
         self.progress.head = self.log.back().map_or(self.tail, |entry| entry.version);
     }
 
-    /// An object after the entries up to a position.
+    /// The value of an object after the log entries up to `position`.
     pub(super) fn read(&self, key: &str, position: u64) -> Option<i64> {
         let last = self.log.iter().rfind(|entry| entry.version.1 <= position && entry.key == key);
         last.map_or_else(|| self.objects.get(key).copied(), |entry| entry.value)
@@ -143,7 +143,7 @@ pub(super) fn batch(changes: &[Change], cx: &Cx<'_>) -> Vec<Change> {
 pub(super) struct Store {
     pub(super) incarnation: Option<u64>,
     replicas: Vec<Replica>,
-    /// Stands for the groups that were never written.
+    /// An empty copy, which is returned for groups that were never written.
     empty: Replica,
 }
 

@@ -1,4 +1,4 @@
-//! The results of the CRUSH paper, and bad requests.
+//! Tests that reproduce results of the CRUSH paper, and tests of malformed requests.
 
 use rashomon_core::Seed;
 use rashomon_kit::testing::Scenario;

@@ -1,4 +1,4 @@
-//! What the report shows of Ceph.
+//! The views that the HTML report shows of Ceph.
 
 use rashomon_core::StateView;
 use rashomon_kit::names;

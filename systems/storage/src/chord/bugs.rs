@@ -1,4 +1,5 @@
-//! The seeded bugs: each is one small mistake, and nothing else. And behaviour that only looks like one.
+//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
+//! bug, and that checkers must not report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 
@@ -24,7 +25,7 @@ pub(super) const APPENDAGE_NEVER_MERGES: BugInfo = BugInfo {
     plan: Some(include_str!("plans/lookups.json")),
 };
 
-/// A member asks a successor again and again that is gone.
+/// A member keeps asking a dead successor instead of moving on to the next one.
 pub(super) const DEAD_SUCCESSOR_KEPT: BugInfo = BugInfo {
     name: "dead-successor-kept",
     summary: "a member never goes on to the next entry of its successor list, as in chord-grpc (its issue 156)",
@@ -33,7 +34,7 @@ pub(super) const DEAD_SUCCESSOR_KEPT: BugInfo = BugInfo {
     plan: Some(include_str!("plans/join-and-leave.json")),
 };
 
-/// The keys of a new owner stay where they are.
+/// Keys are not transferred to their new owner.
 pub(super) const KEYS_NOT_HANDED_OVER: BugInfo = BugInfo {
     name: "keys-not-handed-over",
     summary: "a node keeps the keys that belong to another one since the ring has changed",
@@ -51,7 +52,7 @@ pub(super) const LISTS_NOT_RECONCILED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/join-and-leave.json")),
 };
 
-/// The last member before the end of the identifiers does not own what follows.
+/// A lookup does not wrap around from the highest identifier to the lowest.
 pub(super) const NO_WRAP_AROUND: BugInfo = BugInfo {
     name: "no-wrap-around",
     summary: "a lookup compares identifiers as numbers, so the circle has an end; Predis had the like in its hash ring \

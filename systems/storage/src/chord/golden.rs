@@ -38,7 +38,7 @@ impl Scenario<Chord> {
         ring
     }
 
-    /// Every one of these nodes stabilizes this often. Messages arrive for which `passes` is true.
+    /// Lets each of `nodes` stabilize `count` times. Only messages for which `passes` is true arrive.
     fn rounds(&mut self, count: usize, nodes: &[u16], passes: impl Fn(u16, u16, &Message) -> bool) {
         for _ in 0..count {
             for node in nodes {

@@ -1,10 +1,11 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! While members come and go, or cannot reach each other, the ring may be in any disorder. Zave proves that
-//! it then becomes *ideal*, and stays so. So most invariants are checked when the ring is *quiet*: since the
-//! last change of any pointer, each member has looked itself up twice through every other node, and has twice
-//! stabilized with the present pointers of its successor. So no operation of repair has an effect, and Zave
-//! proves that such a ring is ideal.
+//! it then becomes *ideal*, with every pointer correct, and stays so. So most invariants are checked when the
+//! ring is *quiet*: since the last change of any pointer, each member has looked itself up twice through
+//! every other node, and has twice stabilized with the present pointers of its successor. So no operation of
+//! repair has an effect, and Zave proves that such a ring is ideal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +111,7 @@ impl Ring {
         reached
     }
 
-    /// The members that reach themselves. All others are in appendages.
+    /// The members that lie on a cycle of successor pointers. All others are appendages.
     fn on_rings(&self) -> BTreeSet<NodeId> {
         self.successors.keys().copied().filter(|node| self.reached_from(*node).contains(node)).collect()
     }
@@ -241,7 +242,8 @@ fn complete_list_at_join() -> Invariant<Probe> {
     )
 }
 
-/// What a node has confirmed is not sent to it again.
+/// Checks that a node has elements on disk before it confirms them, and never loses them. Confirmed elements
+/// are not sent to it again.
 fn durable_sets() -> Invariant<Probe> {
     // The largest size that is known of each copy, and since when.
     let mut sizes: BTreeMap<(NodeId, String), (usize, Time)> = BTreeMap::new();
@@ -269,6 +271,7 @@ fn durable_sets() -> Invariant<Probe> {
     )
 }
 
+/// Checks that a node gives up the responsibility for a set only when another node confirms its transfer.
 /// Otherwise two nodes may each rely on the other one. Lost probes do no harm: a node restarts responsible
 /// for all its sets.
 fn stays_responsible() -> Invariant<Probe> {
@@ -299,7 +302,8 @@ fn stays_responsible() -> Invariant<Probe> {
     )
 }
 
-/// A node that has left may be switched off for good, with elements that only it has.
+/// Checks that only members of the ring accept elements. A node that has left may be switched off for good,
+/// with elements that only it has.
 fn members_take_sets() -> Invariant<Probe> {
     let mut outside = BTreeSet::new();
     Invariant::new(
@@ -319,7 +323,8 @@ fn members_take_sets() -> Invariant<Probe> {
     )
 }
 
-/// The invariants of a quiet ring say nothing about a ring whose pointers change for ever.
+/// Checks that all pointers are correct after recovery. The invariants for a quiet ring would miss a ring
+/// whose pointers never stop changing.
 fn becomes_ideal() -> Invariant<Probe> {
     Invariant::once_recovered(
         "becomes-ideal",
@@ -338,7 +343,8 @@ fn becomes_ideal() -> Invariant<Probe> {
     )
 }
 
-/// Clients read only the owner's copy.
+/// Checks that after recovery the owner of each key and its replicas have the whole set. Clients read only
+/// the owner's copy, so they would not notice an incomplete replica.
 fn keys_in_place() -> Invariant<Probe> {
     Invariant::once_recovered(
         "keys-in-place",
@@ -370,7 +376,8 @@ fn keys_in_place() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold while fingers are wrong. See the control `more-hops`.
+/// A plausible invariant that the correct system violates while fingers are out of date. The control
+/// `more-hops` uses it to confirm that a run had such a slow lookup.
 pub(super) fn few_hops() -> Invariant<Probe> {
     let mut nodes = BTreeSet::new();
     Invariant::new("few-hops", "a lookup asks at most log2(N) nodes", move |_, node, probe| {
@@ -385,7 +392,8 @@ pub(super) fn few_hops() -> Invariant<Probe> {
     })
 }
 
-/// A set that outgrows a message can no longer be copied or read.
+/// Checks that an owner adds nothing to a full set. A set that outgrows a message can no longer be copied or
+/// read.
 fn bounded_sets() -> Invariant<Probe> {
     Invariant::new("bounded-sets", "an owner adds nothing to a full set", |_, node, probe| match probe {
         Probe::Added { key, size } if *size > MAX_ELEMENTS => {
@@ -395,7 +403,8 @@ fn bounded_sets() -> Invariant<Probe> {
     })
 }
 
-/// A client that gets no answer asks again, and so hides a lookup that is stuck.
+/// Checks that no lookup stays open after recovery. The history would not show a stuck lookup, because the
+/// client simply retries.
 fn lookups_end() -> Invariant<Probe> {
     Invariant::once_recovered(
         "lookups-end",

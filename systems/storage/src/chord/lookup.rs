@@ -34,7 +34,7 @@ pub(super) struct Lookup {
 }
 
 impl Lookup {
-    /// Whether a client waits for it.
+    /// Whether a client waits for this lookup.
     pub(super) fn is_awaited(&self) -> bool {
         matches!(self.purpose, Purpose::Client(..))
     }
@@ -51,15 +51,15 @@ pub(super) enum Purpose {
     Finger(u32),
     /// The node has a key that may belong to another one.
     Transfer(String),
-    /// The node has a copy, and checks that the node on which it relies is still the owner.
+    /// The node is a replica, and checks that the node responsible for its copy still owns the key.
     Check,
 }
 
 /// What a member knows about a position.
 enum Answer {
-    /// It is between this member and the first of these successors.
+    /// The position is between this member and the first of these successors.
     Found(Vec<NodeId>),
-    /// This node is closer to it.
+    /// The given node is closer to the position.
     Closer(NodeId),
 }
 
@@ -134,7 +134,7 @@ impl ChordNode {
         }
     }
 
-    /// The lookup, if this node must answer next.
+    /// Returns the lookup `id` if it is waiting for an answer from `from`.
     fn expected(&mut self, from: NodeId, id: LookupId) -> Option<&mut Lookup> {
         self.lookups.get_mut(&id).filter(|lookup| lookup.asked == from)
     }
@@ -144,7 +144,8 @@ impl ChordNode {
         cx.cancel_timer(Timer::Lookup(id));
     }
 
-    /// Another node is closer to the position. It must be: otherwise the lookup might go around in circles.
+    /// Continues a lookup at the node that `from` has named. That node must really be closer to the position,
+    /// or the lookup could loop for ever.
     pub(super) fn on_closer(&mut self, from: NodeId, id: LookupId, node: NodeId, cx: &mut Cx<'_>) {
         let Some(lookup) = self.expected(from, id) else { return };
         let is_closer = Position::of(node).is_between(Position::of(from), lookup.position);
@@ -155,7 +156,8 @@ impl ChordNode {
         }
     }
 
-    /// The lookup has reached the member before the position.
+    /// Handles the final answer of a lookup, from the member before the position. Its first successor is the
+    /// owner.
     pub(super) fn on_found(&mut self, from: NodeId, id: LookupId, successors: &[NodeId], cx: &mut Cx<'_>) {
         let me = self.config.me;
         let Some(lookup) = self.expected(from, id) else { return };
@@ -187,7 +189,8 @@ impl ChordNode {
                 cx.send(owner, Message::Execute { lookup: id, ask });
                 return cx.set_timer(Timer::Lookup(id), self.config.timeout);
             }
-            // Without all members in the answer, a new member might get too short a list. It tries again.
+            // The lookup skipped silent members, so a joining node could get too short a successor list. It
+            // tries again later.
             Purpose::Myself if self.is_joining && !is_complete => {}
             Purpose::Myself => self.on_my_place(start, from, successors, cx),
             Purpose::Finger(index) => drop(self.fingers.insert(index, owner)),
@@ -213,7 +216,8 @@ impl ChordNode {
         cx.send(from, Message::Executed { lookup, elements });
     }
 
-    /// The owner has no room for an element. A former owner may have added it, if its answer was lost.
+    /// Handles an owner's answer that the set is full. The outcome for the client is unknown, because a
+    /// former owner whose answer was lost may have added the element.
     pub(super) fn on_full(&mut self, from: NodeId, id: LookupId, cx: &mut Cx<'_>) {
         let Some(lookup) = self.expected(from, id) else { return };
         if let Purpose::Client(ticket, _) = lookup.purpose {
@@ -222,8 +226,8 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// An owner has carried out the request. A late answer counts too: if disks are slow, the next owner
-    /// would be as late.
+    /// Answers the client once an owner has executed its request. An answer after the timeout is accepted
+    /// too, because with slow disks the next owner would be just as late.
     pub(super) fn on_executed(&mut self, id: LookupId, elements: Option<BTreeSet<i64>>, cx: &mut Cx<'_>) {
         let Some(lookup) = self.lookups.get(&id) else { return };
         if let Purpose::Client(ticket, _) = lookup.purpose {
@@ -232,7 +236,7 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// The asked node is not in the ring.
+    /// Handles the answer that the asked node is not in the ring.
     pub(super) fn on_not_member(&mut self, from: NodeId, id: LookupId, cx: &mut Cx<'_>) {
         let Some(lookup) = self.expected(from, id) else { return };
         let is_contact = matches!(lookup.purpose, Purpose::Myself) && lookup.start == from;
@@ -242,7 +246,8 @@ impl ChordNode {
         }
     }
 
-    /// The asked node has not answered: begins again without it. A lookup whose start does not answer ends.
+    /// Handles a node that did not answer, by restarting the lookup without it. If that node was the starting
+    /// point, the lookup fails.
     pub(super) fn on_silence(&mut self, id: LookupId, cx: &mut Cx<'_>) {
         let Some(lookup) = self.lookups.get_mut(&id) else { return };
         let start = lookup.start;
@@ -256,8 +261,8 @@ impl ChordNode {
         self.end(id, cx);
     }
 
-    /// Looks up the next finger (Stoica et al., `fix_fingers`). Those that are not beyond the successor are
-    /// the successor.
+    /// Looks up the next finger (Stoica et al., `fix_fingers`). Fingers that would point to the successor are
+    /// skipped.
     pub(super) fn fix_finger(&mut self, cx: &mut Cx<'_>) {
         let me = self.position();
         let Some(successor) = self.successor() else { return self.fingers.clear() };

@@ -9,7 +9,7 @@ use super::protocol::Reply;
 use super::ring::Pointers;
 
 impl ChordNode {
-    /// Joins or leaves. No other node can do that for it.
+    /// Handles a request to join or leave. Only the node that joins or leaves can handle it.
     pub(super) fn change_membership(&mut self, ticket: Ticket, change: MembershipChange, cx: &mut Cx<'_>) {
         let node = change.node();
         if node != self.config.me {
@@ -46,8 +46,8 @@ impl ChordNode {
     /// start: if its successor dies before the first `stabilize`, it knows the next one (Zave, `Join`).
     pub(super) fn join(&mut self, before: NodeId, successors: &[NodeId], cx: &mut Cx<'_>) {
         let me = self.config.me;
-        // A node that left a moment ago may still be in the list. In a small ring, `before` is also behind
-        // the others.
+        // A node that left a moment ago may still be in the list. In a small ring, the predecessor `before`
+        // is also the last successor.
         let mut others = successors.iter().copied().filter(|node| *node != me).chain([before]);
         let successor = others.next().unwrap_or(before);
         let mut ring = Pointers { predecessor: Some(before), successors: Vec::new() };
@@ -62,7 +62,7 @@ impl ChordNode {
         }
     }
 
-    /// The node has left, and others are responsible for all its keys.
+    /// Answers the request to leave. Called when other nodes have taken over all of this node's keys.
     pub(super) fn finish_leaving(&mut self, cx: &mut Cx<'_>) {
         if self.ring.is_none()
             && !self.is_joining

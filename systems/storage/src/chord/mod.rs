@@ -4,42 +4,45 @@
 //! # The problem
 //!
 //! On the ring of `consistent_hashing` every node knows all others, and an administrator changes the list.
-//! That ends somewhere between hundreds and thousands of nodes, of which some always come, go or fail. Ion
-//! Stoica et al., *Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications* (2003), need no
-//! list. A node knows the next few members and O(log N) others. It joins with the help of any member, and no
-//! other node has to agree to it.
+//! This stops working at hundreds or thousands of nodes, where some node is always joining, leaving or
+//! failing. Ion Stoica et al., *Chord: A Scalable Peer-to-peer Lookup Protocol for Internet Applications*
+//! (2003), need no list. A node knows the next few members and O(log N) others. It joins with the help of any
+//! member, and no other node has to agree to it.
 //!
-//! The price is that the ring is never quite right. The paper says that it becomes right again. Pamela Zave
-//! modelled the protocol and found that it does not: members can stay without a successor, or beside the ring
-//! for ever. In *Reasoning about Identifier Spaces: How to Make Chord Correct* (2017) she corrects it, and
-//! proves it with a model in Alloy. This chapter follows her version. Her names for the operations are in
-//! *italics*.
+//! The price is that the pointers between nodes are often out of date. The paper claims that the protocol
+//! always repairs them. Pamela Zave modelled the protocol and found that it does not: a member can lose all
+//! its pointers into the ring, or stay outside the ring for ever. In *Reasoning about Identifier Spaces: How
+//! to Make Chord Correct* (2017) she corrects it, and proves it with a model in Alloy. This implementation
+//! follows her version. Her names for the operations are in *italics*.
 //!
 //! # The protocol
 //!
 //! **The circle.** Keys and nodes have positions on a circle of 2^32 identifiers. A key belongs to the first
 //! member at or after its position, its *owner* (Stoica et al., IV-A). Each member has a predecessor and a
-//! list of r successors. `ring.rs`
+//! list of the next r members, its successors, so that it can skip those that fail. Together these are its
+//! *pointers*. `ring.rs`
 //!
-//! **Lookups.** A member knows the next member. So it knows the owner of every position up to there. For
-//! others it names a member closer to the position, with the help of its *fingers*: the members at distances
-//! 1, 2, 4, 8 and so on. Each step halves the distance (IV-D). `lookup.rs`
+//! **Lookups.** A member knows that its successor owns every position between the two of them. When it is
+//! asked about any other position, it names a member closer to the position, with the help of its *fingers*:
+//! the members at distances 1, 2, 4, 8 and so on. Each step halves the distance (IV-D). `lookup.rs`
 //!
-//! **Joining and leaving.** A node looks up its own position, and so finds the member before it. It takes
-//! over that member's successor list (*join*). No other node changes anything for it. Until the member before
-//! it learns of it, it is beside the ring, an *appendage*. A node that leaves drops its pointers, and
-//! transfers its keys. `membership.rs`
+//! **Joining and leaving.** A node looks up its own position, and so finds the member before it. It copies
+//! that member's successor list (*join*). No other node changes anything for it. Until its predecessor learns
+//! of it, the new node is an *appendage*: it points into the ring, but the ring skips it. A node that leaves
+//! drops its pointers, and transfers its keys. `membership.rs`
 //!
-//! **Repair.** Each member asks its successor for its pointers, again and again (*stabilize*). It takes over
-//! the list, and learns of members between the two. Then it notifies the successor, which corrects its
-//! predecessor (*rectify*). If the successor does not answer, the next one in the list follows.
-//! `stabilize.rs`
+//! **Repair.** Each member periodically asks its successor for its pointers (*stabilize*). It copies the
+//! successor's list, and learns of any new member between the two of them. Then it notifies the successor,
+//! which corrects its predecessor (*rectify*). If the successor does not answer, the next one in the list
+//! replaces it. `stabilize.rs`
 //!
 //! **Keys.** Each key has a set that only grows. The owner stores it, and its successors are replicas. When
 //! the ring changes, a node that has elements for another owner transfers them. So does a replica whose owner
 //! has died. `store.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant               | says                                                                                     |
 //! |-------------------------|------------------------------------------------------------------------------------------|
@@ -57,15 +60,17 @@
 //! | `keys-in-place`         | once the faults are over, the owner of a key and its successors have all of it           |
 //! | `lookups-end`           | once the faults are over, no lookup of a client stays open                               |
 //!
-//! The names of the properties in Zave's model stand beside the code, in `invariants.rs`. Her invariant holds
-//! in every state, since there a node always knows whether another one is alive. Here a node that does not
-//! answer may be paused, or behind a partition. So the ring can break into several, and the invariants say
-//! when it must be whole again: it is *quiet* when no pointer changes although every node reaches every other
-//! one, and has stabilized with its successor.
+//! `invariants.rs` gives the names of these properties in Zave's model. Her invariant holds in every state,
+//! because in her model a node always knows whether another node is alive. Here a silent node may only be
+//! paused or partitioned, so the ring can temporarily break into several rings.
 //!
-//! Clients are promised the same, in the end: all nodes name the right owner of a key (workload `lookup`),
-//! and every element that was acknowledged is in its set (workload `set`). Before that, a lookup may name a
-//! node that has left, and a read may miss elements.
+//! Several invariants therefore apply only to a *quiet* ring. A ring is quiet when repair has nothing left to
+//! do: every node has reached every other node and has stabilized with its successor, and no pointer has
+//! changed.
+//!
+//! The guarantees for clients also hold only once the ring is repaired. Then all nodes name the right owner
+//! of a key (workload `lookup`), and every element that was acknowledged is in its set (workload `set`).
+//! Before that, a lookup may name a node that has left, and a read may miss elements.
 //!
 //! # Disk
 //!
@@ -74,27 +79,30 @@
 //!
 //! # What is left out
 //!
-//! - Zave assumes a *base*: at least r + 1 members that no list skips, at any time. Then lists never go once
-//!   around the ring. Nothing here enforces that, and faults can take most nodes away. So a list ends before
-//!   its own node.
-//! - Virtual nodes (IV-B). Some nodes own several times as much as others.
+//! - Zave assumes a *base*: at least r + 1 members that no list skips, at any time. This keeps a successor
+//!   list from wrapping around the whole ring. Nothing here enforces a base, since faults can remove most
+//!   nodes. Instead, a list is cut off before it reaches its own node.
+//! - Virtual nodes, which give each node many positions (IV-B). Without them, some nodes own several times as
+//!   many keys as others.
 //! - A leaving node does not inform its neighbours (IV-E.4). They learn it from its answer to their next
 //!   question.
-//! - Agreement on who leaves. A node stays if it knows no other member, but the last two can leave at the
-//!   same time.
+//! - Nodes do not coordinate when they leave. A node refuses to leave if it knows no other member, but the
+//!   last two members can leave at the same time.
 //! - Nodes delete nothing: they keep keys that they no longer own or replicate.
 //! - Quorums. One node acknowledges an element, and replicas get it later. Until then it is unavailable if
 //!   that node is down.
-//! - A set must fit into one message, so an owner refuses more than 256 elements. Nodes that are owners at
-//!   the same time each take as many, and with very long numbers their union would not fit.
+//! - A set must fit into one message, so an owner refuses more than 256 elements. If several nodes believe
+//!   that they own the key, each accepts that many. With very large numbers as elements, their union would
+//!   not fit.
 //!
 //! # Departures
 //!
-//! - Two rings that are each in order stay apart, in both papers. Stoica et al. propose that nodes remember
-//!   others and look themselves up through them (VII). Here each node knows the names of all nodes from its
-//!   start, and does that with one after the other. Lookups and repair use only what Chord lets a node know.
-//! - Zave fills a successor list with the next identifier, whether a node has it or not, when its first entry
-//!   is dead. Here the list becomes shorter until the next answer of the new successor.
+//! - Neither paper's protocol merges two separate rings, such as a partition leaves behind. Stoica et al.
+//!   propose that nodes remember others and look themselves up through them (VII). Here each node knows the
+//!   names of all nodes from its start, and looks itself up through each of them in turn. Lookups and repair
+//!   use only what Chord lets a node know.
+//! - When the first entry of a successor list is dead, Zave pads the list with the next identifier, whether
+//!   or not a node has it. Here the list is one entry shorter until the new successor answers.
 //!
 //! # Try it
 //!

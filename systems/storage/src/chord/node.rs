@@ -1,4 +1,4 @@
-//! A node: its state, and which part of the chapter handles each input.
+//! A node: its state, and which module handles each input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,10 +13,10 @@ use super::store::Set;
 
 pub(super) type Cx<'a> = Context<'a, ChordProtocol>;
 
-/// The fewest records after which the log is replaced by the state.
+/// Minimum number of records between two checkpoints of the log.
 const CHECKPOINT_EVERY: usize = 512;
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,
@@ -57,8 +57,8 @@ pub(super) struct ChordNode {
     pub(super) sets: BTreeMap<String, Set>,
     /// The last key for which it looked for the owner.
     pub(super) last_transfer: String,
-    /// The member through which that succeeded. A node that has left asks it again, since most others may
-    /// have left too.
+    /// The member through which the last transfer found an owner. A node that has left the ring asks this
+    /// member again, since most other nodes may have left too.
     pub(super) transfer_contact: Option<NodeId>,
     /// The position up to which it has checked the owners of its copies.
     pub(super) last_checked: Position,
@@ -67,7 +67,7 @@ pub(super) struct ChordNode {
 }
 
 impl ChordNode {
-    /// A node with the state of its log.
+    /// Rebuilds a node from the records of its log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> ChordNode {
         let mut ring = Some(Pointers::ideal(config.me, &config.nodes, config.successors));
         let (mut sets, logged) = (BTreeMap::<String, Set>::new(), records.len());

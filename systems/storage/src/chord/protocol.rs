@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ring::{Pointers, Position};
 
-/// The types of Chord.
+/// The message, timer and record types of Chord.
 #[derive(Clone, Copy, Debug)]
 pub struct ChordProtocol;
 
@@ -81,7 +81,7 @@ pub enum Record {
     Elements { key: String, elements: BTreeSet<i64> },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -90,11 +90,11 @@ pub enum Probe {
     Pointers { predecessor: Option<NodeId>, successors: Vec<NodeId> },
     /// The node is not in the ring.
     Outside,
-    /// A member has looked itself up through every other node, and its pointers did not change meanwhile.
-    /// Then it has found nothing to do in these pointers of its successor; none if it has no successor in the
-    /// ring.
+    /// A member has found nothing to repair: it has looked itself up through every other node and has
+    /// stabilized, and its pointers did not change. `seen` has the pointers of its successor, or `None` if it
+    /// has no successor in the ring.
     Checked { seen: Option<Pointers> },
-    /// The owner of a client's key is found, after other nodes were asked this many times.
+    /// A lookup for a client has found the owner, after `hops` requests to other nodes.
     Lookup { hops: u32 },
     /// New elements of a set are on disk: its size before and after.
     Grown { key: String, before: usize, after: usize },
@@ -123,7 +123,7 @@ pub enum Probe {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Map<String, Value>")]
 pub enum Request {
-    /// Use a key.
+    /// Look up, read or change a key.
     Ask(Ask),
     /// Let a node join or leave the ring.
     Membership(MembershipChange),
@@ -179,13 +179,14 @@ impl TryFrom<Map<String, Value>> for Request {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Reply {
-    /// To `lookup`: the position of the key, its owner and the node that answers, both with their positions,
-    /// and how often other nodes were asked.
+    /// The reply to `lookup`: the position of the key, its owner and the node that answers, both with their
+    /// positions, and how often other nodes were asked.
     LookupOk { position: Position, owner: (NodeId, Position), asked: (NodeId, Position), hops: u32 },
-    /// To `add`.
+    /// The reply to `add`.
     AddOk,
-    /// To `read_set`, in ascending order.
+    /// The reply to `read_set`, in ascending order.
     ReadSetOk { value: BTreeSet<i64> },
-    /// To `membership`: the node has joined, or it has left and others are responsible for its keys.
+    /// The reply to `membership`: the node has joined, or it has left and others are responsible for its
+    /// keys.
     MembershipOk,
 }

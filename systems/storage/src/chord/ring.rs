@@ -68,8 +68,8 @@ impl Pointers {
     /// Makes `successor` the next member after `me`, and its successors those after it.
     ///
     /// The new list is in the order of the circle and ends before `me`, whatever the other node believes. If
-    /// that node knows too few members, because it has just lost some, those that this list already had fill
-    /// the rest.
+    /// the successor's list is too short, because it has just lost members, entries of the old list fill the
+    /// rest.
     pub fn follow(&mut self, me: NodeId, successor: NodeId, its_successors: &[NodeId], most: usize) {
         let mut list = vec![successor];
         let (mut end, mut is_whole_ring) = (successor, false);

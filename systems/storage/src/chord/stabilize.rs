@@ -5,9 +5,9 @@
 //! next. Only a node that has answered becomes the successor. In the end the member notifies its successor,
 //! which may take it for its predecessor.
 //!
-//! Two rings that do not know each other are each in order, so this never joins them. Stoica et al. propose
-//! that nodes look themselves up through others that they remember (VII). Here each node does that with every
-//! other one in turn. A node that joins finds its place in the same way.
+//! Stabilization never merges two separate rings, because each of them looks correct from within. Stoica et
+//! al. propose that nodes look themselves up through others that they remember (VII). Here each node does
+//! that with every other one in turn. A node that joins finds its place in the same way.
 
 use rashomon_core::NodeId;
 
@@ -66,7 +66,8 @@ impl ChordNode {
         }
     }
 
-    /// The pointers of another member arrive. It may be the successor, a closer one, or the predecessor.
+    /// Handles the pointers of another member, which may be the successor, a closer successor, or the
+    /// predecessor.
     pub(super) fn on_pointers(&mut self, from: NodeId, its: &Pointers, cx: &mut Cx<'_>) {
         let me = self.config.me;
         let Some(mut ring) = self.ring.clone() else { return };
@@ -123,7 +124,7 @@ impl ChordNode {
         self.set_ring(Some(ring), cx);
     }
 
-    /// A node that was asked for its pointers is not in the ring.
+    /// Handles the answer that a node, which was asked for its pointers, is not in the ring.
     pub(super) fn on_absent(&mut self, from: NodeId, cx: &mut Cx<'_>) {
         self.candidate.take_if(|candidate| *candidate == from);
         if self.successor() == Some(from) {
@@ -152,9 +153,9 @@ impl ChordNode {
         contact
     }
 
-    /// `before` is the member before this node's position, and has these successors. The first one after this
-    /// node may be closer than the present successor: then `before` belongs to another ring, or this node has
-    /// lost its successors.
+    /// Handles the result of looking up the node's own position: `before` is the member before it, with its
+    /// `successors`. A joining node joins there. A member may learn of a closer successor, if `before`
+    /// belongs to another ring or this node has lost its successors.
     pub(super) fn on_my_place(
         &mut self,
         contact: NodeId,

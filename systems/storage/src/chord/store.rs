@@ -1,10 +1,11 @@
 //! The keys: each has a set, which its owner stores, and the successors of the owner as replicas.
 //!
-//! Sets only grow, so copies merge into their union, in whatever order they arrive. The number of elements
-//! says which state of its own set a node has sent to another one.
+//! Sets only grow, so copies merge into their union, in whatever order they arrive. For the same reason, the
+//! size of a node's set serves as its version number.
 //!
 //! At first only the node that executed an addition has it, and the ring may change at any time. So every
-//! node is *responsible* for what it has until another one has taken over:
+//! node is *responsible* for what it has until another node has taken over, which means that it must get the
+//! elements to their owner:
 //!
 //! - the owner of a key keeps its successors up to date;
 //! - a node that is not the owner, or no longer, looks for the owner and transfers the set. The owner is then
@@ -28,9 +29,9 @@ use super::node::{ChordNode, Cx};
 use super::protocol::{Ask, Message, Probe, Record};
 use super::ring::Position;
 
-/// The most sets that a node sends at a time.
+/// Maximum number of sets that a node sends at a time.
 const MAX_SETS: usize = 32;
-/// The most elements that an owner lets clients add, since a set travels in one message.
+/// Maximum number of elements that an owner lets clients add, since a set travels in one message.
 pub(super) const MAX_ELEMENTS: usize = 256;
 
 /// A node's copy of a set.
@@ -40,9 +41,9 @@ pub(super) struct Set {
     pub(super) elements: BTreeSet<i64>,
     /// How many elements each replica has confirmed, if this node is the owner.
     replicas: BTreeMap<NodeId, usize>,
-    /// For how many elements another node is responsible.
+    /// The number of elements for which another node has taken over the responsibility.
     transferred: usize,
-    /// That node.
+    /// The node that has taken over the responsibility.
     keeper: Option<NodeId>,
     /// The random number of its transfer, which a confirmation must repeat. The node forgets it when it
     /// becomes responsible again, by a transfer or a restart. So if two nodes transfer to each other at the
@@ -63,7 +64,7 @@ impl Set {
         }
     }
 
-    /// Whether this node must find the owner.
+    /// Whether this node is responsible for some elements, and so must get them to the owner.
     pub(super) fn is_pending(&self) -> bool {
         self.transferred < self.elements.len()
     }
@@ -76,8 +77,8 @@ impl Set {
 }
 
 impl ChordNode {
-    /// The positions that the node owns end with its own, and begin after this one. None if it owns no
-    /// position, or does not know which.
+    /// The exclusive start of the range that this node owns, which ends at its own position. `None` if the
+    /// node owns nothing or does not know its predecessor.
     fn owns_from(&self) -> Option<Position> {
         let ring = self.ring.as_ref()?;
         let is_alone = ring.successors.is_empty();
@@ -183,7 +184,8 @@ impl ChordNode {
         }
     }
 
-    /// The owner of a position is found. Takes back the responsibility for its sets from any other node.
+    /// Handles the news that `owner` owns the positions from `first` on. If this node relied on a different
+    /// node for a set in that range, it becomes responsible for the set again.
     pub(super) fn check_keepers(&mut self, first: Position, owner: NodeId) {
         self.last_checked = Position::of(owner);
         for set in self.sets.values_mut().filter(|set| set.is_in(first, owner) && set.keeper != Some(owner)) {
@@ -191,7 +193,7 @@ impl ChordNode {
         }
     }
 
-    /// A set arrives, for which this node is the owner or a replica.
+    /// Stores a set that this node receives as its owner or as a replica.
     pub(super) fn on_store(
         &mut self,
         from: NodeId,
@@ -217,7 +219,7 @@ impl ChordNode {
         cx.send(from, Message::Stored { key, count, transfer });
     }
 
-    /// Another node has elements on disk.
+    /// Handles another node's confirmation that it has `count` elements of a set on disk.
     pub(super) fn on_stored(
         &mut self,
         from: NodeId,

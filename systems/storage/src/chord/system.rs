@@ -19,7 +19,7 @@ const SUCCESSORS: OptionInfo = OptionInfo {
     default: 2,
     range: (2, 3),
 };
-/// As many as a ring of 2^32 positions has fingers.
+/// Maximum length of a successor list: as many entries as a ring of 2^32 positions has fingers.
 const MAX_SUCCESSORS: usize = 32;
 const STABILIZE: OptionInfo = OptionInfo {
     name: "stabilize",

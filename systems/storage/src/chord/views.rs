@@ -1,4 +1,4 @@
-//! What the report shows of the ring.
+//! The views that the HTML report shows of the ring.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ fn middle_of(part: u32) -> Position {
     Position(((u64::from(part) * 2 + 1) * (1 << 31) / u64::from(RING_PARTS)) as u32)
 }
 
-/// The owners of a position, according to the members that it follows.
+/// The owners of a position. Each member that has the position between itself and its successor names one.
 fn owners(members: &BTreeMap<NodeId, Vec<NodeId>>, position: Position) -> BTreeSet<NodeId> {
     let owner = |(node, successors): (&NodeId, &Vec<NodeId>)| {
         let successor = *successors.first().unwrap_or(node);

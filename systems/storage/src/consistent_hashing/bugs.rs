@@ -1,13 +1,14 @@
-//! The seeded bugs: each is one small mistake, and nothing else. And behaviour that only looks like one.
+//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
+//! bug, and that checkers must not report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 
 use super::invariants::reads_are_fresh;
 
-/// The seeded bugs of the strict system.
+/// The seeded bugs of `consistent_hashing`.
 pub(super) const BUGS: &[BugInfo] =
     &[LAST_WRITE_WINS, MODULO_PLACEMENT, NO_WRITE_BACK, RING_CHANGE_WITHOUT_TRANSFER, SLOPPY_QUORUM];
-/// The seeded bugs of the eventually consistent one.
+/// The seeded bugs of `dynamo`.
 pub(super) const DYNAMO_BUGS: &[BugInfo] =
     &[CONTEXT_IGNORED, NUMBER_REUSED, SAME_NUMBER_TWICE, TOMBSTONE_RESURRECTION];
 
@@ -36,7 +37,7 @@ pub(super) const NO_WRITE_BACK: BugInfo = BugInfo {
     name: "no-write-back",
     summary: "a read returns the latest version that it found, and does not wait until a majority has stored it",
     anomaly: "a read returns a new value, and a later read returns the old one",
-    // The later read must begin before the repair arrives, which is sent at once.
+    // For the bug to show, the later read must begin before the repair arrives, which is sent at once.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/no-write-back.json")),
 };

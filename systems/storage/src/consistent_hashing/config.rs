@@ -59,9 +59,9 @@ const WRITES: OptionInfo = OptionInfo {
     range: (2, 2),
 };
 
-/// The options of the strict system.
+/// The options of `consistent_hashing`.
 pub(super) const OPTIONS: &[OptionInfo] = &[REPLICAS, VIRTUAL_NODES, RETRY, GOSSIP, CHECKPOINT_EVERY];
-/// The options of the eventually consistent one.
+/// The options of `dynamo`.
 pub(super) const DYNAMO_OPTIONS: &[OptionInfo] =
     &[REPLICAS, READS, WRITES, VIRTUAL_NODES, RETRY, GOSSIP, CHECKPOINT_EVERY];
 
@@ -85,7 +85,7 @@ impl Promise {
         Ok(Promise::Eventual { reads, writes })
     }
 
-    /// As many nodes can fail as a read does not need of a key's replicas.
+    /// How many node failures the system tolerates: the number of replicas minus the read quorum.
     pub(super) fn tolerates(self, setup: &Setup) -> Result<Vec<Tolerance>, BootError> {
         let replicas = setup.nodes.len().min(setup.positive(&REPLICAS)? as usize);
         let needed = match self {
@@ -96,20 +96,20 @@ impl Promise {
     }
 }
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,
     /// Every node, whether it is in the ring or not. The first one is the seed.
     pub(super) nodes: Vec<NodeId>,
     pub(super) promise: Promise,
-    /// N.
+    /// The number of replicas of each key: N in the Dynamo paper.
     pub(super) replicas: usize,
     pub(super) virtual_nodes: u64,
     pub(super) retry: Duration,
     pub(super) gossip: Duration,
     pub(super) checkpoint_every: usize,
-    /// The seeded bug.
+    /// Whether the seeded bug `modulo-placement` is active.
     pub(super) modulo: bool,
 }
 

@@ -7,8 +7,8 @@
 //! The two systems differ in four places. In `dynamo`
 //!
 //! - a read returns after the first phase. What it sends to replicas that lack something is a *read repair*,
-//!   and it does not wait for them (Dynamo, 5). In the strict system the same is the *write-back*, and the
-//!   client waits for it (Attiya et al.);
+//!   and it does not wait for them (Dynamo, 5). In `consistent_hashing` this step is the *write-back*, and
+//!   the client waits for it (Attiya et al.);
 //! - the quorum is *sloppy*: if replicas do not answer, the next nodes on the ring take their place (Dynamo,
 //!   4.6);
 //! - a quorum is R or W nodes, and not a majority;
@@ -138,8 +138,8 @@ impl RingNode {
             (Promise::Eventual { reads, .. }, Phase::Query) => reads.min(replicas.len()),
             (Promise::Eventual { writes, .. }, Phase::Store(_)) => writes.min(replicas.len()),
         };
-        // Anti-entropy never updates the copy of a substitute. Substitutes alone would show it whenever they
-        // outrun the replicas.
+        // Require at least one real replica. Anti-entropy never updates the copies of stand-ins, so a quorum
+        // of stand-ins alone could keep returning stale data.
         let has_replica = replicas.iter().any(|node| operation.answers.contains_key(node));
         if operation.answers.len() < needed || !(has_replica || self.config.is_strict()) {
             return false;
@@ -160,7 +160,7 @@ impl RingNode {
         true
     }
 
-    /// The copy of a replica arrives. With a quorum of them, the first phase ends.
+    /// Handles a replica's answer to a query. A quorum of answers ends the first phase.
     pub(super) fn on_found(&mut self, from: NodeId, op: OpId, epoch: Epoch, object: Object, cx: &mut Cx<'_>) {
         let is_current = |operation: &&mut Operation| operation.phase == Phase::Query;
         let Some(operation) = self.operations.get_mut(&op).filter(is_current) else { return };
@@ -184,7 +184,7 @@ impl RingNode {
         }
         match ask {
             Ask::Read { .. } | Ask::ReadSet { .. } => {
-                // A quorum in which all copies are the same has it already.
+                // If all copies in the quorum equal the result, no write-back is needed.
                 let is_stored = operation.answers.values().all(|copy| *copy == object);
                 if is_stored || !self.config.is_strict() || cx.has(NO_WRITE_BACK) {
                     return self.repair(op, &object, cx);
@@ -216,8 +216,8 @@ impl RingNode {
                 object.next_change(self.config.me);
             }
         }
-        // The next change gets the next number, also after a restart: this one must be on disk before another
-        // node sees it.
+        // Persist the change before another node sees it. Otherwise this node could reuse its number after a
+        // restart.
         if ask.is_change_of_set() && !cx.has(NUMBER_REUSED) {
             self.store(ask.key(), &object, cx);
         }
@@ -240,7 +240,8 @@ impl RingNode {
         }
     }
 
-    /// A replica has stored the object. With a quorum of them, the operation is done.
+    /// Handles a replica's confirmation that it has stored the object. A quorum of confirmations completes
+    /// the operation.
     pub(super) fn on_stored(&mut self, from: NodeId, op: OpId, epoch: Epoch, cx: &mut Cx<'_>) {
         let is_current = |operation: &&mut Operation| operation.phase != Phase::Query;
         let Some(operation) = self.operations.get_mut(&op).filter(is_current) else { return };
@@ -289,8 +290,8 @@ impl RingNode {
         }
     }
 
-    /// Some nodes have not answered in time: repeats their messages. A sloppy quorum also asks as many
-    /// others, clockwise.
+    /// Some nodes have not answered in time: repeats their messages. A sloppy quorum also asks one stand-in
+    /// for each silent node, going clockwise.
     pub(super) fn on_unanswered(&mut self, op: OpId, cx: &mut Cx<'_>) {
         let Some(operation) = self.operations.get_mut(&op) else { return };
         operation.repetitions += 1;

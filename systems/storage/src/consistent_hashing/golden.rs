@@ -182,7 +182,7 @@ fn a_write_survives_when_the_ring_has_fewer_members_than_replicas() {
     assert!(transcript.contains(r#"{"type":"read_ok","value":7}"#), "{transcript}");
 }
 
-/// Dynamo, 4.7. In a run, the final reads repair copies, too.
+/// Dynamo, 4.7. A full run would hide a lack of anti-entropy, because its final reads repair copies too.
 #[test]
 fn anti_entropy_makes_replicas_equal_without_a_read() {
     let are_equal = |cluster: &Scenario<Dynamo>| {

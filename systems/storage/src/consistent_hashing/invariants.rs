@@ -1,7 +1,8 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
-//! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing
-//! probe never violates an invariant.
+//! Probes of different nodes arrive in any order, so invariants that compare two nodes use the timestamps of
+//! the probes. A missing probe never violates an invariant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ fn of_the_ring() -> Vec<Invariant<Probe>> {
     ]
 }
 
-/// All invariants of the strict system.
+/// All invariants of `consistent_hashing`.
 pub(super) fn strict() -> Vec<Invariant<Probe>> {
     let mut all = of_the_ring();
     all.extend([transfer_first(), strict_quorums(), changes_wait(), inherits_all(), old_rings_end()]);
@@ -38,7 +39,8 @@ pub(super) fn eventual() -> Vec<Invariant<Probe>> {
     all
 }
 
-/// A read merges several copies, so clients do not see one that stays behind.
+/// Checks that after recovery each replica has every change. Clients would not notice one stale replica,
+/// because a read merges several copies.
 fn replicas_converge() -> Invariant<Probe> {
     Invariant::once_recovered(
         "replicas-converge",
@@ -81,7 +83,8 @@ fn changes_wait() -> Invariant<Probe> {
     )
 }
 
-/// A quorum may hide that one replica lacks a key, until the next changes.
+/// Checks that a new replica has every version acknowledged in earlier rings. The other replicas can hide a
+/// missing version from clients, until further changes of the ring replace them too.
 fn inherits_all() -> Invariant<Probe> {
     // By key and ring: the greatest version that was acknowledged, and the least with which a new replica
     // answered.
@@ -178,7 +181,8 @@ fn rings_never_go_back() -> Invariant<Probe> {
     )
 }
 
-/// Whether chance explains that one of N nodes, each with V positions, has so many of K = 1000 keys.
+/// Whether random placement can explain that one node has `keys` of K = 1000 keys, among N nodes with V
+/// positions each.
 ///
 /// Positions and keys are both random, so the count is beta-binomial. Relative to its mean K/N, its variance
 /// is at most (1 - 1/N)(1/V + N/K). Its cube root is about normal, with a third of the deviation (Wilson and
@@ -190,7 +194,7 @@ fn is_plausible_share(keys: usize, nodes: usize, virtual_nodes: u64) -> bool {
     keys as f64 <= mean * (1.0 + 6.0 * variance.sqrt() / 3.0).powi(3)
 }
 
-/// The keys that move are the share of the node that joins or leaves.
+/// Checks that a change of the ring moves no more keys than the share of the node that joins or leaves.
 fn few_keys_move() -> Invariant<Probe> {
     Invariant::new(
         "few-keys-move",
@@ -271,7 +275,8 @@ impl Operations {
     }
 }
 
-/// The other answers of a quorum usually hide that one node has lost a version, or never had it.
+/// Checks that a node never answers with an older version than it has sent or confirmed before. Clients
+/// rarely notice such a loss, because the other answers of a quorum hide it.
 fn durable_copies() -> Invariant<Probe> {
     let mut operations = Operations::default();
     // The greatest version that a quorum has counted of each copy, and since when.
@@ -295,7 +300,8 @@ fn durable_copies() -> Invariant<Probe> {
     )
 }
 
-/// A transfer relies on this: what the old ring stored later would not reach the new replicas.
+/// Checks that a node stops answering for a ring once it has entered a later one. Transfers rely on this: a
+/// later write in the old ring would not reach the new replicas.
 fn old_rings_end() -> Invariant<Probe> {
     let mut operations = Operations::default();
     let mut entered: BTreeMap<NodeId, (Epoch, Time)> = BTreeMap::new();
@@ -321,7 +327,8 @@ fn old_rings_end() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold in `dynamo`: quorums are sloppy. See the control `stale-read`.
+/// A plausible invariant that the correct `dynamo` violates, because its quorums are sloppy. The control
+/// `stale-read` uses it to confirm that a run had a stale read.
 pub(super) fn reads_are_fresh() -> Invariant<Probe> {
     let mut begun: BTreeMap<OpId, Time> = BTreeMap::new();
     // The last change of each key that each node has acknowledged, and when.

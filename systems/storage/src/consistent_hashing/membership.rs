@@ -25,7 +25,7 @@ pub(super) struct Seed {
 }
 
 impl Seed {
-    /// In the first ring, no node has keys to take over.
+    /// The seed's state at its start. In the first ring, no node has keys to take over.
     pub(super) fn new(ring: &Ring) -> Seed {
         let ready = if ring.epoch == Epoch(1) { ring.members.clone() } else { BTreeSet::new() };
         Seed { ready, waiting: Vec::new() }
@@ -107,7 +107,7 @@ impl RingNode {
         epoch == self.ring.epoch
     }
 
-    /// Another node's ring arrives.
+    /// Handles another node's ring, and enters that ring if it is newer.
     pub(super) fn on_ring(&mut self, from: NodeId, ring: Ring, ready: bool, cx: &mut Cx<'_>) {
         if ring.epoch > self.ring.epoch {
             self.enter(ring, cx);

@@ -4,10 +4,9 @@
 //! # The problem
 //!
 //! One node cannot store all keys. So each key is on a few of many nodes, and every node must know on which.
-//! The usual formula is the hash of the key modulo the number of nodes. It fails when that number changes. Of
-//! five nodes one leaves, and a key stays only if both remainders name the same node. So four of five keys
-//! move, also between nodes that have nothing to do with the change. Only the keys of the node that left had
-//! to move: one of five.
+//! The usual formula is the hash of the key modulo the number of nodes. It fails when that number changes. If
+//! one of five nodes leaves, a key stays in place only if its hash modulo 5 and modulo 4 name the same node.
+//! So four fifths of the keys move, although only the fifth on the departed node had to.
 //!
 //! David Karger et al., *Consistent Hashing and Random Trees* (1997), place keys and nodes on the same
 //! circle. A key belongs to the next node clockwise, so a change among N nodes moves about K/N of K keys.
@@ -22,49 +21,58 @@
 //!
 //! The *replicas* of a key are the first different nodes clockwise from it (4.3). Dynamo calls their number N
 //! too; the default is 3. The node that a client asks *coordinates* the operation in two phases. It queries
-//! the replicas and merges the copies of a quorum. Then it stores the result on a quorum. `coordinator.rs`
+//! the replicas and merges the copies of a *quorum*, a sufficient number of them. Then it stores the result
+//! on a quorum. `coordinator.rs`
 //!
-//! The chapter has two systems, which differ in what a quorum is and what a client waits for:
+//! The same code provides two systems, which differ in what a quorum is and what a client waits for:
 //!
 //! |                    | `consistent_hashing`                            | `dynamo`                             |
 //! |--------------------|-------------------------------------------------|--------------------------------------|
-//! | promise            | linearizable registers                          | replicas agree in the end            |
+//! | promise            | linearizable registers                          | replicas agree eventually            |
 //! | quorum             | a majority of the key's replicas                | any R or W nodes, replicas or not    |
 //! | read               | returns when a quorum has what it returns       | returns, and then repairs old copies |
 //! | concurrent changes | are ordered by version numbers                  | are all kept, as *siblings*          |
 //! | new replica        | reads a key from former replicas, then serves it | serves a key at once, gets it later |
 //!
 //! **Registers.** Hagit Attiya, Amotz Bar-Noy and Danny Dolev, *Sharing Memory Robustly in Message-Passing
-//! Systems* (1995), have one writer, which counts its versions. With several writers, each write first
-//! queries a majority for the latest version (Nancy Lynch and Alexander Shvartsman, 1997). Two majorities
-//! have a node in common, so each operation finds what was done before it.
+//! Systems* (1995), build a linearizable register from majorities. It has a single writer, which numbers its
+//! writes. With several writers, each write first queries a majority for the latest version (Nancy Lynch and
+//! Alexander Shvartsman, 1997). Two majorities have a node in common, so each operation finds what was done
+//! before it.
 //!
 //! **Versions.** In `dynamo` each copy has a *version vector*: for each coordinator, how many of its changes
 //! the copy reflects (4.4). It shows whether a copy without some element has not received it yet, or has
 //! removed it. `object.rs`
 //!
-//! **Sessions.** Two sloppy quorums may have no node in common, so a client could miss its own write. Douglas
-//! Terry et al., *Session Guarantees for Weakly Consistent Replicated Data* (1994), let the client remember
-//! what it has seen. Here each answer about a register has a *context*, its version, which the client sends
-//! with its next request (4.1). The coordinator merges it like one more copy. So a read returns nothing
-//! older, and a write gets a greater version. Of concurrent writes to a register only the greatest stays.
+//! **Sessions.** The quorums of `dynamo` are *sloppy*: other nodes can stand in for replicas. Two such
+//! quorums may have no node in common, so a client could miss its own write. Douglas Terry et al., *Session
+//! Guarantees for Weakly Consistent Replicated Data* (1994), let the client remember what it has seen.
 //!
-//! **Absent replicas.** In `dynamo` the next nodes on the ring take their place (4.6). All nodes compare
-//! versions with each other, again and again. So a copy reaches its replicas when they return (4.7).
-//! `anti_entropy.rs`
+//! Here each answer about a register has a *context*, its version, which the client sends with its next
+//! request (4.1). The coordinator merges it like one more copy. So a read returns nothing older, and a write
+//! gets a greater version. Of concurrent writes to a register only the one with the greatest version
+//! survives.
 //!
-//! **Changes of the ring.** An administrator adds and removes nodes (4.8.1). One node, the seed, numbers the
-//! rings, and gossip spreads them. `membership.rs`
+//! **Absent replicas.** In `dynamo` the next nodes on the ring stand in for replicas that do not answer
+//! (4.6). All nodes periodically compare their versions and exchange what is missing, which is called
+//! *anti-entropy*. So a copy reaches its replicas when they return (4.7). `anti_entropy.rs`
 //!
-//! In `consistent_hashing` a node answers only coordinators in its own ring. A node that takes over a key
-//! reads it from a majority of the former replicas, once these have left the old ring. So the old ring has no
-//! quorum any more when the new one has its first. If too few members are left to replace a replica, each of
-//! them reads all keys in this way. `transfer.rs`
+//! **Changes of the ring.** An administrator adds and removes nodes (4.8.1). Each change makes a new ring.
+//! One designated node, the *seed*, numbers these rings. Nodes learn of a new ring by gossip: they
+//! periodically send each other the latest ring that they know. `membership.rs`
 //!
-//! `dynamo` confirms a change before any key has moved. So a removed node must run until anti-entropy has
-//! passed on its copies. If several are switched off at once before that, acknowledged changes are lost.
+//! In `consistent_hashing` a node answers only coordinators that use the same ring as itself. A node that
+//! takes over a key reads it from a majority of the former replicas, once these have left the old ring. So
+//! the old ring can no longer complete an operation by the time the new ring completes its first. If too few
+//! members are left to replace a replica, each of them reads all keys in this way. `transfer.rs`
+//!
+//! `dynamo` confirms a change of the ring before any key has moved. So a removed node must run until
+//! anti-entropy has passed on its copies. If several removed nodes are switched off at once before that,
+//! acknowledged writes can be lost.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant             | says                                                                                       |
 //! |-----------------------|--------------------------------------------------------------------------------------------|
@@ -81,16 +89,16 @@
 //! | `inherits-all`        | a node that takes over a key has everything that was acknowledged in earlier rings          |
 //! | `old-rings-end`       | a node that has entered a ring answers no later operation of an earlier ring               |
 //!
-//! The last five are only of `consistent_hashing`, whose clients see linearizable registers. Clients of
-//! `dynamo` may read old copies. But once the faults are over, every node shows every acknowledged addition,
-//! and no element whose removal was acknowledged. Each register keeps the four session guarantees at all
-//! times.
+//! The last five invariants apply only to `consistent_hashing`, whose clients see linearizable registers.
+//! Clients of `dynamo` may read old copies. But once the faults are over, every node shows every acknowledged
+//! addition, and no element whose removal was acknowledged. Each register keeps the four session guarantees
+//! at all times: read your writes, monotonic reads, writes follow reads, and monotonic writes.
 //!
 //! # Disk
 //!
 //! A node persists a copy before it acknowledges it, and a ring before it answers in it. A coordinator
 //! persists a change of a set before it sends it. Otherwise it could give the same number to another change
-//! after a restart, and replicas would ignore that one as known.
+//! after a restart, and replicas would ignore the second change as a duplicate.
 //!
 //! # What is left out
 //!
@@ -102,21 +110,24 @@
 //! - Merkle trees (4.7), which find differences among many keys without naming each.
 //! - Nodes delete nothing: they keep keys that they no longer replicate, as Cassandra does until its operator
 //!   runs `cleanup`.
-//! - A set must fit into one message. So each node may add only its share of one, and refuses further
-//!   elements.
-//! - In `dynamo` a change of a set needs one replica of its key that clients can reach, to coordinate it.
+//! - A set must fit into one message. Nodes add elements without coordination, so each node may fill only an
+//!   equal share of that space, and refuses further elements.
+//! - In `dynamo`, only a replica of a key can coordinate a change of its set. So the set is writable only
+//!   while clients can reach one of its replicas.
 //!
 //! # Departures
 //!
-//! - A sloppy quorum needs at least one replica of the key, since other nodes keep their old copies.
+//! - A sloppy quorum needs at least one replica of the key, because the copies on stand-ins are never brought
+//!   up to date or deleted.
 //! - In Dynamo the values are opaque, and clients merge siblings: its shopping cart is their union, so
 //!   removed items can come back (4.4). Here each element is a version of its own, and a removal overwrites
 //!   exactly the versions that it has seen. Marc Shapiro et al. (2011) call this an *observed-remove set*.
 //! - Terry's client remembers only which writes it has seen, and needs a server that has them. Here the
 //!   context also has the value, so any node can serve the client at once.
-//! - Dynamo's hint names the node for which a copy is meant. Here the ring says it, also after the ring has
-//!   changed.
-//! - Dynamo's members are merged from the gossip of all nodes, without an order of the changes.
+//! - In Dynamo, a stand-in stores a *hint* that names the replica for which a copy is meant. Here the node
+//!   computes the replicas from the ring, which also works after the ring has changed.
+//! - Dynamo merges membership changes from the gossip of all nodes, without ordering them. Here the seed
+//!   orders them.
 //!
 //! # Try it
 //!

@@ -13,7 +13,7 @@ use super::protocol::{Message, OpId, Probe, Record, Request, RingProtocol, Timer
 use super::ring::{Epoch, Placement, Ring};
 use super::transfer::Transfer;
 
-/// The most bytes of JSON that the keys of one message have.
+/// Maximum number of bytes of JSON that the keys of one message have.
 pub(super) const MESSAGE_BYTES: usize = 5 << 10;
 
 /// A node. It persists its ring and its copies before any other node can know them.
@@ -27,7 +27,7 @@ pub(super) struct RingNode {
     /// Whether it has the keys that it took over with this ring.
     pub(super) ready: bool,
     pub(super) transfer: Transfer,
-    /// Only the seed uses it.
+    /// The progress of the current change of the ring. Only the seed node uses it.
     pub(super) seed: Seed,
     pub(super) objects: BTreeMap<String, Object>,
     pub(super) operations: BTreeMap<OpId, Operation>,
@@ -38,7 +38,7 @@ pub(super) struct RingNode {
 }
 
 impl RingNode {
-    /// A node with the state of its log. The first ring has all nodes.
+    /// Rebuilds a node from its log. The first ring has all nodes.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> RingNode {
         let all: BTreeSet<NodeId> = config.nodes.iter().copied().collect();
         let mut ring = Ring { epoch: Epoch(1), members: all.clone(), before: all };
@@ -110,7 +110,7 @@ impl RingNode {
         self.logged = 0;
     }
 
-    /// Whether the node may answer for a key. In the strict system it must have everything that was stored
+    /// Whether the node may answer for a key. In `consistent_hashing` it must have everything that was stored
     /// under the key in earlier rings.
     pub(super) fn has_key(&self, key: &str) -> bool {
         !self.config.is_strict()
@@ -127,7 +127,7 @@ impl RingNode {
         }
     }
 
-    /// Whether the node may answer a coordinator, which in the strict system must be in the same ring.
+    /// Whether the node may answer a coordinator, which in `consistent_hashing` must be in the same ring.
     fn may_answer(&self, from: NodeId, epoch: Epoch, key: &str, cx: &mut Cx<'_>) -> bool {
         (!self.config.is_strict() || self.is_same_ring(from, epoch, cx)) && self.has_key(key)
     }

@@ -34,7 +34,7 @@ pub struct Object {
 /// A version of a register. The later one is the greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version {
-    /// Above the number of every version that its writer had found.
+    /// The version number, which is higher than all that the writer found in its query.
     pub number: u64,
     /// A random number of the write, which orders writes that found the same version.
     pub tie_breaker: u32,
@@ -55,9 +55,9 @@ impl Sibling {
 impl Object {
     /// Merges another copy into this one.
     ///
-    /// An element that one copy has and the other has not seen is new to the other. One that the other has
-    /// seen and does not have was removed there. So a removal needs no trace of its own: the version vector
-    /// is the tombstone.
+    /// If an element is in only one copy, the other copy's version vector shows why. If the vector does not
+    /// cover the element, the element is new and is kept. If it does, the element was removed there and is
+    /// dropped. So removals need no separate tombstones.
     pub fn merge(&mut self, other: &Object) {
         self.version = self.version.max(other.version);
         let is_new = |sibling: &&Sibling| !sibling.is_in(&self.seen);

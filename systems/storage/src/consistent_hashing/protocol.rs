@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::object::{Object, Version, VersionVector};
 use super::ring::{Epoch, Ring};
 
-/// The types of both systems of this chapter.
+/// The message, timer and record types of `consistent_hashing` and `dynamo`.
 #[derive(Clone, Copy, Debug)]
 pub struct RingProtocol;
 
@@ -53,7 +53,7 @@ pub enum Message {
     Fetched { epoch: Epoch, after: Option<String>, objects: Vec<(String, Object)>, more: bool },
     /// Anti-entropy: the sender has seen these versions of keys that the receiver replicates.
     Compare { seen: Vec<(String, Version, VersionVector)> },
-    /// The answer to `Compare`: the receiver lacks versions of these keys.
+    /// The answer to `Compare`: the sender of this answer lacks versions of these keys.
     Missing { keys: Vec<String> },
 }
 
@@ -81,14 +81,15 @@ pub enum Record {
     Object { key: String, object: Object },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Probe {
     /// A node starts, or enters a ring.
     Enter { epoch: Epoch, members: BTreeSet<NodeId> },
-    /// A member of a ring enters the next one. It had its keys, or not.
+    /// A member moves on to a later ring. `ready` says whether it had received all its keys of the ring that
+    /// it leaves.
     Leave { epoch: Epoch, next: Epoch, ready: bool },
     /// A coordinator acknowledges a write of this version, or a read that returned it.
     Acknowledged { key: String, epoch: Epoch, version: Version },
@@ -105,8 +106,8 @@ pub enum Probe {
     Ready { epoch: Epoch, silent: usize, may_be_silent: usize },
     /// An operation begins.
     Begin { op: OpId },
-    /// A phase of an operation on a key ends with the answers of these nodes. Each has sent this version to a
-    /// query, or has stored it.
+    /// A phase of an operation has reached its quorum. `answers` has each node that answered, with the
+    /// version that it returned or stored.
     Quorum {
         op: OpId,
         epoch: Epoch,
@@ -116,9 +117,9 @@ pub enum Probe {
         most_replicas: usize,
         answers: Vec<(NodeId, Version)>,
     },
-    /// A node acknowledges a change of a set, its own with this number.
+    /// A coordinator acknowledges a change of a set. `number` is the change's entry in the version vector.
     Changed { key: String, number: u64 },
-    /// A read of a set returns what reflects these versions.
+    /// A read of a set returns a state with the version vector `seen`.
     Read { op: OpId, key: String, seen: VersionVector },
 }
 
@@ -207,23 +208,23 @@ impl TryFrom<Map<String, Value>> for Request {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the fields are the answers")]
 pub enum Reply {
-    /// To `read`; null if the register was never written.
+    /// The reply to `read`; null if the register was never written.
     ReadOk {
         value: Option<i64>,
         #[serde(skip_serializing_if = "Option::is_none")]
         context: Option<Version>,
     },
-    /// To `write`.
+    /// The reply to `write`.
     WriteOk {
         #[serde(skip_serializing_if = "Option::is_none")]
         context: Option<Version>,
     },
-    /// To `read_set`, in ascending order.
+    /// The reply to `read_set`, in ascending order.
     ReadSetOk { value: BTreeSet<i64> },
-    /// To `add`.
+    /// The reply to `add`.
     AddOk,
-    /// To `remove`.
+    /// The reply to `remove`.
     RemoveOk,
-    /// To `membership`: the ring has the requested members, and they have their keys.
+    /// The reply to `membership`: the ring has the requested members, and they have their keys.
     MembershipOk,
 }

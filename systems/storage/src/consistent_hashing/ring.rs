@@ -23,7 +23,7 @@ pub struct Epoch(pub u64);
 display_inner!(Epoch);
 debug_as_display!(Epoch);
 
-/// The members of the cluster, as one change after the other made them.
+/// One numbered version of the cluster's membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ring {
     /// Its number.
@@ -84,7 +84,8 @@ impl Placement {
         nodes
     }
 
-    /// The first node for the keys in each of so many equal parts of the circle.
+    /// Divides the circle into `parts` equal parts, and returns the first replica of a sample position in
+    /// each.
     pub fn owners(&self, parts: u32) -> impl Iterator<Item = Option<NodeId>> {
         let length = u64::MAX / u64::from(parts);
         let position = move |part: u32| {
@@ -102,7 +103,7 @@ impl Placement {
         self.sample().zip(other.sample()).filter(|(one, other)| one != other).count()
     }
 
-    /// Of 1000 keys, how many have the same first node, for the node with the most.
+    /// The load of the busiest node: for how many of 1000 sample keys it is the first replica.
     pub fn most(&self) -> usize {
         let first: Vec<Option<NodeId>> = self.sample().collect();
         self.members

@@ -1,13 +1,13 @@
-//! The transfer of keys to the nodes that take them over with a new ring, in the strict system.
+//! The transfer of keys to the nodes that take them over with a new ring, in `consistent_hashing`.
 //!
 //! A node in the new ring answers no message of the ring before. So once a majority of a key's former
 //! replicas has entered the new ring, no operation on the key can end in the old one. The new replica reads
 //! the key from such a majority, and then has every change that was acknowledged. Until then it answers
 //! neither reads nor writes of that key.
 //!
-//! It follows that any quorum of the new ring stops the old one: it contains a new replica, which has waited
-//! for that majority, or only former ones, which are a majority of both rings' replicas, as these differ by
-//! one node at most.
+//! So once the new ring has a quorum, the old ring cannot have one. If the quorum contains a new replica,
+//! that replica has waited for a majority of the former replicas. If it contains only former replicas, they
+//! are also a majority in the old ring, since the two sets of replicas differ by at most one node.
 //!
 //! In a ring of fewer than N members, no node replaces one that leaves. A write on three of five replicas
 //! could then be on two of four, and next on one of three. So in such a ring all members read all keys before
@@ -38,7 +38,7 @@ impl RingNode {
         }
     }
 
-    /// How many of the former members may be missing. Each key has this many replicas more than a majority.
+    /// How many former members may fail to answer, while a majority of each key's former replicas still does.
     fn may_be_silent(&self) -> usize {
         let replicas = self.config.replicas.min(self.ring.before.len());
         replicas - (replicas / 2 + 1)
@@ -98,7 +98,7 @@ impl RingNode {
         cx.send(from, Message::Fetched { epoch, after, objects, more });
     }
 
-    /// Some keys arrive.
+    /// Stores a page of transferred keys, and requests the next page if there is one.
     pub(super) fn on_fetched(
         &mut self,
         from: NodeId,

@@ -1,4 +1,4 @@
-//! What the report shows of the ring.
+//! The views that the HTML report shows of the ring.
 
 use rashomon_core::{LaneState, Setup, StateView};
 use rashomon_kit::{RING_PARTS, names};
@@ -64,7 +64,8 @@ mod tests {
         );
     }
 
-    /// Of four nodes, one leaves: its parts move on the ring, and nearly all by the formula.
+    /// When one of four nodes leaves, only its own parts of the ring move. With placement by modulo, nearly
+    /// all move.
     #[test]
     fn parts_that_move() {
         let moved = |modulo| {

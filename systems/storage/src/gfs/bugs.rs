@@ -1,4 +1,5 @@
-//! The seeded bugs: each is one small mistake, and nothing else. And behaviour that only looks like one.
+//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
+//! bug, and that checkers must not report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 
@@ -73,7 +74,7 @@ pub(super) const RECORD_AT_OWN_END: BugInfo = BugInfo {
     plan: Some(include_str!("plans/lost-messages.json")),
 };
 
-/// The master takes every replica for up to date.
+/// The master treats every replica as up to date.
 pub(super) const STALE_REPLICA_COUNTS: BugInfo = BugInfo {
     name: "stale-replica-counts",
     summary: "the master does not compare the version of a reported replica with that of the chunk (4.5)",

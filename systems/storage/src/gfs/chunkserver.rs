@@ -14,7 +14,8 @@ use super::protocol::{
 use super::system::{Config, Cx};
 use crate::servers::{Journal, next_report};
 
-/// The most data that waits to be written. What was pushed and never written has to go some time.
+/// Maximum number of pushed pieces of data that wait for their write. Without a limit, data that is never
+/// written would stay for ever.
 const MAX_BUFFERED: usize = 256;
 
 /// A chunkserver.
@@ -38,7 +39,7 @@ struct Replica {
     blocks: Blocks,
     /// The number of the last mutation in this version.
     serial: u64,
-    /// The times from which a lease may count, as long as it would not be over.
+    /// The rounds whose lease timers are still running. Only a grant for one of them is accepted.
     rounds: BTreeSet<Round>,
     lease: Option<Lease>,
 }
@@ -50,9 +51,10 @@ struct Lease {
     secondaries: Vec<NodeId>,
     /// The mutations that some secondaries have not confirmed, by serial number.
     pending: BTreeMap<u64, Pending>,
-    /// The last attempt of each operation. An earlier one is late.
+    /// The number of the latest attempt of each operation. Earlier attempts are delayed messages, and are
+    /// ignored.
     attempts: BTreeMap<OpId, u32>,
-    /// Whether clients have written since it was asked to be extended.
+    /// Whether a client has written since the last request to extend the lease.
     is_used: bool,
 }
 
@@ -90,7 +92,7 @@ impl Replica {
 }
 
 impl Chunkserver {
-    /// A chunkserver with the replicas of its disk. It has no leases: those that it had may be over.
+    /// Rebuilds a chunkserver from its disk. It has no leases: those that it had may be over.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Chunkserver, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let mut replicas: BTreeMap<Handle, Replica> = BTreeMap::new();
@@ -119,7 +121,7 @@ impl Chunkserver {
         Ok(Chunkserver { config, replicas, deleted, buffer: VecDeque::new(), reported: None, journal })
     }
 
-    /// Logs a change that the replicas already have.
+    /// Persists a change that was already made to the replicas in memory.
     fn log(&mut self, record: Record, cx: &mut Cx<'_>) {
         let whole = |(chunk, replica): (&Handle, &Replica)| {
             let Replica { version, serial, blocks, .. } = replica;
@@ -145,19 +147,19 @@ impl Chunkserver {
         cx.set_timer(Timer::Heartbeat, self.config.heartbeat);
     }
 
-    /// Begins a time from which a lease may count. The master counts from the moment at which it learns that,
-    /// so for the primary the lease ends earlier than for the master.
+    /// Starts the timer for a lease that the master may grant. The master starts its own timer later, so the
+    /// lease ends at the primary before it ends at the master.
     fn begin_round(&mut self, chunk: Handle, cx: &mut Cx<'_>) -> Round {
         let round = Round(cx.rng().random());
         if let Some(replica) = self.replicas.get_mut(&chunk) {
             replica.rounds.insert(round);
         }
-        // Clocks do not run at the same rate.
+        // End the lease a tenth early, because clocks do not run at the same rate.
         cx.set_timer(Timer::LeaseOver(chunk, round), self.config.lease * 9 / 10);
         round
     }
 
-    /// The chunk gets a new version, which ends the lease of the one before.
+    /// Gives a replica a new version, which ends any lease of the previous version.
     fn on_raise(&mut self, chunk: Handle, version: Version, is_new: bool, cx: &mut Cx<'_>) {
         if is_new && !self.is_deleted(chunk, version) {
             self.replicas.entry(chunk).or_default();
@@ -280,8 +282,8 @@ impl Chunkserver {
         self.acknowledge(chunk, version, serial, cx);
     }
 
-    /// Secondary: applies a mutation in the order of the primary. A gap means that one has failed here, and
-    /// its client gets no confirmation.
+    /// Secondary: applies a mutation in the order of the primary. A gap in the serial numbers means that this
+    /// replica missed a mutation, which is then never acknowledged to its client.
     fn on_apply(
         &mut self,
         primary: NodeId,
@@ -437,8 +439,8 @@ impl Node<GfsProtocol> for Chunkserver {
                     for pending in lease.pending.values() {
                         pending.refuse(cx);
                     }
-                    // No late message begins it again: the primary has forgotten which attempts it has
-                    // executed.
+                    // A delayed grant must not revive the lease, because the primary has forgotten which
+                    // attempts it executed.
                     replica.rounds.clear();
                 }
             }

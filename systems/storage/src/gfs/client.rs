@@ -14,23 +14,23 @@ use super::protocol::{
 };
 use super::system::{Config, Cx};
 
-/// The most blocks of a file.
+/// Maximum number of blocks of a file.
 const LONGEST_FILE: u32 = 4096;
-/// How often a client tries the same thing. Each time, it waits twice as long.
+/// Maximum number of tries for one step of an operation. The timeout doubles with each try.
 const MAX_TRIES: u32 = 3;
 /// How often a mutation may be refused before that counts as a try. Leases end, and mutations overtake each
 /// other, without any fault.
 const MAX_REFUSALS: u32 = 8;
-/// The most operations that are open at a time.
+/// Maximum number of operations that are open at a time.
 const MAX_OPEN: usize = 1000;
 
 /// A client library. It remembers for a while where chunks are, and may miss what changes meanwhile (2.7.1).
 #[derive(Debug)]
 pub(super) struct Client {
     config: Config,
-    /// The chunks of files that were read, and since when it knows them.
+    /// Cached chunk locations of the files that were read, with the time at which they were cached.
     files: BTreeMap<String, (Time, Vec<Location>)>,
-    /// The chunks that were changed, by file and index. Each has a primary.
+    /// Cached locations of the chunks that were written, by file and index. Each names a primary.
     changed: BTreeMap<(String, u32), Location>,
     operations: BTreeMap<OpId, Operation>,
 }
@@ -42,7 +42,7 @@ struct Operation {
     task: Task,
     /// The number of the attempt.
     number: u32,
-    /// How often the same thing was tried.
+    /// The number of tries of the current step.
     tries: u32,
     refusals: u32,
     /// Whether a primary may have begun to change something.
@@ -53,7 +53,8 @@ struct Operation {
 enum Task {
     /// What is left to write, from this block of the file on.
     Write { from: u32, data: Data, location: Option<Location> },
-    /// A record for this chunk; at first for the last one, whichever that is.
+    /// A record to append to the chunk `index`. At first the index is `None`, which means the file's last
+    /// chunk.
     Append { index: Option<u32>, data: Data, location: Option<Location> },
     /// The chunks so far, and the contents of those that have arrived.
     Read { replica: Option<usize>, locations: Vec<Location>, blocks: BTreeMap<Handle, Blocks> },
@@ -82,7 +83,7 @@ impl Client {
         self.attempt(op, cx);
     }
 
-    /// Tries what comes next, for the first time or again.
+    /// Starts an attempt at the operation's current step.
     fn attempt(&mut self, op: OpId, cx: &mut Cx<'_>) {
         let chunk_size = self.config.chunk_size;
         let Some(operation) = self.operations.get_mut(&op) else { return };
@@ -164,12 +165,12 @@ impl Client {
             Task::Read { replica, locations: read, blocks } => {
                 for Location { chunk, version, replicas, .. } in &locations {
                     if replicas.is_empty() {
-                        // It was never written to.
+                        // A chunk without replicas was never written, and is empty.
                         blocks.insert(*chunk, Blocks::new());
                         continue;
                     }
                     let number = replica.unwrap_or_else(|| cx.rng().random_range(0..replicas.len()));
-                    // The next try reads another one.
+                    // Each retry reads a different replica.
                     let server = replicas[number.wrapping_add(operation.tries as usize - 1) % replicas.len()];
                     cx.send(server, Message::Read { attempt, chunk: *chunk, version: *version });
                 }
@@ -192,7 +193,7 @@ impl Client {
         }
     }
 
-    /// Every replica has the data, so the primary can write it.
+    /// Asks the primary to write, now that every replica has received the data.
     fn on_pushed(&mut self, attempt: Attempt, cx: &mut Cx<'_>) {
         let chunk_size = self.config.chunk_size;
         let Some(operation) = self.operation(attempt) else { return };
@@ -207,7 +208,8 @@ impl Client {
         }
     }
 
-    /// The chunk is written. A write may go on in the next one.
+    /// Handles the primary's confirmation. A write that crosses the end of the chunk continues in the next
+    /// chunk.
     fn on_written(&mut self, attempt: Attempt, at: u32, cx: &mut Cx<'_>) {
         let chunk_size = self.config.chunk_size;
         let Some(operation) = self.operation(attempt) else { return };
@@ -230,7 +232,8 @@ impl Client {
         self.finish(attempt.op, reply, cx);
     }
 
-    /// A record does not fit into the chunk, or what the client knows is out of date.
+    /// Handles a refusal: either the record does not fit into the chunk, or the cached location is out of
+    /// date.
     fn on_refused(&mut self, attempt: Attempt, is_full: bool, cx: &mut Cx<'_>) {
         let Some(operation) = self.operation(attempt) else { return };
         match &mut operation.task {
@@ -249,8 +252,8 @@ impl Client {
                 }
                 let file = operation.file.clone();
                 self.forget(&file);
-                // A primary gives up its lease a tenth before the master does. Soon after, there can be
-                // another one.
+                // A lease ends a tenth earlier at the primary than at the master. Wait a little longer than
+                // that, so that the master can grant the next lease.
                 cx.set_timer(Timer::Retry(attempt.op), self.config.lease / 8);
             }
         }

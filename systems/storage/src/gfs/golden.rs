@@ -241,7 +241,8 @@ fn a_restarted_master_waits_for_reports_before_it_raises_a_version() {
     assert_eq!(transcript.matches("n1 -> n6: Raise").count(), 2, "{transcript}");
 }
 
-/// Otherwise it would count as a replica for as long as it is down, and the chunk would not be repaired.
+/// Without a second timeout, the chunkserver would count as a replica while it is down, and the chunk would
+/// not be repaired.
 #[test]
 fn a_chunkserver_that_dies_while_others_confirm_a_version_times_out_again() {
     let mut cluster = Scenario::gfs(3, &[]);

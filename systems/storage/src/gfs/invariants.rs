@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first.
@@ -108,7 +109,8 @@ fn replicas_advance() -> Invariant<Probe> {
     })
 }
 
-/// A replica may skip versions that the master has not logged, since no lease was granted in them.
+/// Checks that a replica which missed a version is brought up to date only by a full copy. A replica may skip
+/// versions that the master has not logged, since no lease was granted in them.
 fn stale_stays_stale() -> Invariant<Probe> {
     let mut logged: BTreeMap<(Handle, Version), NodeId> = BTreeMap::new();
     let promise = "a replica that has missed a version gets a later one only by a copy (4.5)";
@@ -137,7 +139,8 @@ fn on_every_replica() -> Invariant<Probe> {
             if matches!(probe, Probe::Restore { .. }) {
                 return Ok(());
             }
-            // This probe is later than the claims that are due, so it does not confirm them.
+            // Check the due claims before recording this probe. The probe is newer than they are, so it must
+            // not count as evidence for them.
             let lacking = confirmed.due(node, at).into_iter().find(|(chunk, version, serial)| {
                 applied.get(&(*chunk, *version, node)).is_some_and(|applied| !applied.contains(serial))
             });
@@ -231,7 +234,8 @@ fn only_stale_collected() -> Invariant<Probe> {
     )
 }
 
-/// A chunk that stays busy can be read, but it never gets another primary.
+/// Checks that every lease and every copy ends once faults and writes have stopped. Reads would not reveal a
+/// stuck chunk, but it could never get another primary.
 fn leases_end() -> Invariant<Probe> {
     let promise = "after the faults and the last write, every lease and every copy ends (3.1, 4.3)";
     Invariant::once_recovered("leases-end", promise, |status| {
@@ -239,13 +243,14 @@ fn leases_end() -> Invariant<Probe> {
             Probe::Chunks { busy, .. } | Probe::Replicas { leased: busy, .. } => busy.first(),
             _ => None,
         });
-        // Each repair grants another lease.
+        // Each repair grants a new lease, so check only after all repairs are done.
         let busy = busy.filter(|_| replicas_restored().check_recovery(status).is_ok());
         busy.map_or(Ok(()), |chunk| Err(format!("chunk {chunk} still has a lease, or waits for one")))
     })
 }
 
-/// Compares versions, not contents: replicas may differ where a mutation has failed (2.7.1).
+/// Checks that after recovery every chunk has enough replicas, and none is stale. It compares versions and
+/// not contents, because replicas may differ where a mutation has failed (2.7.1).
 fn replicas_restored() -> Invariant<Probe> {
     Invariant::once_recovered(
         "replicas-restored",
@@ -282,7 +287,8 @@ fn replicas_restored() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold. See the control `record-appended-twice`.
+/// A plausible invariant that the correct system violates: a retried append can write its record twice. The
+/// control `record-appended-twice` uses it to confirm that this happened in a run.
 pub(super) fn record_once() -> Invariant<Probe> {
     let mut places: BTreeMap<OpId, (Handle, u32)> = BTreeMap::new();
     Invariant::new("record-once", "a record is at one place of its file", move |_, _, probe| {
@@ -298,7 +304,8 @@ pub(super) fn record_once() -> Invariant<Probe> {
     })
 }
 
-/// A chunk is repaired only between two leases. Under steady writes, extensions would prevent that.
+/// Checks that no lease is extended while its chunk lacks a replica. A chunk is repaired only between two
+/// leases. Under steady writes, extensions would prevent that.
 fn repairs_go_first() -> Invariant<Probe> {
     Invariant::new(
         "repairs-go-first",
@@ -312,7 +319,8 @@ fn repairs_go_first() -> Invariant<Probe> {
     )
 }
 
-/// Clients are allowed stale reads, so a history does not show a cache that never expires.
+/// Checks that clients do not use cached locations for too long. Clients are allowed stale reads, so a
+/// history does not show a cache that never expires.
 fn caches_expire() -> Invariant<Probe> {
     Invariant::new(
         "caches-expire",

@@ -17,12 +17,12 @@ use crate::servers::Journal;
 
 /// How often the master asks a replica to confirm a version before it goes on without it.
 const ASKED_FOR_VERSION: u32 = 4;
-/// The most clients that wait for a lease of one chunk.
+/// Maximum number of clients that wait for a lease of one chunk.
 const MAX_WAITING: usize = 64;
-/// The most chunks whose repair begins at a time (4.3).
+/// Maximum number of chunks whose repair begins at a time (4.3).
 const REPAIRED_AT_ONCE: usize = 16;
 
-/// The most chunks that a client learns about at a time, as a message has to be small.
+/// Maximum number of chunk locations in one answer, so that the answer fits into a message.
 pub(super) fn located_at_once(cx: &Cx<'_>) -> usize {
     cx.limit(32, 8)
 }
@@ -31,17 +31,17 @@ pub(super) fn located_at_once(cx: &Cx<'_>) -> usize {
 #[derive(Debug)]
 pub(super) struct Master {
     config: Config,
-    /// The number of this process.
+    /// How many times the master has started, including this start.
     process: u64,
     /// How many versions it has given out.
     raised: u64,
     files: BTreeMap<String, Vec<Handle>>,
-    /// By handle.
+    /// All chunks, indexed by handle.
     chunks: Vec<Chunk>,
     /// The chunkservers that send heartbeats.
     alive: BTreeSet<NodeId>,
-    /// Whether it has restarted, and still learns where replicas are. A new version would make the unknown
-    /// ones stale.
+    /// Whether the master has restarted and is still learning where the replicas are. It must not raise a
+    /// version yet, since that would make the unreported replicas stale.
     awaits_reports: bool,
     journal: Journal,
 }
@@ -53,7 +53,7 @@ struct Chunk {
     /// The chunkservers with an up-to-date replica.
     replicas: BTreeSet<NodeId>,
     state: State,
-    /// Whether replicas were copied, or could not be, since the last lease.
+    /// Whether the master has tried to copy this chunk since the last lease, successfully or not.
     was_repaired: bool,
     /// The clients that want to change the chunk and wait for a lease, with its index in the file.
     waiting: Vec<(NodeId, Attempt, u32)>,
@@ -73,7 +73,7 @@ enum State {
 }
 
 impl Master {
-    /// A master with the state of its operation log.
+    /// Rebuilds a master from its operation log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Master, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let (files, chunks, alive) = (BTreeMap::new(), Vec::new(), BTreeSet::new());
@@ -223,7 +223,7 @@ impl Master {
             }
             return cx.set_timer(Timer::Raise(handle), retry);
         }
-        // The others may have this version all the same, so it is not used.
+        // A silent replica may have stored this version anyway. So abandon it, and raise the version again.
         chunk.replicas = confirmed.keys().copied().collect();
         chunk.state = State::Idle;
         self.raise_version(handle, cx);
@@ -248,7 +248,8 @@ impl Master {
         chunk.version = raised;
         chunk.replicas = confirmed.keys().copied().collect();
         let (replicas, was_repaired) = (chunk.replicas.clone(), chunk.was_repaired);
-        // One may have timed out since it confirmed, and has to do so again.
+        // A chunkserver may have been declared dead since it confirmed. Restart its timer, so that it is
+        // removed from the replicas again.
         for server in replicas.difference(&self.alive) {
             cx.set_timer(Timer::Dead(*server), self.config.server_timeout);
         }
@@ -297,7 +298,8 @@ impl Master {
         cx.set_timer(Timer::Lease(handle), self.config.lease);
     }
 
-    /// Extends a lease unless a replica is missing. Then it ends soon, and the chunk gets other replicas.
+    /// Extends a lease unless a replica is missing. In that case the lease runs out, so that the chunk can be
+    /// repaired.
     fn on_extend(&mut self, from: NodeId, handle: Handle, version: Version, round: Round, cx: &mut Cx<'_>) {
         let Some(chunk) = self.chunks.get(handle.0 as usize).filter(|chunk| chunk.version == version) else {
             return;
@@ -324,7 +326,8 @@ impl Master {
         }
     }
 
-    /// The copies have ended, well or not. A new version distinguishes complete replicas from others.
+    /// Ends the copying of a chunk, whether or not it succeeded. Raising the version then separates complete
+    /// replicas from the others.
     fn end_copies(&mut self, handle: Handle, cx: &mut Cx<'_>) {
         let chunk = self.chunk(handle);
         if matches!(chunk.state, State::Copying { .. }) {
@@ -341,7 +344,7 @@ impl Master {
         let mut garbage = Vec::new();
         for (handle, version) in reported {
             let Some(chunk) = self.chunks.get_mut(handle.0 as usize) else { continue };
-            // A higher version is that of a lease which was never granted.
+            // A version above the master's is fine: no lease was granted in it, so nothing was written.
             if version < chunk.version && !cx.has(STALE_REPLICA_COUNTS) {
                 garbage.push((handle, chunk.version));
             } else if matches!(chunk.state, State::Idle | State::Leased { .. }) {

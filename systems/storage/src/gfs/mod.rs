@@ -6,27 +6,30 @@
 //! records to one file, and few overwrite anything. The files have to survive machines that fail every day. A
 //! single master keeps the design simple, but it would be a bottleneck if data passed through it.
 //!
-//! This chapter follows Sanjay Ghemawat, Howard Gobioff and Shun-Tak Leung, *The Google File System* (SOSP
-//! 2003). The numbers in brackets are its sections.
+//! This implementation follows Sanjay Ghemawat, Howard Gobioff and Shun-Tak Leung, *The Google File System*
+//! (SOSP 2003). The numbers in brackets are its sections.
 //!
 //! # The protocol
 //!
 //! Files consist of *chunks* of the same size, and each chunk has replicas on several *chunkservers*. The
 //! *master* knows which chunks a file has, and where they are. It never touches their contents: *clients* ask
-//! it where a chunk is, remember that for a while, and then talk to chunkservers (2.3, 2.4). The master
-//! writes files and chunks to its *operation log*, and replaces a long log by a checkpoint. The locations are
-//! not in the log: chunkservers report them in heartbeats (2.6). A restarted master grants no lease until
-//! these bring no more news.
+//! it where a chunk is, remember that for a while, and then talk to chunkservers (2.3, 2.4).
+//!
+//! The master writes the list of files and chunks to its *operation log*, and replaces a long log by a
+//! checkpoint. The locations are not in the log: chunkservers report them in heartbeats (2.6). A restarted
+//! master appoints no primary (see below) until heartbeats stop reporting unknown replicas, because a replica
+//! that it left out would become stale.
 //!
 //! **To write**, a client first sends its data to all replicas, along a pipeline in which each passes it on
-//! (3.2). They only keep it in memory. Then the client asks the *primary* to write it. The primary gives each
-//! mutation a serial number, applies it, and the *secondaries* do the same in this order. The client gets its
-//! answer when every replica has the mutation. If one fails, the replicas may differ in this place, and the
-//! client tries again (3.1). `chunkserver.rs`, `client.rs`
+//! (3.2). They only keep it in memory. Then the client asks one replica, the *primary*, to write it. The
+//! primary gives each change, called a *mutation*, a serial number and applies it. The other replicas, the
+//! *secondaries*, apply the mutations in the same order. The client gets its answer when every replica has
+//! the mutation. If a replica fails, the replicas may differ in this region, and the client tries again
+//! (3.1). `chunkserver.rs`, `client.rs`
 //!
-//! **Record append** lets the primary choose the place. So many clients can append to one file without locks.
-//! A record that does not fit into the last chunk goes into the next one. A client that tries again appends
-//! the record again: it is in the file *at least once* (3.3).
+//! **Record append** lets the primary choose the offset. Many clients can therefore append to one file
+//! without locks. A record that does not fit into the last chunk goes into the next one. A client that tries
+//! again appends the record again: it is in the file *at least once* (3.3).
 //!
 //! **A lease** makes a replica the primary for a limited time. The master extends it while clients write and
 //! no replica is missing (3.1).
@@ -38,8 +41,8 @@
 //!
 //! # What clients can rely on
 //!
-//! A region of a file is *consistent* if all replicas show the same there, and *defined* if that is what one
-//! client wrote (2.7.1, table 1):
+//! A region of a file is *consistent* if all replicas have the same data there. It is *defined* if, in
+//! addition, that data is what one client wrote and not a mixture of several writes (2.7.1, table 1):
 //!
 //! |                    | write                    | record append                            |
 //! |--------------------|--------------------------|------------------------------------------|
@@ -47,13 +50,16 @@
 //! | at the same time   | consistent but undefined | defined, with inconsistent parts between |
 //! | failure            | inconsistent             | inconsistent                             |
 //!
-//! A write that reaches over the end of a chunk is two writes. If two clients do that at the same time, the
-//! file can contain the first half of one and the second half of the other. The checker `files` checks all
-//! this by what clients saw. While a client remembers where a chunk was, it may read a replica that has
-//! missed writes since (2.7.1). A *fresh* read bypasses this cache, so it must show every mutation that was
-//! acknowledged before it began.
+//! A write that crosses a chunk boundary is split into two writes. If two clients do that at the same time,
+//! the file can contain the first half of one and the second half of the other. The checker `files` verifies
+//! these guarantees from the clients' history.
+//!
+//! While a client has a chunk's location cached, it may read a replica that has missed writes since (2.7.1).
+//! A *fresh* read bypasses this cache, so it must show every mutation that was acknowledged before it began.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant              | says                                                                          | section  |
 //! |------------------------|-------------------------------------------------------------------------------|----------|
@@ -75,31 +81,35 @@
 //!
 //! # Why acknowledged writes survive
 //!
-//! A write is acknowledged when all replicas of a version have it. The next version begins with replicas that
-//! had this one, at least one of them. From then on they refuse mutations of the version before, so a primary
-//! that does not know that its lease has ended cannot complete any: versions protect the data, and leases
-//! only avoid useless work. The master logs a version before it is used. If it crashes between, some replicas
-//! have a higher version than its log. No lease was granted in that version, so they are as good as the
-//! others.
+//! A write is acknowledged only when all replicas of the chunk's current version have it. The next version is
+//! given only to replicas of the current version, so they all have the write. From then on they refuse
+//! mutations of the old version. So a former primary cannot complete a write, even if it does not know that
+//! its lease has ended. Versions protect the data, and leases only avoid useless work.
 //!
-//! A replica that does not confirm a new version may have it on its disk all the same. So the master never
-//! uses this version, and asks the others for the next one. Each version also contains the number of the
-//! master's starts, so a restarted master cannot repeat one that it has not logged.
+//! The master logs a version after the replicas have stored it, and before it grants a lease. If it crashes
+//! in between, some replicas have a higher version than its log. Nothing was written in that version, so
+//! these replicas are as good as the others.
+//!
+//! A replica that does not confirm a new version may have it on its disk anyway, and would later look up to
+//! date. So the master abandons that version, and gives the remaining replicas the next one. Each version
+//! also contains the number of the master's starts, so a restarted master cannot reuse a version that it has
+//! not logged.
 //!
 //! # What is left out
 //!
-//! - There is one master, and no shadow masters; while it is down, clients only reach chunks that they
-//!   remember (5.1.3).
+//! - There is one master, and no read-only shadow masters. While the master is down, clients only reach
+//!   chunks whose locations they have cached (5.1.3).
 //! - Snapshots, directories, permissions and the deletion of files (3.4, 4.1, 4.4).
 //! - Checksums (5.2), and the placement of replicas in racks (4.2).
 //! - Rebalancing, the deletion of surplus replicas, and priorities in re-replication (4.3).
 //!
 //! # Departures
 //!
-//! - A chunk has a few blocks, and each block a number, which stands for its contents.
-//! - The network may repeat and delay messages, unlike the paper's connections. So a primary ignores attempts
-//!   that are older than the last one of their operation. It counts its lease from the moment at which it
-//!   reported to the master that it is ready, which is before the master begins to count.
+//! - Data is scaled down: a chunk has a few blocks, and the content of a block is one number.
+//! - The network may repeat and delay messages, unlike the paper's connections. So a primary ignores a
+//!   client's attempt if it has already seen a later attempt of the same operation. It counts its lease from
+//!   the moment at which it reported to the master that it is ready. The master starts counting later, so the
+//!   primary's lease ends first even if the grant is delayed.
 //! - No padding is written when a record does not fit into a chunk. A later, shorter record may still go
 //!   there.
 //! - A restarted master does not wait for earlier leases to end, since the next version stops their

@@ -8,7 +8,7 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The types of the file system.
+/// The message, timer and record types of the file system.
 #[derive(Clone, Copy, Debug)]
 pub struct GfsProtocol;
 
@@ -21,15 +21,17 @@ impl Protocol for GfsProtocol {
     type Probe = Probe;
 }
 
-/// Identifies a chunk: the master counts them.
+/// Identifies a chunk. The master numbers the chunks in the order of their creation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Handle(pub u32);
 
-/// The version of a chunk: the process of the master that gave it out, and a number. None is given out twice.
+/// The version of a chunk: the number of the master's start, and a counter within that start. No version is
+/// issued twice.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version(pub u64, pub u64);
 
-/// Identifies a time from which a chunkserver counts the length of a lease.
+/// Identifies a lease timer that a chunkserver started before it contacted the master. The grant names the
+/// round, so that a delayed grant cannot lengthen the lease.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Round(pub u64);
 
@@ -89,9 +91,9 @@ pub struct Location {
     pub chunk: Handle,
     /// Its version.
     pub version: Version,
-    /// The chunkservers that have it.
+    /// The chunkservers that have a replica of the chunk.
     pub replicas: Vec<NodeId>,
-    /// The one that orders its mutations, if there is a lease.
+    /// The replica that orders the chunk's mutations, if one holds a lease.
     pub primary: Option<NodeId>,
 }
 
@@ -100,10 +102,11 @@ pub struct Location {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the fields have the types and names of this module")]
 pub enum Message {
-    /// Client to master: where are the chunks of the file, from this one on? To change one, without an index
-    /// the last, the client needs its primary, and the chunk is created if the file is shorter.
+    /// Client to master: asks for the locations of a file's chunks, from `index` on. With `to_change`, the
+    /// client wants to write one chunk and needs its primary. That is the last chunk if there is no `index`,
+    /// and it is created if the file is too short.
     Locate { attempt: Attempt, file: String, index: Option<u32>, to_change: bool },
-    /// Master to client: here. There is nothing behind the end of the file.
+    /// Master to client: the requested locations. Chunks beyond the end of the file are omitted.
     Located { attempt: Attempt, locations: Vec<Location> },
 
     /// Chunkserver to master: it is alive, and has these chunks.
@@ -113,18 +116,18 @@ pub enum Message {
 
     /// Master to chunkserver: the chunk has a new version from now on. A new chunk is created.
     Raise { chunk: Handle, version: Version, is_new: bool },
-    /// Chunkserver to master: done. A lease may count from now on.
+    /// Chunkserver to master: the new version is on disk, and the lease timer `round` has started.
     Raised { chunk: Handle, version: Version, round: Round },
-    /// Master to chunkserver: be the primary, for the length of a lease since `round`.
+    /// Master to chunkserver: grants or extends the lease, which lasts until the timer of `round` ends.
     Lead { chunk: Handle, version: Version, round: Round, secondaries: Vec<NodeId> },
-    /// Primary to master: clients still write, so the lease should count from now on.
+    /// Primary to master: asks to extend the lease from the new `round` on, since clients are still writing.
     Extend { chunk: Handle, version: Version, round: Round },
 
-    /// Master to chunkserver: get a replica from another one.
+    /// Master to chunkserver: copy the chunk from the chunkserver `from`.
     Copy { chunk: Handle, version: Version, from: NodeId },
-    /// To the chunkserver that has it.
+    /// Chunkserver to chunkserver: asks for a copy of a chunk.
     Fetch { chunk: Handle, version: Version },
-    /// To the one that gets it.
+    /// The answer to `Fetch`: the contents of the chunk.
     Contents { chunk: Handle, version: Version, blocks: Blocks },
     /// Chunkserver to master: the replica is complete.
     Copied { chunk: Handle, version: Version },
@@ -133,22 +136,23 @@ pub enum Message {
     Push { attempt: Attempt, data: Data, client: NodeId, pipeline: Vec<NodeId> },
     /// The last replica to the client: all of them have the data.
     Pushed { attempt: Attempt },
-    /// Client to primary: write the data at this block of the chunk, or behind its last one.
+    /// Client to primary: write the data at the block `at`, or append it if `at` is `None`.
     Write { attempt: Attempt, chunk: Handle, version: Version, at: Option<u32> },
     /// Primary to secondary: write the data here, as the mutation with this serial number.
     Apply { attempt: Attempt, chunk: Handle, version: Version, serial: u64, at: u32, is_record: bool },
-    /// Secondary to primary: done.
+    /// Secondary to primary: the mutation with this serial number is applied.
     Applied { chunk: Handle, version: Version, serial: u64 },
     /// Secondary to primary: the mutation came too late, or its data is missing.
     Failed { chunk: Handle, version: Version, serial: u64 },
     /// Primary to client: every replica has written the data here.
     Written { attempt: Attempt, at: u32 },
-    /// Chunkserver to client: this did not work, perhaps because the chunk is full.
+    /// Chunkserver to client: the attempt failed. `is_full` means that the record does not fit into the
+    /// chunk.
     Refused { attempt: Attempt, is_full: bool },
 
     /// Client to chunkserver: read the chunk, in this version or a later one.
     Read { attempt: Attempt, chunk: Handle, version: Version },
-    /// Chunkserver to client: its contents.
+    /// Chunkserver to client: the contents of the chunk.
     Blocks { attempt: Attempt, chunk: Handle, blocks: Blocks },
 }
 
@@ -184,7 +188,7 @@ pub enum Timer {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the fields have the types and names of this module")]
 pub enum Record {
-    /// Master: the number of its process.
+    /// Master: how many times it has started.
     Start(u64),
     /// Master: the file has one more chunk, which gets the next handle.
     Create { file: String },
@@ -194,11 +198,11 @@ pub enum Record {
     Apply { chunk: Handle, serial: u64, at: u32, data: Data },
     /// Chunkserver: a whole replica.
     Replica { chunk: Handle, version: Version, serial: u64, blocks: Blocks },
-    /// Chunkserver: the replica with this version was garbage.
+    /// Chunkserver: it has deleted its stale replica, which had this version.
     Delete { chunk: Handle, version: Version },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
@@ -208,10 +212,10 @@ pub enum Probe {
     /// A part of what a node has read from its disk: chunks, with their version and the last serial number in
     /// it. For a deleted replica that is `u64::MAX`, since it takes nothing more in this version.
     Restore { chunks: Vec<(Handle, (Version, u64))> },
-    /// The master or a chunkserver starts, and has reported all parts.
+    /// The master or a chunkserver has started, and has sent all its `Restore` probes.
     Start,
-    /// The master extends a lease. It knows of so many of the `replicas` in it. The lease and the chunk need
-    /// `needed`.
+    /// The master extends a lease. `replicas` counts the replicas under the lease that are still up to date
+    /// and alive, and `needed` is how many there should be.
     Extend { chunk: Handle, replicas: usize, needed: usize },
     /// A client reads with locations that it has had for `age_ms` milliseconds, and may keep for `limit_ms`.
     Cached { age_ms: u64, limit_ms: u64 },
@@ -233,7 +237,7 @@ pub enum Probe {
 }
 
 impl Probe {
-    /// The probes of a node that starts with these chunks. Each of them is small.
+    /// The probes of a node that starts with these chunks. The list is split to keep each probe small.
     pub(super) fn of_start(chunks: impl Iterator<Item = (Handle, (Version, u64))>) -> Vec<Probe> {
         let chunks: Vec<_> = chunks.collect();
         let parts = chunks.chunks(64).map(|part| Probe::Restore { chunks: part.to_vec() });
@@ -257,7 +261,7 @@ pub enum Request {
         /// What to write into each.
         value: i64,
     },
-    /// Record append: write a value into some blocks behind the last one.
+    /// Record append: write a value into new blocks at the end of the file.
     AppendRecord {
         /// The file.
         #[serde(deserialize_with = "key")]
@@ -272,7 +276,7 @@ pub enum Request {
         /// The file.
         #[serde(deserialize_with = "key")]
         key: String,
-        /// Which replica to read; any if there is none.
+        /// The index of the replica to read. If `None`, the client chooses randomly.
         #[serde(default)]
         replica: Option<usize>,
         /// Whether to ask the master for the locations, even if they are in the cache.
@@ -285,14 +289,14 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `write_file`.
+    /// The reply to `write_file`.
     WriteFileOk,
-    /// To `append_record`.
+    /// The reply to `append_record`.
     AppendRecordOk {
         /// The first block of the record.
         offset: u32,
     },
-    /// To `read_file`.
+    /// The reply to `read_file`.
     ReadFileOk {
         /// The contents.
         blocks: Blocks,

@@ -50,7 +50,7 @@ const CACHE: OptionInfo = OptionInfo {
     default: 500,
     range: (100, 800),
 };
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) master: NodeId,
@@ -105,7 +105,8 @@ impl System for Gfs {
             nodes: 7,
             roles: &[MASTER, CLIENT, CHUNKSERVER],
             workloads: &["files"],
-            // Leases end, chunks get new replicas, and clients forget where the old ones were.
+            // Time for leases to end, for chunks to get new replicas, and for the caches of clients to
+            // expire.
             settle: Duration::from_secs(3),
             tolerates: Some(|setup| {
                 let copies = setup.positive(&COPIES)? as usize;

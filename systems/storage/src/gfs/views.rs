@@ -1,4 +1,4 @@
-//! What the report shows of the file system's state.
+//! The views that the HTML report shows of the file system's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ impl Chunk {
         self.primaries.clear();
     }
 
-    /// `n5 leads n4 n6 in 1.3, stale n7`
+    /// Describes the chunk for the report, such as `n5 leads n4 n6 in 1.3, stale n7`.
     fn state(&self) -> String {
         let has_latest = |node: &&NodeId| self.replicas[node] == self.version;
         let others = self.replicas.keys().filter(|node| !self.primaries.contains(node));

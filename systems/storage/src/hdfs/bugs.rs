@@ -1,4 +1,5 @@
-//! The seeded bugs: each is one small mistake, and nothing else. And behaviour that only looks like one.
+//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
+//! bug, and that checkers must not report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 
@@ -18,7 +19,7 @@ pub(super) const BUGS: &[BugInfo] = &[
     WRITER_NOT_STOPPED,
 ];
 
-/// A DataNode acknowledges a packet although those behind it do not have it.
+/// A DataNode acknowledges a packet before the later DataNodes of the pipeline have it.
 pub(super) const ACK_BEFORE_END: BugInfo = BugInfo {
     name: "ack-before-end",
     summary: "a DataNode acknowledges a packet before the end of the pipeline has done so",
@@ -46,7 +47,7 @@ pub(super) const ANSWER_BEFORE_LOG: BugInfo = BugInfo {
     plan: None,
 };
 
-/// The NameNode does not ask who has the lease.
+/// The NameNode does not check that the client holds the lease.
 pub(super) const LEASE_NOT_CHECKED: BugInfo = BugInfo {
     name: "lease-not-checked",
     summary: "a client that has lost its lease can continue to write: the NameNode does not compare leases",
@@ -73,7 +74,7 @@ pub(super) const REPLICAS_NOT_TRUNCATED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/lost-writers.json")),
 };
 
-/// The NameNode takes every replica for up to date.
+/// The NameNode treats every replica as up to date.
 pub(super) const STALE_STAMP_ACCEPTED: BugInfo = BugInfo {
     name: "stale-stamp-accepted",
     summary: "the NameNode does not compare the stamp of a reported replica with that of the block",
@@ -91,7 +92,7 @@ pub(super) const STAMP_GOES_BACK: BugInfo = BugInfo {
     plan: None,
 };
 
-/// A writer uses a stamp that some DataNode may have, which is not in the pipeline.
+/// A writer uses a stamp that a DataNode outside the pipeline may also have.
 pub(super) const UNCONFIRMED_STAMP_USED: BugInfo = BugInfo {
     name: "unconfirmed-stamp-used",
     summary: "if a DataNode does not confirm a new stamp, the writer goes on without it, but with the same stamp",

@@ -8,9 +8,9 @@ use super::reader::Reader;
 use super::system::{Config, Cx};
 use super::writer::Writer;
 
-/// The most files that a client writes at a time.
+/// Maximum number of files that a client writes at a time.
 const MAX_WRITERS: usize = 32;
-/// The most files that it reads at a time.
+/// Maximum number of files that it reads at a time.
 const MAX_READERS: usize = 1000;
 
 /// A client, with the files that it reads and writes.

@@ -24,22 +24,22 @@ pub(super) struct DataNode {
     journal: Journal,
 }
 
-/// A replica. What it has beside its records is forgotten in a restart.
+/// A replica of a block. Only the fields that the log records contain survive a restart.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
     pub(super) stamp: Stamp,
     pub(super) values: Vec<i64>,
     /// Whether it is *finalized*. Otherwise a client writes it, or has done so.
     pub(super) is_final: bool,
-    /// How many values readers may see while it is written: those that all DataNodes behind this one have,
-    /// too. Not known after a restart.
+    /// How many values readers may see while it is written: those that all later DataNodes of the pipeline
+    /// have, too. Not known after a restart.
     visible: Option<u32>,
     /// Where packets come from, and acknowledgements go.
     upstream: Option<NodeId>,
     /// The number of the last packet that was passed on. None is passed on twice, or duplicates would
     /// multiply at each DataNode.
     last_packet: u64,
-    /// The same for acknowledgements.
+    /// The number of the last acknowledgement that was passed back. None is passed back twice.
     last_ack: u64,
     /// The stamp of the recovery that has stopped the writer.
     pub(super) stopped: Option<Stamp>,
@@ -56,7 +56,7 @@ impl Replica {
 }
 
 impl DataNode {
-    /// A DataNode with the replicas of its disk.
+    /// Rebuilds a DataNode from its disk.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<DataNode, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let mut replicas: BTreeMap<BlockId, Replica> = BTreeMap::new();
@@ -80,7 +80,7 @@ impl DataNode {
         Ok(DataNode { config, replicas, deleted, recoveries: BTreeMap::new(), reported: None, journal })
     }
 
-    /// Logs a change that the replicas already have.
+    /// Persists a change that was already made to the replicas in memory.
     pub(super) fn log(&mut self, record: Record, cx: &mut Cx<'_>) {
         let whole = |(block, replica): (&BlockId, &Replica)| {
             let Replica { stamp, values, is_final, .. } = replica;
@@ -152,7 +152,8 @@ impl DataNode {
     fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Cx<'_>) {
         let Packet { block, stamp, number, offset, is_last, .. } = packet;
         let Some(replica) = self.written(block, stamp, cx) else { return };
-        // One before it is missing, or it is late. The client repeats what is not acknowledged.
+        // Drop the packet if an earlier one is missing, or if the replica is already finalized. The client
+        // repeats what is not acknowledged.
         if offset > replica.length() || replica.is_final && !is_last {
             return;
         }
@@ -186,8 +187,8 @@ impl DataNode {
         }
     }
 
-    /// All DataNodes behind this one have so many values. Then readers may see them, and the one before it
-    /// can learn it.
+    /// Records that all later DataNodes of the pipeline have `length` values. Makes these values visible to
+    /// readers, and passes the acknowledgement upstream.
     fn acknowledge(
         &mut self,
         block: BlockId,

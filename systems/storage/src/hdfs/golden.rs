@@ -230,7 +230,8 @@ fn a_restarted_namenode_waits_for_reports_before_it_places_a_block() {
     assert_eq!(transcript.matches("append_file_ok").count(), 2, "{transcript}");
 }
 
-/// Otherwise it would count as a replica for as long as it is down, and the block would not be copied.
+/// Without a second timeout, the DataNode would count as a replica while it is down, and the block would not
+/// be copied.
 #[test]
 fn a_datanode_that_dies_at_the_end_of_a_recovery_times_out_again() {
     let mut cluster = Scenario::hdfs(&[]);

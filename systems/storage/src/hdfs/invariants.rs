@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first.
@@ -46,8 +47,8 @@ fn one_writer() -> Invariant<Probe> {
     )
 }
 
-/// This also holds across restarts and deletions: a DataNode logs the stamp with which it has stopped a
-/// writer or deleted a replica.
+/// Checks that the stamp of a block or replica never decreases. This also holds across restarts and
+/// deletions: a DataNode logs the stamp with which it has stopped a writer or deleted a replica.
 fn stamps_rise() -> Invariant<Probe> {
     // The last stamp that each node has reported for a block: the NameNode for the block, a DataNode for its
     // replica.
@@ -71,7 +72,8 @@ fn stamps_rise() -> Invariant<Probe> {
     })
 }
 
-/// Otherwise the NameNode counts on a replica that is stale, and deletes it later.
+/// Checks that all replicas have a stamp by the time the NameNode logs it. Otherwise the NameNode counts on a
+/// replica that is stale, and deletes it later.
 fn stamps_confirmed() -> Invariant<Probe> {
     // The stamp of each replica. Those of a node that has restarted are not known: its last probes may be
     // missing.
@@ -82,7 +84,8 @@ fn stamps_confirmed() -> Invariant<Probe> {
         if matches!(probe, Probe::Start) {
             stamps.retain(|(_, other), _| *other != node);
         }
-        // This probe is later than the claims that are due, so it does not confirm them.
+        // Check the due claims before recording this probe. The probe is newer than they are, so it must not
+        // count as evidence for them.
         for (block, stamp) in logged.due(node, at) {
             if let Some(own) = stamps.get(&(block, node)).filter(|own| **own < stamp) {
                 return Err(format!("stamp {stamp} of block {block} was logged while {node} had {own}"));
@@ -129,7 +132,8 @@ fn on_every_replica() -> Invariant<Probe> {
         "on-every-replica",
         "when a client learns that a value is flushed, every DataNode of the pipeline has it",
         move |at, node, probe| {
-            // This probe is later than the claims that are due, so it does not confirm them.
+            // Check the due claims before recording this probe. The probe is newer than they are, so it must
+            // not count as evidence for them.
             let lacking = flushed.due(node, at).into_iter().find_map(|(block, flushed)| {
                 let length = *lengths.get(&(block, node))?;
                 (length < flushed).then_some((block, flushed, length))
@@ -241,7 +245,8 @@ fn replicas_restored() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold. See the control `unflushed-values-disappear`.
+/// A plausible invariant that the correct system violates: a value that was read but not flushed can
+/// disappear. The control `unflushed-values-disappear` uses it to confirm that this happened in a run.
 pub(super) fn reads_never_shrink() -> Invariant<Probe> {
     // The longest read of each block, and when it was.
     let mut longest: BTreeMap<BlockId, (u32, Time)> = BTreeMap::new();
@@ -263,7 +268,8 @@ pub(super) fn reads_never_shrink() -> Invariant<Probe> {
     )
 }
 
-/// A file whose locations outgrow a message can no longer be read.
+/// Checks the limits on the blocks of a file and on the replicas of a block. A file whose locations outgrow a
+/// message can no longer be read.
 fn bounded_files() -> Invariant<Probe> {
     Invariant::new(
         "bounded-files",

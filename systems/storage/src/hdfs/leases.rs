@@ -7,22 +7,22 @@ use super::namenode::NameNode;
 use super::protocol::{BlockId, CallId, Message, Probe, Record, Stamp, Timer};
 use super::system::Cx;
 
-/// A recovery that takes more than so many tries of a message begins again.
+/// The timeout of a recovery, in multiples of the option `retry`. After it, the recovery starts again.
 const TIMEOUT_ROUNDS: u32 = 8;
-/// That time doubles with each attempt, up to so many times. Otherwise a recovery with slow disks would
-/// always be too late.
+/// Maximum number of times that the timeout of a recovery doubles. It doubles with each attempt, or a
+/// recovery with slow disks would never finish in time.
 const MAX_DOUBLINGS: u32 = 2;
 
 /// The right to write a file.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// The stamp with which it began, or that of its last recovery, which no client has.
+    /// The stamp with which the lease began. A recovery replaces it with a stamp that no client has.
     pub(super) stamp: Stamp,
-    /// The question that it answered. Not known after a restart.
+    /// The call that obtained the lease, to recognise a repetition of it. Not known after a restart.
     call: Option<CallId>,
-    /// Whether another client may have it, since it was not renewed.
+    /// Whether the soft limit has passed, so that another client may take the lease over.
     pub(super) is_old: bool,
-    /// The stamp of the recovery, once the client has lost it.
+    /// The stamp of the running recovery, once the client has lost the lease.
     recovery: Option<Stamp>,
     /// How many recoveries have begun.
     attempts: u32,
@@ -40,7 +40,7 @@ impl NameNode {
     pub(super) fn on_append(&mut self, client: NodeId, call: CallId, file: &str, cx: &mut Cx<'_>) {
         let lease = self.files.get(file).and_then(|file| file.lease.as_ref());
         let stamp = match lease {
-            // The answer was lost.
+            // The client repeats its call because the answer was lost.
             Some(lease) if lease.call == Some(call) && lease.recovery.is_none() => lease.stamp,
             Some(lease) => {
                 if lease.is_old && lease.recovery.is_none() {
@@ -76,7 +76,7 @@ impl NameNode {
         cx.set_timer(Timer::HardLimit(file.to_owned()), self.config.hard_limit);
     }
 
-    /// The lease of a file, if this is it and its client has not lost it.
+    /// Returns the lease of a file, if it has this stamp and is not being recovered.
     pub(super) fn lease(&mut self, file: &str, stamp: Stamp) -> Option<&mut Lease> {
         let lease = self.files.get_mut(file)?.lease.as_mut()?;
         (lease.stamp == stamp && lease.recovery.is_none()).then_some(lease)
@@ -114,8 +114,8 @@ impl NameNode {
         cx.set_timer(Timer::Recover(file.to_owned()), self.config.retry * timeout);
     }
 
-    /// The replicas of a block are equal, and the file can be closed. An earlier recovery than the last one
-    /// no longer counts.
+    /// Handles the result of a recovery, and closes the file. Only the result of the latest recovery is
+    /// accepted.
     pub(super) fn on_recovered(
         &mut self,
         block: BlockId,

@@ -7,36 +7,37 @@
 //! has to find everything that was flushed in the log, and the first process must not write to it any more,
 //! even if it was only slow.
 //!
-//! This chapter follows Konstantin Shvachko, Hairong Kuang, Sanjay Radia and Robert Chansler, *The Hadoop
-//! Distributed File System* (MSST 2010). What happens when something fails is in a design by the same authors
-//! and others, *Append/Hflush/Read Design* (2009, with HDFS-265). The paper describes the roles in section
-//! II, and leases, the pipeline and `hflush` in III.A.
+//! This implementation follows Konstantin Shvachko, Hairong Kuang, Sanjay Radia and Robert Chansler, *The
+//! Hadoop Distributed File System* (MSST 2010). What happens when something fails is in a design by the same
+//! authors and others, *Append/Hflush/Read Design* (2009, with HDFS-265). The paper describes the roles in
+//! section II, and leases, the pipeline and `hflush` in III.A.
 //!
 //! # The protocol
 //!
 //! Files consist of *blocks*, and each block has replicas on several *DataNodes*. The *NameNode* knows which
 //! blocks a file has, and logs every change to that; a checkpoint of its state replaces a long log. Where the
 //! replicas are is not in the log: DataNodes report it in their heartbeats (II.A, II.B, II.D). So a restarted
-//! NameNode is in *safe mode* until these bring no more news: it gives out no lease or block, and starts no
-//! recovery or copy. `namenode.rs`
+//! NameNode is in *safe mode* until heartbeats stop reporting unknown replicas. In safe mode it gives out no
+//! lease or block, and starts no recovery or copy. `namenode.rs`
 //!
-//! **One writer.** To write a file, a client needs its *lease*. It renews the lease while the file is open.
-//! If it does not do so until the *soft limit*, another client can get the lease. At the *hard limit*, the
-//! NameNode closes the file by itself. `leases.rs`
+//! **One writer.** To write a file, a client needs its *lease*, an exclusive right that expires. The client
+//! renews the lease while the file is open. If it stops renewing, two timeouts apply. After the shorter *soft
+//! limit*, another client can take the lease over. After the *hard limit*, the NameNode closes the file by
+//! itself. `leases.rs`
 //!
 //! **The pipeline.** The client sends packets to the first DataNode of the block, which passes them on to the
 //! next one. The acknowledgement comes from the last one and goes back the same way. So when it reaches the
 //! client, every replica has the packet. When a block is full, the client closes it and asks for the next
 //! one. `writer.rs`, `datanode.rs`
 //!
-//! **Generation stamps** distinguish replicas that have everything from those that missed something. Each
-//! pipeline has a stamp of its own, which its replicas write to their disks. The NameNode logs it before the
-//! client sends data. Replicas with an earlier stamp are stale, and are deleted. DataNodes refuse packets
-//! with another stamp than theirs.
+//! **Generation stamps** are version numbers of a block. They distinguish replicas that have everything from
+//! those that missed something. Each pipeline has a stamp of its own, which its replicas write to their
+//! disks. The NameNode logs it before the client sends data. Replicas with an earlier stamp are stale, and
+//! are deleted. DataNodes refuse packets with another stamp than theirs.
 //!
 //! **Pipeline recovery.** If a DataNode does not answer, the client gets a new stamp, and continues with the
-//! others. It sends everything again that was not acknowledged. Later, the NameNode has a complete block
-//! copied to other DataNodes (III.C).
+//! others. It sends everything again that was not acknowledged. Later, when the block is complete, the
+//! NameNode restores the number of replicas by having it copied (III.C).
 //!
 //! **Lease recovery.** If the writer is gone, the replicas of its last block may have different lengths. The
 //! NameNode logs that the writer has lost its lease, and chooses a new stamp and a *primary* DataNode. The
@@ -44,18 +45,21 @@
 //! *finalizes* them with the new stamp: they accept no more values. Then the NameNode closes the file.
 //! `recovery.rs`
 //!
-//! **Reading.** The client asks the NameNode where the blocks are, and reads one replica of each. Of a block
-//! that is being written, a DataNode shows what all DataNodes behind it have acknowledged. `reader.rs`
+//! **Reading.** The client asks the NameNode where the blocks are, and reads one replica of each. If a block
+//! is still being written, a DataNode shows only the values that all later DataNodes in the pipeline have
+//! acknowledged. `reader.rs`
 //!
 //! # What clients can rely on
 //!
-//! A value is flushed when its writer gets the answer. It is then at its place for every reader that opens
-//! the file later, as long as one replica survives. A recovery drops the replicas that do not answer, so
-//! there may be only one until the block is copied. A reader may also see values that are not flushed. They
-//! may be missing for the next reader, and even be replaced. The checker `append-only` checks this by what
-//! clients saw.
+//! A value is flushed when its writer gets the answer. Every reader that opens the file later finds the value
+//! at its offset, as long as one replica survives. A recovery drops the replicas that do not answer, so there
+//! may be only one replica until the block is copied. A reader may also see values that are not flushed. They
+//! may be missing for the next reader, and even be replaced. The checker `append-only` verifies these
+//! guarantees from the clients' history.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant                | says                                                                                | section       |
 //! |--------------------------|-------------------------------------------------------------------------------------|---------------|
@@ -72,29 +76,32 @@
 //! # Why flushed values survive
 //!
 //! Every replica with the stamp that the NameNode has logged, or a later one, has all flushed values of its
-//! block. This holds when a pipeline begins: all of its DataNodes have confirmed the stamp, and nothing is
-//! written before the NameNode has it. If one does not confirm it, it may have the stamp on its disk all the
-//! same. So this stamp is not used, and the others get the next one. And it holds afterwards, since a value
-//! is only acknowledged when all replicas with this stamp have it.
+//! block. A value is acknowledged only when all DataNodes of the pipeline have it, so it is enough that no
+//! DataNode outside the pipeline has its stamp.
 //!
-//! Therefore a recovery needs only some of these replicas, and the shortest is long enough. The old writer
-//! needs all of them, so one that refuses its packets stops it.
+//! To ensure this, nothing is written until all DataNodes that were offered the stamp have confirmed it, and
+//! the NameNode has logged it. A DataNode that does not confirm may have stored the stamp anyway. So the
+//! client abandons that stamp, and gives the remaining DataNodes a new one.
+//!
+//! Therefore a recovery needs only some of the replicas, and even the shortest has all flushed values. The
+//! old writer needs acknowledgements from all replicas, so a single replica that refuses its packets stops
+//! it.
 //!
 //! # What is left out
 //!
 //! - There is one NameNode, without a backup. While it is down, clients can only write to blocks that are
 //!   open.
 //! - Directories, permissions, quotas, snapshots, and the deletion of files.
-//! - Checksums, racks, the balancer, and the deletion of replicas that are too many.
+//! - Checksums, racks, the balancer, and the deletion of surplus replicas.
 //!
 //! # Departures
 //!
-//! - A value is a number, and a block has a few of them.
+//! - Data is scaled down: a file is a list of numbers, called *values*, and a block holds a few of them.
 //! - DataNodes acknowledge a packet when it is on their disks. In HDFS that is `hsync`, while `hflush` only
 //!   needs their memory. So a replica is as good after a restart as before, and a recovery treats all alike.
 //! - The network may lose, repeat and reorder messages, unlike the connections of HDFS. So a packet contains
-//!   everything that is not acknowledged. And the client itself asks each DataNode for the stamp, which shows
-//!   it the one that has failed.
+//!   everything that is not acknowledged. And the client itself sends a new stamp to each DataNode, and so
+//!   learns which one has failed.
 //! - A DataNode remembers which replicas it has deleted, so that a late message cannot create a stale one
 //!   again.
 //! - A file gets a block when its first pipeline is logged. A client that dies earlier leaves replicas that

@@ -14,11 +14,12 @@ use super::protocol::{BlockId, CallId, HdfsProtocol, Message, Probe, Record, Sta
 use super::system::{Config, Cx};
 use crate::servers::Journal;
 
-/// The most blocks of a file, as a message has to be small. HDFS has such a limit, too.
+/// Maximum number of blocks in a file, so that their locations fit into one message. HDFS also limits the
+/// number of blocks.
 const MAX_BLOCKS: usize = 64;
-/// The most replicas of a block that a reader learns about, for the same reason.
+/// Maximum number of replicas of a block that a reader is told about, to keep the message small.
 const MAX_LOCATED: usize = 16;
-/// The most blocks that get another replica at a time.
+/// Maximum number of blocks that get another replica at a time.
 const COPIED_AT_ONCE: usize = 64;
 
 /// The NameNode.
@@ -31,8 +32,8 @@ pub(super) struct NameNode {
     pub(super) blocks: BTreeMap<BlockId, Block>,
     /// The DataNodes that send heartbeats.
     alive: BTreeSet<NodeId>,
-    /// Whether it has restarted, and still learns where replicas are. A pipeline or a recovery would leave
-    /// some of them out.
+    /// Whether the NameNode has restarted and is still learning where the replicas are. A pipeline or
+    /// recovery that started now would miss some of them.
     is_in_safe_mode: bool,
     journal: Journal,
 }
@@ -50,14 +51,14 @@ pub(super) struct Block {
     pub(super) stamp: Stamp,
     /// The number of values when it was last complete.
     pub(super) length: u32,
-    /// Whether a client writes it.
+    /// Whether a client is writing the block.
     pub(super) is_open: bool,
     /// The DataNodes that are alive and have an up-to-date replica.
     pub(super) replicas: BTreeSet<NodeId>,
 }
 
 impl NameNode {
-    /// A NameNode with the state of its edit log.
+    /// Rebuilds a NameNode from its edit log.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<NameNode, BootError> {
         let journal = Journal::new(records.len(), config.checkpoint_every);
         let (files, blocks, alive) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
@@ -84,7 +85,7 @@ impl NameNode {
         Ok(node)
     }
 
-    /// The block of a file. If there is none, it becomes the file's next one.
+    /// Returns a block of a file. An unknown block is created and appended to the file.
     fn block(&mut self, file: &str, block: BlockId) -> &mut Block {
         self.blocks.entry(block).or_insert_with(|| {
             self.files.entry(file.to_owned()).or_default().blocks.push(block);
@@ -99,7 +100,7 @@ impl NameNode {
                 file: file.clone(),
                 lease: lease.as_ref().map(|lease| lease.stamp),
             };
-            // In this order, each file gets its blocks back in theirs.
+            // Block ids increase, so replaying the blocks in this order restores the order within each file.
             let blocks = self.blocks.iter().map(|(block, state)| state.record(*block));
             [Record::Stamp(self.stamp)]
                 .into_iter()
@@ -121,7 +122,7 @@ impl NameNode {
         self.stamp
     }
 
-    /// Some DataNodes for a block, in any order.
+    /// The live DataNodes in `among`, in random order.
     pub(super) fn choose(&self, among: &BTreeSet<NodeId>, cx: &mut Cx<'_>) -> Vec<NodeId> {
         let mut chosen: Vec<NodeId> = among.intersection(&self.alive).copied().collect();
         chosen.shuffle(cx.rng());
@@ -164,8 +165,8 @@ impl NameNode {
         self.files.get(file)?.blocks.get(self.max_blocks(file, cx) - 1).map(|block| &self.blocks[block])
     }
 
-    /// The most blocks of a file. Only the first one gets a small limit, so that clients can still write to
-    /// others.
+    /// Maximum number of blocks in this file. In runs with reduced limits, only the first file gets the small
+    /// limit, so that clients can still write to the others.
     fn max_blocks(&self, file: &str, cx: &Cx<'_>) -> usize {
         let is_first = self.files.keys().next().is_some_and(|first| first == file);
         if is_first { cx.limit(MAX_BLOCKS, 3) } else { MAX_BLOCKS }
@@ -190,7 +191,8 @@ impl NameNode {
         if let Some(finished) = finished {
             self.complete(finished, cx);
             let last = self.last_possible(file, cx).map(|last| last.is_open);
-            // The writer gives up, and its lease must not make it wait to learn why.
+            // The file is full. End the lease now, so that the client's next request learns this without
+            // waiting for the lease to expire.
             if last == Some(false) {
                 self.close(file, cx);
             }
@@ -203,8 +205,8 @@ impl NameNode {
         cx.send(client, Message::Stamped { call, stamp, target });
     }
 
-    /// From now on, only these DataNodes get the data. The log must have that before any of it is
-    /// acknowledged.
+    /// Logs a new pipeline: from now on, only these DataNodes get the block's data. The record must be on
+    /// disk before any data of the pipeline is acknowledged.
     fn on_update_pipeline(
         &mut self,
         file: &str,
@@ -232,7 +234,8 @@ impl NameNode {
         }
     }
 
-    /// These DataNodes have the new stamp of a block. One may have timed out since, and has to do so again.
+    /// Records which DataNodes have the new stamp of a block. If one has been declared dead meanwhile, its
+    /// timer restarts, so that it is removed again.
     pub(super) fn set_replicas(&mut self, block: BlockId, replicas: &[NodeId], cx: &mut Cx<'_>) {
         let Some(state) = self.blocks.get_mut(&block) else { return };
         state.replicas = replicas.iter().copied().collect();
@@ -247,7 +250,7 @@ impl NameNode {
         cx.set_timer(Timer::Dead(from), self.config.server_timeout);
         let mut garbage = Vec::new();
         for (block, stamp) in reported {
-            // A block without a file was never written: its client has not come so far.
+            // An unknown block was never written: its client has not registered the first pipeline.
             let Some(state) = self.blocks.get_mut(&block) else { continue };
             if stamp >= state.stamp || cx.has(STALE_STAMP_ACCEPTED) {
                 is_news |= state.replicas.insert(from);
@@ -263,8 +266,8 @@ impl NameNode {
         }
     }
 
-    /// Gives more replicas to complete blocks that have too few. Those without any must not take the turn of
-    /// others.
+    /// Gives more replicas to complete blocks that have too few. Blocks without any replica cannot be copied,
+    /// so they do not count towards the limit for one round.
     fn replicate(&self, cx: &mut Cx<'_>) {
         let lacks_replicas = |(_, block): &(&BlockId, &Block)| {
             !block.is_open && (1..self.config.copies.min(self.alive.len())).contains(&block.replicas.len())
@@ -324,7 +327,7 @@ impl Node<HdfsProtocol> for NameNode {
             return cx.send(from, if is_done { Message::Done { call } } else { Message::Refused { call } });
         }
         match message {
-            // The client asks again.
+            // Ignore these calls in safe mode. The client will repeat them.
             Message::Append { .. } | Message::NewStamp { finished: Some(_), .. } if self.is_in_safe_mode => {}
             Message::Append { call, file } => self.on_append(from, call, &file, cx),
             Message::NewStamp { call, file, finished, .. } => {

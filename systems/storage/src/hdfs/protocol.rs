@@ -7,7 +7,7 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// The types of the file system.
+/// The message, timer and record types of the file system.
 #[derive(Clone, Copy, Debug)]
 pub struct HdfsProtocol;
 
@@ -29,7 +29,7 @@ pub struct Stamp(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BlockId(pub u64);
 
-/// Identifies a question of a client, a random number. The answer repeats it.
+/// A random number that identifies a client's call. The answer repeats it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CallId(pub u64);
 
@@ -48,11 +48,11 @@ impl fmt::Display for CallId {
 pub struct Target {
     /// The block.
     pub block: BlockId,
-    /// How many values are in the blocks before it.
+    /// The number of values in the file's earlier blocks.
     pub offset: u32,
     /// How many values it contains already.
     pub length: u32,
-    /// The DataNodes that have it, or should have it.
+    /// The DataNodes that have the block, or that are to create it.
     pub replicas: Vec<NodeId>,
     /// Whether its replicas have to be created.
     pub is_new: bool,
@@ -65,15 +65,16 @@ pub struct Packet {
     pub block: BlockId,
     /// The stamp of the pipeline.
     pub stamp: Stamp,
-    /// It rises with each packet that the writer sends or repeats. The acknowledgement has the same.
+    /// The sequence number of the packet, which also increases when the writer repeats a packet. The
+    /// acknowledgement repeats it.
     pub number: u64,
     /// The place of the first value in the block.
     pub offset: u32,
     /// The values.
     pub values: Vec<i64>,
-    /// Whether the block ends behind them.
+    /// Whether this is the last packet of the block.
     pub is_last: bool,
-    /// The DataNodes behind the receiver.
+    /// The DataNodes that follow the receiver in the pipeline.
     pub pipeline: Vec<NodeId>,
 }
 
@@ -87,7 +88,8 @@ pub enum Message {
     /// Client to NameNode: give me a new stamp. If this block is finished, with this length, also the next
     /// block.
     NewStamp { call: CallId, file: String, lease: Stamp, finished: Option<(BlockId, u32)> },
-    /// NameNode to client: a new stamp, with the block unless the client goes on with its own.
+    /// NameNode to client: a new stamp. `target` is the block to write, or `None` if the client continues its
+    /// current block.
     Stamped { call: CallId, stamp: Stamp, target: Option<Target> },
     /// Client to NameNode: these DataNodes have the new stamp, and will get the data from now on.
     UpdatePipeline {
@@ -100,9 +102,10 @@ pub enum Message {
     },
     /// Client to NameNode: the file ends with this block, which has this length.
     Complete { call: CallId, file: String, lease: Stamp, last: (BlockId, u32) },
-    /// NameNode to client: done, and logged.
+    /// NameNode to client: the `UpdatePipeline` or `Complete` has succeeded, and is logged.
     Done { call: CallId },
-    /// To a client: no. It does not have the lease, cannot get it now, or asks a replica that cannot be read.
+    /// To a client: the call is refused. The client does not have the lease, cannot get it now, or has asked
+    /// for a replica that cannot be read.
     Refused { call: CallId },
     /// NameNode to client: the file has no room, and never will.
     Full { call: CallId },
@@ -111,7 +114,7 @@ pub enum Message {
 
     /// Client to DataNode: take the stamp of a new pipeline. All replicas have at least this length.
     Prepare { block: BlockId, stamp: Stamp, length: u32, is_new: bool },
-    /// DataNode to client: done.
+    /// DataNode to client: the replica has stored the new stamp.
     Prepared { block: BlockId, stamp: Stamp },
     /// To a DataNode: write these values, and pass them on.
     Packet(Packet),
@@ -121,18 +124,19 @@ pub enum Message {
 
     /// Client to NameNode: where are the blocks of the file?
     Locate { call: CallId, file: String },
-    /// NameNode to client: here.
+    /// NameNode to client: the blocks of the file, each with the DataNodes that have it.
     Located { call: CallId, blocks: Vec<(BlockId, Vec<NodeId>)> },
     /// Client to DataNode: what is in this block?
     Read { call: CallId, block: BlockId },
-    /// DataNode to client: this.
+    /// DataNode to client: the values in the block.
     Contents { call: CallId, block: BlockId, values: Vec<i64> },
 
-    /// DataNode to NameNode: it is alive, and has these replicas. The next heartbeat names others.
+    /// DataNode to NameNode: it is alive, and has these replicas. A long list is spread over several
+    /// heartbeats.
     Heartbeat { replicas: Vec<(BlockId, Stamp)> },
     /// NameNode to DataNode: replicas with an earlier stamp than these are stale.
     Delete { replicas: Vec<(BlockId, Stamp)> },
-    /// NameNode to DataNode: send your replica to this one.
+    /// NameNode to DataNode: copy your replica to the DataNode `to`.
     Transfer { block: BlockId, stamp: Stamp, to: NodeId },
     /// DataNode to DataNode: a finalized replica.
     Replica { block: BlockId, stamp: Stamp, values: Vec<i64> },
@@ -141,11 +145,11 @@ pub enum Message {
     Recover { block: BlockId, stamp: Stamp, replicas: Vec<NodeId> },
     /// Primary to DataNode: stop the writer, and say how long the replica is.
     Stop { block: BlockId, stamp: Stamp },
-    /// DataNode to primary: so many values.
+    /// DataNode to primary: the writer is stopped, and the replica has `length` values.
     Stopped { block: BlockId, stamp: Stamp, length: u32 },
-    /// Primary to DataNode: this is the length. The replica is finalized.
+    /// Primary to DataNode: truncate the replica to `length`, and finalize it.
     Finalize { block: BlockId, stamp: Stamp, length: u32 },
-    /// DataNode to primary: done.
+    /// DataNode to primary: the replica is finalized.
     Finalized { block: BlockId, stamp: Stamp },
     /// Primary to NameNode: these replicas are equal now.
     Recovered { block: BlockId, stamp: Stamp, length: u32, replicas: Vec<NodeId> },
@@ -164,7 +168,7 @@ pub enum Timer {
     SafeMode,
     /// NameNode: look for blocks with too few replicas.
     Replicate,
-    /// NameNode: another client may have the lease of this file.
+    /// NameNode: the lease of this file was not renewed in time, so another client may take it over.
     SoftLimit(String),
     /// NameNode: the lease of this file ends.
     HardLimit(String),
@@ -187,7 +191,7 @@ pub enum Record {
     Stamp(Stamp),
     /// NameNode: the file has this lease now, or none.
     Lease { file: String, lease: Option<Stamp> },
-    /// NameNode: the state of a block. One that it does not know yet is the next one of the file.
+    /// NameNode: the state of a block. The first record of a block appends it to the file.
     Block { file: String, block: BlockId, stamp: Stamp, length: u32, is_open: bool },
     /// DataNode: a whole replica.
     Replica { block: BlockId, stamp: Stamp, values: Vec<i64>, is_final: bool },
@@ -199,15 +203,15 @@ pub enum Record {
     Delete { block: BlockId, latest: Stamp },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
 pub enum Probe {
     /// The NameNode gives the lease of a file to a client or a recovery, or starts with it.
     Lease { file: String, lease: Stamp },
-    /// A file gets a new block, and then has so many `blocks` of the `most` that it may have. The block needs
-    /// `copies` replicas.
+    /// A file gets a new block. The file then has `blocks` blocks, and its limit is `most`. The block has
+    /// `replicas` replicas, and should have `copies`.
     NewBlock { block: BlockId, blocks: usize, most: usize, replicas: usize, copies: usize },
     /// The NameNode has logged the new pipeline of a writer.
     Pipeline { file: String, lease: Stamp, block: BlockId, stamp: Stamp, replicas: Vec<NodeId> },
@@ -260,7 +264,7 @@ pub enum Request {
         /// The file.
         #[serde(deserialize_with = "key")]
         key: String,
-        /// Which replica to read; any if there is none.
+        /// The index of the replica to read. If `None`, the client chooses randomly.
         #[serde(default)]
         replica: Option<usize>,
     },
@@ -270,14 +274,14 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `append_file`.
+    /// The reply to `append_file`.
     AppendFileOk {
         /// The place of the value in the file.
         offset: u32,
     },
-    /// To `close_file`.
+    /// The reply to `close_file`.
     CloseFileOk,
-    /// To `read_file`.
+    /// The reply to `read_file`.
     ReadFileOk {
         /// The contents.
         values: Vec<i64>,

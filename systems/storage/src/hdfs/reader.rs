@@ -20,12 +20,12 @@ pub(super) struct Reader {
     file: String,
     /// The replica of each block to begin with.
     replica: Option<usize>,
-    /// Its last question.
+    /// The id of the reader's latest call.
     call: CallId,
     tries: u32,
     /// The blocks of the file, and where they are.
     blocks: Vec<(BlockId, Vec<NodeId>)>,
-    /// What is in those that have arrived.
+    /// The contents of the blocks that have been read so far.
     contents: BTreeMap<BlockId, Vec<i64>>,
     is_over: bool,
 }
@@ -80,7 +80,7 @@ impl Reader {
         }
         for (block, replicas) in &blocks {
             let first = self.replica.unwrap_or_else(|| cx.rng().random_range(0..replicas.len()));
-            // The next try reads another one.
+            // Each retry reads a different replica.
             let node = replicas[first.wrapping_add(self.tries as usize - 1) % replicas.len()];
             cx.send(node, Message::Read { call: self.call, block: *block });
         }

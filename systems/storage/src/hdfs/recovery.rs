@@ -22,7 +22,7 @@ pub(super) struct Recovery {
     waiting: BTreeSet<NodeId>,
     /// How long the replicas are.
     lengths: BTreeMap<NodeId, u32>,
-    /// How long they will be. At first, this is not known.
+    /// The length to which all replicas are truncated, once the primary has chosen it.
     agreed: Option<u32>,
     /// The DataNodes whose replicas have this length.
     equal: Vec<NodeId>,
@@ -80,7 +80,7 @@ impl DataNode {
         self.wait(block, cx);
     }
 
-    /// Goes on at once if nothing is missing, otherwise after a while.
+    /// Continues the recovery at once if all DataNodes have answered, and otherwise after a timeout.
     fn wait(&mut self, block: BlockId, cx: &mut Cx<'_>) {
         if self.recoveries.get(&block).is_some_and(|recovery| recovery.waiting.is_empty()) {
             self.go_on(block, cx);
@@ -141,8 +141,8 @@ impl DataNode {
         self.wait(block, cx);
     }
 
-    /// Gives the replica the length on which all agree, if its writer was stopped for this. Returns whether
-    /// it has it.
+    /// Truncates the replica to `length` and finalizes it, if the recovery with this stamp has stopped its
+    /// writer. Returns whether the replica now has that stamp.
     fn finalize(&mut self, block: BlockId, stamp: Stamp, length: u32, cx: &mut Cx<'_>) -> bool {
         let Some(replica) = self.replicas.get(&block) else { return false };
         if replica.stopped == Some(stamp) {

@@ -50,7 +50,7 @@ const HARD_LIMIT: OptionInfo = OptionInfo {
     range: (700, 1200),
 };
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Config {
     pub(super) namenode: NodeId,
@@ -106,7 +106,7 @@ impl System for Hdfs {
             nodes: 7,
             roles: &[NAMENODE, CLIENT, DATANODE],
             workloads: &["append-only"],
-            // Leases end, blocks are recovered, and get new replicas.
+            // Time for leases to end, and for blocks to be recovered and get new replicas.
             settle: Duration::from_secs(4),
             tolerates: Some(|setup| {
                 let copies = setup.positive(&COPIES)? as usize;

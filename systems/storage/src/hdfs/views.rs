@@ -1,4 +1,4 @@
-//! What the report shows of the file system's state.
+//! The views that the HTML report shows of the file system's state.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::protocol::{BlockId, Probe, Stamp};
 /// What is known of a block.
 #[derive(Debug, Default)]
 struct Block {
-    /// Not known before its first pipeline stands.
+    /// The file of the block. Not known until its first pipeline is logged.
     file: Option<String>,
     stamp: Stamp,
     /// The stamp of each replica.
@@ -18,7 +18,7 @@ struct Block {
 }
 
 impl Block {
-    /// `n4 n6 with stamp 3, stale n5`
+    /// Describes the block for the report, such as `n4 n6 with stamp 3, stale n5`.
     fn state(&self) -> String {
         let is_latest = |node: &&NodeId| self.replicas[node] >= self.stamp;
         let (latest, stale): (Vec<&NodeId>, Vec<&NodeId>) = self.replicas.keys().partition(is_latest);

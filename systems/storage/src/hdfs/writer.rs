@@ -18,9 +18,9 @@ use super::system::{Config, Cx};
 const MAX_TRIES: u32 = 4;
 /// How long a writer with an open file waits for the NameNode. Then it answers its requests with an error.
 const NAMENODE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most values that wait for an acknowledgement.
+/// Maximum number of values that wait for an acknowledgement.
 const MAX_QUEUED: usize = 64;
-/// An application that has not written for so many renewals of its lease closes the file.
+/// Number of lease renewals without a write after which the client closes the file.
 const MAX_UNUSED: u32 = 3;
 
 /// The writer of one file.
@@ -29,14 +29,14 @@ pub(super) struct Writer {
     config: Config,
     pub(super) file: String,
     phase: Phase,
-    /// Its last question to the NameNode.
+    /// The id of the writer's latest call to the NameNode.
     call: CallId,
     lease: Stamp,
     /// The stamp of the pipeline.
     stamp: Stamp,
     /// The block, with the number of values that are acknowledged.
     target: Target,
-    /// What comes behind these.
+    /// The values that are not acknowledged yet, in order.
     queue: VecDeque<Queued>,
     /// The number of its last packet.
     packets: u64,
@@ -58,17 +58,17 @@ struct Queued {
 
 #[derive(Debug)]
 enum Phase {
-    /// It asks for the lease.
+    /// The writer asks for the lease.
     Opening,
-    /// It asks for a new stamp, and for the next block if this one is finished.
+    /// The writer asks for a new stamp, and for the next block if this one is finished.
     Stamping { is_finished: bool },
-    /// The DataNodes get the new stamp. These have not confirmed it.
+    /// The writer sends the new stamp to the DataNodes. Those in `waiting` have not confirmed it yet.
     Preparing { waiting: BTreeSet<NodeId> },
     /// The NameNode logs the new pipeline.
     Updating,
     /// Packets go through the pipeline.
     Writing,
-    /// So does the last packet of the block, which finalizes the replicas.
+    /// The last packet of the block goes through the pipeline, and finalizes the replicas.
     Finishing,
     /// The NameNode closes the file.
     Closing,
@@ -176,7 +176,7 @@ impl Writer {
         }
     }
 
-    /// Appends a value, unless something is wrong at the moment.
+    /// Appends a value. Refuses it if the queue is full, or if the writer's messages are going unanswered.
     pub(super) fn append(&mut self, ticket: Ticket, value: i64, cx: &mut Cx<'_>) {
         if self.tries > 1 || self.queue.len() == cx.limit(MAX_QUEUED, 3) {
             return cx.refuse(ticket, RpcError::unavailable("the pipeline does not answer", None));
@@ -236,7 +236,7 @@ impl Writer {
         }
     }
 
-    /// The NameNode has logged the pipeline, or closed the file.
+    /// Handles the NameNode's confirmation that it has logged the pipeline, or closed the file.
     pub(super) fn on_done(&mut self, cx: &mut Cx<'_>) {
         if matches!(self.phase, Phase::Updating) {
             self.target.is_new = false;
@@ -252,7 +252,7 @@ impl Writer {
         self.enter(next, cx);
     }
 
-    /// All DataNodes of the pipeline have this many values of the block.
+    /// Handles the acknowledgement that all DataNodes of the pipeline have `length` values of the block.
     pub(super) fn on_ack(&mut self, length: u32, is_last: bool, cx: &mut Cx<'_>) {
         if length > self.target.length {
             let acknowledged = (length - self.target.length) as usize;
@@ -317,7 +317,8 @@ impl Writer {
         }
     }
 
-    /// The file has no room. Unlike other refusals, this one is not worth another attempt.
+    /// Fails the waiting appends because the file is full. Unlike other errors, this one tells the client not
+    /// to retry.
     pub(super) fn on_full(&mut self, cx: &mut Cx<'_>) {
         for queued in self.queue.drain(..) {
             cx.refuse(queued.ticket, RpcError::new(ErrorCode::PreconditionFailed, "the file is full"));
@@ -325,7 +326,8 @@ impl Writer {
         self.abort(cx);
     }
 
-    /// The file cannot be written, or another client writes it now.
+    /// Stops writing, and answers all waiting requests with an error. Called when the file cannot be written,
+    /// or the lease is lost.
     pub(super) fn abort(&mut self, cx: &mut Cx<'_>) {
         for Queued { ticket, is_sent, .. } in self.queue.drain(..) {
             let error = if is_sent {

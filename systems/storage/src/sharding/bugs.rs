@@ -13,13 +13,14 @@ pub(super) const BUGS: &[BugInfo] = &[
     STALE_CONFIGURATION,
 ];
 
-/// A controller writes a configuration without a look at what is there.
+/// A controller writes a configuration without checking that the epoch has none yet.
 pub(super) const CONFIGURATION_OVERWRITTEN: BugInfo = BugInfo {
     name: "configuration-overwritten",
     summary: "a new leader of the controllers writes the next configuration, and does not compare first, although one of \
               its predecessor may be in the log",
     anomaly: "two groups see different owners in one epoch",
-    // A group must have read the first configuration, and the new leader must not have applied it.
+    // For the bug to show, a group must have read the first configuration, and the new leader must not have
+    // applied it.
     found_in: FoundIn::Sim,
     plan: None,
 };

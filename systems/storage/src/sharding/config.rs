@@ -46,7 +46,7 @@ const REBALANCE_EVERY: OptionInfo = OptionInfo {
 pub(super) const OPTIONS: &[OptionInfo] =
     &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH, SHARDS, GROUP_SIZE, REBALANCE_EVERY];
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) controllers: Vec<NodeId>,

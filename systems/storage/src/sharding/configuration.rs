@@ -8,14 +8,14 @@ use rashomon_kit::kv::Hasher;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize};
 
-/// A group of servers, from 1.
+/// The number of a group of servers, from 1.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Group(pub u8);
 
 /// The group of the controllers, which owns no shard.
 pub(super) const CONTROLLERS: Group = Group(0);
 
-/// A part of the keys, from 0.
+/// The number of a shard, from 0. Each key belongs to one shard.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Shard(pub u8);
 
@@ -51,10 +51,11 @@ impl fmt::Debug for Configuration {
 }
 
 impl Configuration {
-    /// The most groups, and the most shards: a number has a digit for each shard.
+    /// Maximum numbers of groups and of shards. A configuration is stored as one `i64`, with a decimal digit
+    /// for the owner of each shard.
     pub(super) const MAX: (usize, usize) = (9, 18);
 
-    /// The first configuration, in which the groups take turns.
+    /// The first configuration, which assigns the shards to the groups round-robin.
     pub(super) fn first(shards: usize, groups: usize) -> Configuration {
         let owner = |shard| Group((shard % groups) as u8 + 1);
         Configuration { epoch: Epoch(1), owners: (0..shards).map(owner).collect() }
@@ -93,7 +94,7 @@ impl Configuration {
         self.owners.iter().fold(0, |number, owner| number * 10 + i64::from(owner.0))
     }
 
-    /// The configuration with this number.
+    /// Decodes a configuration from the result of `to_number`.
     pub(super) fn from_number(epoch: Epoch, number: i64) -> Configuration {
         let digits = number.to_string().into_bytes();
         Configuration { epoch, owners: digits.into_iter().map(|digit| Group(digit - b'0')).collect() }

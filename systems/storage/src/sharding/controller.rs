@@ -1,8 +1,8 @@
 //! A controller: one of the nodes that store the configurations.
 //!
-//! The configuration service is the chapter `raft` as it stands: registers with compare-and-set. The register
-//! `7` has the configuration of epoch 7. It is set only if it was never set before. So there is one
-//! configuration for each epoch, also if two leaders make one at the same time.
+//! The configuration service is the unchanged system `raft`: registers with compare-and-set. The register `7`
+//! has the configuration of epoch 7. It is set only if it was never set before. So there is one configuration
+//! for each epoch, also if two leaders make one at the same time.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    /// A controller with the state of its records.
+    /// Rebuilds a controller from its records.
     pub(super) fn boot(
         config: Config,
         raft: raft::Config,

@@ -1,6 +1,7 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
-//! The invariants of `raft` must hold in each group, and those of this chapter between groups. All servers of
+//! The invariants of `raft` must hold in each group, and those of this module between groups. All servers of
 //! a group report the same, and report it again when they apply their log after a restart.
 //!
 //! Shards keep moving after the faults, so there may be no moment at which all nodes agree. The invariants
@@ -58,9 +59,10 @@ fn one_configuration() -> Invariant<Probe> {
     )
 }
 
-/// The other invariants and the checkers say little about a system whose shards stay where they are.
+/// Checks that new configurations really move shards. The other invariants and the checkers say little about
+/// a system whose shards stay where they are.
 fn shards_move() -> Invariant<Probe> {
-    /// One rebalancing may move a shard there and back.
+    /// A rebalancing may move a shard away and back by chance, so allow this many epochs without a change.
     const MAX_EPOCHS: u64 = 20;
     // The owners in the latest epoch, since when they are the same, and that epoch.
     let (mut last, mut since, mut latest) = (Vec::new(), Epoch(0), Epoch(0));
@@ -80,8 +82,8 @@ fn shards_move() -> Invariant<Probe> {
     })
 }
 
-/// Otherwise a shard that moves slowly is hardly ever served. Clients notice that only with slow disks and
-/// few shards.
+/// Checks that a group gets the next configuration only after it has finished its moves. Otherwise a shard
+/// that moves slowly is hardly ever served. Clients notice that only with slow disks and few shards.
 fn moves_go_first() -> Invariant<Probe> {
     let promise = "a group gets the next configuration only after its moves";
     Invariant::new("moves-go-first", promise, |_, node, probe| match probe {
@@ -129,10 +131,11 @@ fn moved_intact() -> Invariant<Probe> {
     )
 }
 
-/// A group leaves an epoch only when its moves have ended. The next configuration may exist already, so only
-/// the one after it shows that the controllers work.
+/// Checks that after recovery all servers advance by two more epochs. A group leaves an epoch only when its
+/// moves have ended. The next configuration may exist already, so only the one after it shows that the
+/// controllers work.
 fn moves_end() -> Invariant<Probe> {
-    // It stays until it is reached.
+    // The epoch that all servers must reach. It stays fixed between calls until they have reached it.
     let kept: Cell<Option<Epoch>> = Cell::new(None);
     Invariant::once_recovered(
         "moves-end",
@@ -158,7 +161,7 @@ fn moves_end() -> Invariant<Probe> {
 }
 
 fn all_caught_up() -> Invariant<Probe> {
-    // What each node had applied at first. It stays until all have caught up.
+    // What each node had applied at the first call. This goal stays fixed until all nodes have reached it.
     let kept: Cell<Option<Vec<(NodeId, Group, raft::Index)>>> = Cell::new(None);
     Invariant::once_recovered(
         "all-caught-up",

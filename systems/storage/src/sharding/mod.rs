@@ -10,19 +10,20 @@
 //!
 //! Many systems are built like this. Spanner moves directories between Paxos groups (Corbett et al., 2012),
 //! and Slicer moves slices of the keys between the servers of an application (Adya et al., 2016). This
-//! chapter follows the smallest of them, the sharded store of MIT's course 6.5840 (before: 6.824): a
+//! implementation follows the smallest of them, the sharded store of MIT's course 6.5840 (before: 6.824): a
 //! configuration service, and groups that are each replicated by Raft.
 //!
 //! # The protocol
 //!
-//! **Configurations** say which group owns which shard. They are numbered by *epochs*. Three *controllers*
-//! store them in a store that is the chapter [`raft`](rashomon_consensus::raft) as it stands. Their leader
-//! makes new ones again and again, as a balancer does when load changes. `configuration.rs`, `controller.rs`
+//! **Configurations** say which group owns which shard. The number of a configuration is its *epoch*. Three
+//! *controllers* keep the configurations in a replicated key-value store, which is the unchanged code of the
+//! system [`raft`](rashomon_consensus::raft). The controllers' leader periodically creates a new
+//! configuration that moves some shards, as a load balancer would. `configuration.rs`, `controller.rs`
 //!
-//! **A group** is a cluster of Raft too. It replicates another state machine: its epoch, and its shards, each
-//! of which is a small store with its own session table. Everything that changes them is an entry of the
-//! group's log: clients' commands, configurations, and the parts of shards that arrive. `shards.rs`,
-//! `server.rs`
+//! **A group** is a Raft cluster too. Its replicated state consists of its current epoch and its shards. Each
+//! shard is a small key-value store with its own *session table*, which records each client's last request so
+//! that a retry does not run twice. Every change to this state goes through the group's log: the commands of
+//! clients, new configurations, and the data of incoming shards. `shards.rs`, `server.rs`
 //!
 //! **A move** takes four entries in two logs:
 //!
@@ -33,18 +34,20 @@
 //! | new owner    | `Receive`   | The state arrives, in one or more parts. With the last, the group serves the shard. |
 //! | former owner | `Discard`   | The new owner has confirmed the shard, and the former one deletes it.      |
 //!
-//! The former owner sends all parts again and again. The new owner confirms the shard when a part arrives
-//! after it has all.
+//! Messages can be lost, so the former owner keeps sending all parts of the shard until it gets a
+//! confirmation. Once the new owner has the whole shard, it answers any further part with that confirmation.
 //!
-//! A group enters an epoch only when all its moves of the one before are finished. So it never has to hand
-//! over a shard that it does not have. The controllers make a configuration only when every group has
+//! A group enters an epoch only when all its moves of the previous epoch are finished. So it never has to
+//! hand over a shard that it does not have. The controllers make a configuration only when every group has
 //! finished the latest one. So no group falls far behind, and a shard is served for a while between two
-//! moves, however slow these are.
+//! moves, however slow the moves are.
 //!
-//! A server that does not serve a key refuses the request, which then has no effect. Its answer names a
-//! server that may know more.
+//! A server that does not serve a key refuses the request, which then has no effect. Its answer names another
+//! server for the client to try.
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant           | says                                                                            |
 //! |---------------------|---------------------------------------------------------------------------------|
@@ -57,40 +60,47 @@
 //! | `moves-end`         | once the faults are over, every move ends, and all servers enter new epochs     |
 //! | `all-caught-up`     | once the faults are over, every node applies what others of its group have      |
 //!
-//! Those of [`raft`](rashomon_consensus::raft) must hold in each group. Clients see registers and sets that
-//! are linearizable. After all faults, every key must be served again: the final reads of a run check that.
+//! The invariants of [`raft`](rashomon_consensus::raft) must hold in each group. Clients see registers and
+//! sets that are linearizable. After all faults, every key must be served again: the final reads of a run
+//! check that.
 //!
 //! # Why a shard has one owner at a time
 //!
-//! `Configure` is one entry in the log of the former owner. Commands before it run, and are part of the state
-//! that moves. Commands behind it are refused. It does not matter when they arrived, or which server leads.
-//! The new owner serves nothing before it has that state. Reads are not in the log, but a leader confirms
-//! that it leads after a read has arrived, and answers from a state that is at least as new as that moment.
-//! If another group has served the shard before, this state contains the `Configure`.
+//! The entry `Configure` marks an exact point in the former owner's log. Commands before it run, and are part
+//! of the state that moves. Commands after it are refused, no matter when they arrived or which server leads.
+//! The new owner serves nothing until it has that state.
+//!
+//! Reads are not in the log. But a Raft leader answers a read only from a state that includes everything
+//! committed before the read arrived. If the new owner had already served the shard by then, that state
+//! includes the `Configure`, so the former owner refuses the read.
 //!
 //! A client that gets no answer repeats its request, perhaps at another group. The first attempt may have run
 //! before the shard moved. So the session table moves with the shard.
 //!
 //! # Deadlock
 //!
-//! A group stays in an epoch until its new shards have arrived, and until others have confirmed those that it
-//! gave up. Take a group in the earliest epoch. All others have entered this epoch too. A group that must
-//! send it a shard is still in this epoch, and has the shard. A group that gets a shard from it may be
-//! further, but confirms moves of earlier epochs too. So each of its moves can finish.
+//! Groups wait for each other: a group stays in an epoch until its new shards have arrived, and until the
+//! shards that it gave up are confirmed. This cannot deadlock. Take a group G in the earliest epoch, which
+//! all other groups have therefore reached too.
+//!
+//! A group that must send G a shard cannot have left that epoch, so it still has the shard. A group that
+//! receives a shard from G may be in a later epoch, but still confirms moves of earlier epochs. So all of G's
+//! moves can finish.
 //!
 //! # What is left out
 //!
 //! - A shard is a fixed part of the keys: ranges do not split or merge.
 //! - The servers of a group are fixed.
 //! - Old configurations are never deleted.
-//! - While a shard moves, no group serves it. The whole state is sent after the `Configure`, and not most of
-//!   it before.
+//! - While a shard moves, no group serves it. The whole state is sent after the `Configure`. Copying most of
+//!   it in advance would shorten this outage.
 //!
 //! # Departures
 //!
-//! - In the lab, clients fetch configurations. Here they ask any server, and follow the hint in its refusal.
-//! - In the lab, the controller has groups freeze, install and delete shards. Here the groups do this by
-//!   themselves.
+//! - In MIT's exercise, clients fetch configurations. Here they ask any server, and follow the hint in its
+//!   refusal.
+//! - In MIT's exercise, the controller tells groups to freeze, install and delete shards. Here the groups do
+//!   this by themselves.
 //!
 //! # Try it
 //!

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::configuration::{Configuration, Epoch, Group, Shard};
 use super::shards::Shards;
 
-/// The types of this system.
+/// The message, timer and record types of this system.
 #[derive(Clone, Copy, Debug)]
 pub struct ShardingProtocol;
 
@@ -49,7 +49,7 @@ pub enum Message {
     Server(ServerMessage),
 }
 
-/// Printed without the role, which the receiver shows.
+/// Printed without the role, which is clear from the receiver.
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -65,8 +65,8 @@ impl fmt::Debug for Message {
 pub enum ControllerMessage {
     /// Between controllers.
     Raft(raft::Message),
-    /// The leader of a group, which has finished the moves of the epoch before this one, asks for its
-    /// configuration.
+    /// A group's leader asks for the configuration of `epoch`. This also reports that the group has finished
+    /// the moves of the previous epoch.
     Get {
         /// The group.
         group: Group,
@@ -104,9 +104,9 @@ pub enum Timer {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Record {
-    /// Of a controller.
+    /// A record of a controller's Raft log.
     Controller(raft::Record),
-    /// Of a server.
+    /// A record of a server's Raft log.
     Server(raft::Record<Shards>),
 }
 

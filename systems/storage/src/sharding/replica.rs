@@ -1,4 +1,4 @@
-//! A node of Raft inside a node of this chapter.
+//! Embeds a Raft node in a controller or a server.
 
 use rashomon_consensus::raft::{self, RaftNode, StateMachine};
 use rashomon_core::{BootError, Effect, Node};
@@ -19,7 +19,7 @@ where
     Message: From<raft::Message<M>>,
     Record: From<raft::Record<M>>,
 {
-    /// A replica with the state of its records.
+    /// Rebuilds a replica from its records.
     pub(super) fn boot(
         group: Group,
         config: raft::Config,

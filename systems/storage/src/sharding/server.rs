@@ -28,7 +28,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// A server with the state of its records. Raft's configuration has the servers of its group.
+    /// Rebuilds a server from its records. Raft's configuration has the servers of its group.
     pub(super) fn boot(
         me: NodeId,
         config: Config,

@@ -35,7 +35,7 @@ pub enum Command {
     },
     /// A part of a shard arrives.
     Receive(SnapshotChunk<Move>),
-    /// The new owner of a shard has it.
+    /// The new owner has confirmed a shard, so this group deletes its copy.
     Discard(Move),
 }
 
@@ -49,9 +49,9 @@ impl From<Proposal> for Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// It serves clients.
+    /// The group serves clients.
     Serving,
-    /// It owns the shard, and does not have its whole state. These parts have arrived.
+    /// The group owns the shard, and does not have its whole state. These parts have arrived.
     Arriving(BTreeSet<usize>),
     /// Another group owns the shard. This one keeps the state until the other has it.
     Leaving,
@@ -80,7 +80,7 @@ pub struct Shards {
     group: Group,
     configuration: Configuration,
     stores: BTreeMap<Shard, Store>,
-    /// What the server has not reported yet. This is no part of the state.
+    /// Probes that the server has not emitted yet. They are not part of the replicated state.
     pub(super) reports: Vec<Probe>,
 }
 

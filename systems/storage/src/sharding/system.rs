@@ -34,7 +34,7 @@ impl System for Sharding {
             roles: &[CONTROLLER, SERVER],
             workloads: &["register", "set", "counter"],
             sessions: true,
-            // The group with the highest term stands for all.
+            // The harness tracks a single leader, so the leader with the highest term represents all groups.
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Raft { group, report: raft::Probe::Leader { term, .. } }) => {
                     (*group != CONTROLLERS).then_some(term.0)

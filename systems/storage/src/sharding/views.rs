@@ -1,4 +1,4 @@
-//! What the report shows of the shards and their groups.
+//! The views that the HTML report shows of the shards and their groups.
 
 use std::collections::BTreeMap;
 
