@@ -8,10 +8,10 @@ use super::config::Config;
 use super::job::{Job, Origin};
 use super::protocol::{Cx, Failure, Input, MapOutput, Message, Probe, Progress, Sink, Task};
 
-/// An attempt is a straggler after so many ticks, about three times as long as usual.
+/// The age in ticks at which an attempt counts as a straggler: about three times the usual duration.
 const STRAGGLER_AGE: u32 = 4;
 
-/// Decides which tasks run. Its state is lost with its epoch.
+/// Decides which tasks run. Its state is only in memory, so each new master starts with a new scheduler.
 pub(crate) trait Scheduler: Send {
     /// Returns an error if the system cannot run such a job.
     fn validate(&self, _job: &Job) -> Result<(), String> {
@@ -21,7 +21,8 @@ pub(crate) trait Scheduler: Send {
     fn add(&mut self, job: &Job, is_recovered: bool, cluster: &mut Cluster);
     /// Forgets a job that has ended.
     fn remove(&mut self, job: &ActiveJob, cluster: &mut Cluster, cx: &mut Cx<'_>);
-    /// Handles a report. Commits are handled already, and an attempt that has ended has left the table.
+    /// Handles a worker's report on an attempt. The caller has already handled commits, and has removed the
+    /// attempt from the table if it has ended.
     fn on_report(
         &mut self,
         attempt: &Attempt<Work>,
@@ -29,7 +30,7 @@ pub(crate) trait Scheduler: Send {
         cluster: &mut Cluster,
         cx: &mut Cx<'_>,
     );
-    /// Handles a worker that no longer answers. Its attempts have left the table.
+    /// Handles a worker that no longer answers. Its attempts are already removed from the table.
     fn on_worker_lost(&mut self, worker: NodeId, cluster: &Cluster);
     /// Fills the free slots.
     fn schedule(&mut self, cluster: &mut Cluster, cx: &mut Cx<'_>);
@@ -42,7 +43,7 @@ pub(crate) trait Scheduler: Send {
 pub(crate) struct Work {
     pub(crate) task: Task,
     process: u64,
-    /// Its counter, once it asks for permission to commit.
+    /// The attempt's contribution to the job's counter. Set when it asks for permission to commit.
     pub(crate) counter: Option<u64>,
     pub(super) may_commit: bool,
 }
@@ -66,17 +67,17 @@ pub(crate) fn send(attempt: &Attempt<Work>, cx: &mut Cx<'_>) {
 
 pub(crate) struct ActiveJob {
     pub(crate) id: u64,
-    /// One for each partition of the output.
+    /// The commit state of each partition of the output.
     pub(super) commits: Vec<Commit>,
     pub(super) counter: u64,
-    /// Setting this ends the job.
+    /// Why the job has failed, if it has. Setting this ends the job.
     pub(crate) failure: Option<Failure>,
 }
 
 pub(crate) struct Cluster {
     pub(super) config: Config,
     pub(super) detector: FailureDetector,
-    /// The process of each worker, in the order of the configuration.
+    /// The id of each worker's current process, in the order of `config.workers`.
     processes: Vec<u64>,
     /// The workers that have a copy of a part of a text: file, part and worker.
     replicas: Vec<(u64, usize, NodeId)>,
@@ -103,7 +104,7 @@ impl Cluster {
         &mut self.processes[self.config.workers.partition_point(|other| *other < worker)]
     }
 
-    /// Returns true if the worker is new or was lost.
+    /// Records a worker's answer to a ping. Returns true if the worker is new or was lost.
     pub(super) fn on_pong(&mut self, worker: NodeId, process: u64) -> bool {
         *self.process(worker) = process;
         self.detector.heartbeat(worker)

@@ -1,8 +1,8 @@
 //! The commit coordinator: exactly one attempt puts its files into each partition of the output.
 //!
-//! A permission is a file in the store, and a commit is a transaction that this file guards. So the master
-//! can take a permission back from a worker that it cannot reach: it deletes the file, and then looks whether
-//! the commit came first.
+//! A permission is a file in the store, and a commit is a transaction that succeeds only while this file
+//! exists. So the master can take a permission back from a worker that it cannot reach: it deletes the file,
+//! and then checks whether the commit came first.
 
 use rashomon_kit::EpochId;
 use rashomon_kit::files::{Answer, Change, from_lines};
@@ -29,7 +29,8 @@ pub(super) enum Commit {
     Revoking,
     /// The permission is deleted, and the master reads whether it was used.
     Checking,
-    /// With the name in the permission, if that still exists.
+    /// The partition is committed. Contains the name of the permitted attempt, if its permission still
+    /// exists.
     Done(Option<EpochId>),
 }
 

@@ -53,7 +53,7 @@ pub(crate) const TIMEOUT: OptionInfo = OptionInfo {
 pub(crate) const SPECULATION: OptionInfo =
     OptionInfo::choice("speculation", "whether a slow task gets a backup attempt", &["on", "off"]);
 
-/// What both systems promise.
+/// The properties that `mapreduce` and `spark` have in common.
 pub(crate) const INFO: SystemInfo = SystemInfo {
     always_answers: true,
     extra_faults: &[FaultKind::SlowNode, FaultKind::Wipe],
@@ -70,7 +70,7 @@ pub(crate) struct Config {
     pub(crate) store: NodeId,
     pub(crate) workers: Vec<NodeId>,
     pub(super) slots: usize,
-    /// In ticks.
+    /// The number of ticks after which a silent node counts as dead.
     pub(super) timeout: u32,
     pub(super) speculates: bool,
     pub(super) cache: usize,

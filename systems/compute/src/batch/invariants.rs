@@ -1,4 +1,4 @@
-//! What must hold of both systems.
+//! The invariants of `mapreduce` and `spark`.
 
 use std::collections::BTreeMap;
 

@@ -16,9 +16,9 @@ use serde_json::json;
 
 use crate::functions::{Pipeline, Transformation};
 
-/// The most ids in the input of a job, and in a result that it joins.
+/// Maximum number of ids in the input of a job, and in a result that it joins.
 pub(super) const MAX_IDS: u64 = 10_000;
-/// The locations of all inputs of a task must fit into a message.
+/// Limits on the size of a job, because the locations of all inputs of a task must fit into one message.
 pub(super) const MAX_PARTS: usize = 80;
 const MAX_PARTITIONS: usize = 16;
 const MAX_STEPS: usize = 16;
@@ -28,11 +28,11 @@ const MAX_STEPS: usize = 16;
 pub(crate) enum Step {
     /// Takes each key modulo this number.
     Key(u64),
-    /// Concatenates the ids of each key, in so many partitions.
+    /// Concatenates the ids of each key. The number is the count of output partitions.
     Group(usize),
-    /// Adds the counts of each word, in so many partitions.
+    /// Adds up the counts of each word. The number is the count of output partitions.
     Sum(usize),
-    /// Deals the rows to so many partitions in turn.
+    /// Distributes the rows round-robin over the given number of partitions.
     Repartition(usize),
     /// Keeps the rows in memory.
     Cache,
@@ -70,7 +70,7 @@ fn within(name: &str, count: u64, most: usize) -> Result<usize, String> {
 /// What a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Origin {
-    /// So many numbered rows.
+    /// The given number of generated, numbered rows.
     Rows(u64),
     /// The words of this uploaded text.
     File(u64),
@@ -95,7 +95,7 @@ pub(crate) struct Job {
     pub(crate) origin: Origin,
     pub(crate) splits: usize,
     pub(crate) steps: Vec<Step>,
-    /// The partitions of the job that it joins.
+    /// The number of output partitions of the job that this job joins.
     pub(crate) joined_partitions: usize,
 }
 
@@ -139,7 +139,7 @@ impl Job {
         Ok(Job { id: submission.job, origin, splits, steps, joined_partitions: 0 })
     }
 
-    /// The partitions of its output.
+    /// The number of partitions of the job's output.
     pub(crate) fn partitions(&self) -> usize {
         self.steps.iter().fold(self.splits, |before, step| match step {
             Step::Group(count) | Step::Sum(count) | Step::Repartition(count) => *count,
@@ -147,7 +147,8 @@ impl Job {
         })
     }
 
-    /// The file that exists if the store has this job, and not another one with its id.
+    /// The path of a marker file whose name contains the job's definition. It tells a repeated submission
+    /// from a different job with the same id.
     pub(super) fn definition_path(&self) -> String {
         format!("definitions/{}/{}", self.id, json!([self.origin, self.splits, self.steps]))
     }

@@ -133,7 +133,7 @@ impl Master {
             }
             (Call::Submit(ticket, job, epoch), active) => {
                 cx.reply(ticket, Reply::Submit);
-                // A later epoch has found the job in the store.
+                // If the epoch has changed since the call, recovery finds the job in the store instead.
                 if let Some(active) =
                     active.as_mut().filter(|_| *answer == Answer::Done && epoch == self.store.epoch())
                 {
@@ -141,7 +141,7 @@ impl Master {
                     active.advance(&mut self.store, cx);
                 }
             }
-            // The next renewal fails too, and ends the epoch.
+            // This master was replaced. It will notice when its next renewal fails too.
             _ if is_fenced => {}
             (Call::RevokeAll, _) => self.store.read("active/".to_owned(), Call::Recover, cx),
             (Call::Recover, _) => self.recover(answer.text(), cx),
@@ -217,7 +217,8 @@ impl Active {
         self.scheduler.on_report(&attempt, progress, cluster, cx);
     }
 
-    /// Does everything that has become possible.
+    /// Makes all progress that is possible now: ends finished jobs, updates commit permissions, and schedules
+    /// tasks.
     fn advance(&mut self, store: &mut StoreClient, cx: &mut Cx<'_>) {
         while let Some(position) = self.cluster.jobs.iter().position(ActiveJob::has_ended) {
             let job = self.cluster.jobs.remove(position);
@@ -283,7 +284,8 @@ impl Node<BatchProtocol> for Master {
             return cx.refuse(ticket, RpcError::unavailable("too many requests wait for the store", None));
         }
         match request {
-            // From its memory, a replaced master could report an ended job as running.
+            // Read the status from the store. From its own memory, a replaced master could report an ended
+            // job as running.
             Request::Status { job } => self.store.read(summary_path(job), Call::Status(ticket), cx),
             Request::Submit(submission) => {
                 let job = match &self.config.pipeline {

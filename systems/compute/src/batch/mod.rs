@@ -1,5 +1,5 @@
-//! What [`mapreduce`](crate::mapreduce) and [`spark`](crate::spark) share, as Hadoop and Spark do: jobs and
-//! rows, the store, the worker that runs tasks, and the protocol that commits output.
+//! The code that [`mapreduce`](crate::mapreduce) and [`spark`](crate::spark) share, as Hadoop and Spark do:
+//! jobs and rows, the store, the worker that runs tasks, and the protocol that commits output.
 //!
 //! Each of the two has its own [`Scheduler`](cluster::Scheduler), which decides what runs where, and what
 //! must run again.

@@ -27,11 +27,13 @@ pub(crate) type Cx<'a> = Context<'a, BatchProtocol>;
 /// Where a task gets its rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Input {
-    /// One of so many splits of the job's input.
+    /// Reads one split of the job's input, which is divided into the given number of splits.
     Split(Origin, usize),
-    /// Its block of each map output. Without a reduce function, the rows stay in the order of their arrival.
+    /// Reads the task's block of each map output. Without a reduce function, the rows stay in the order of
+    /// their arrival.
     Shuffle(Option<Reduce>),
-    /// The same for two stages. So many map outputs belong to the first.
+    /// Reads the task's blocks from two stages, and joins them. The number says how many of the map outputs
+    /// belong to the first stage.
     Join(usize),
     /// A partition of this RDD in the memory of the executor.
     Cached(EpochId),
@@ -50,11 +52,12 @@ pub(crate) enum Narrow {
 /// Where a task puts its rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Sink {
-    /// Combines them, and writes so many blocks to the local disk, by the hash of the key.
+    /// Combines the rows, and distributes them by the hash of their key over the given number of blocks on
+    /// the local disk.
     Hash(Reduce, usize),
-    /// Writes them to so many blocks in turn.
+    /// Distributes the rows round-robin over the given number of blocks.
     RoundRobin(usize),
-    /// Commits them to the output of the job.
+    /// Commits the rows to the output of the job.
     Output,
 }
 
@@ -84,17 +87,18 @@ pub struct Task {
 /// What a worker reports about an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Progress {
-    /// It cannot get this map output.
+    /// The attempt cannot fetch this map output.
     FetchFailed(MapOutput),
     /// The partition of this RDD is no longer in memory.
     Evicted(EpochId),
     /// No attempt of this task can succeed.
     Failed(Failure),
-    /// Its files are written, and it asks for permission to commit. The number is its counter.
+    /// The attempt has written its files, and asks for permission to commit. Contains its contribution to the
+    /// job's counter.
     CommitPending(u64),
-    /// It has completed, with this counter.
+    /// The attempt has completed. Contains its contribution to the job's counter.
     Done(u64),
-    /// It no longer runs.
+    /// The attempt is no longer running.
     Lost,
 }
 
@@ -105,7 +109,7 @@ pub enum Message {
     Ping {
         oldest: EpochId,
     },
-    /// `process` is a random number that changes with each restart.
+    /// A worker's answer to a ping. `process` is a random number that changes with each restart.
     Pong {
         process: u64,
     },
@@ -139,7 +143,7 @@ pub enum Timer {
     Computed(EpochId),
 }
 
-/// See the workloads `batch` and `word-count`.
+/// A client's request. The workloads `batch` and `word-count` describe each one.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Request {
@@ -210,11 +214,11 @@ pub enum Probe {
     Cached { rdd: EpochId, partition: usize },
     /// A worker begins a commit.
     Committing { job: u64, partition: usize },
-    /// The store has confirmed it.
+    /// The store has confirmed a worker's commit.
     Committed { job: u64, partition: usize, attempt: EpochId },
     /// The driver discards the output of a stage and of those after it.
     RolledBack { stage: EpochId },
-    /// The accumulator in the first transformation of a job has counted so many of its rows.
+    /// The accumulator in a job's first transformation has reached `counted`, for an input of `rows` rows.
     Accumulated { job: u64, counted: u64, rows: u64 },
     /// The store returns rows of a job that is still running.
     PartialOutput { job: u64 },

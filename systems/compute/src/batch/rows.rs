@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::functions::Pair;
 
-/// A number with its input ids, a word with its count, or the user's key and values as JSON. In a file it is
-/// one line, with tabs between its fields.
+/// A key with its values. Depending on the job, that is a number with the ids of its input rows, a word with
+/// its count, or the user's key and values as JSON. In a file, a row is one line of tab-separated fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(super) key: String,
@@ -28,7 +28,7 @@ impl Row {
         file.push('\n');
     }
 
-    /// Its values, unless one is no number.
+    /// The values as numbers, or `None` if any of them is not a number.
     pub(super) fn numbers(&self) -> Option<Vec<u64>> {
         self.values.iter().map(|value| value.parse().ok()).collect()
     }
@@ -66,7 +66,7 @@ pub(crate) enum Reduce {
 }
 
 impl Reduce {
-    /// Sorts rows by key, and leaves one for each.
+    /// Sorts the rows by key, and merges the rows of each key into one.
     pub(super) fn apply(self, rows: &mut Vec<Row>) {
         rows.sort_by(|one, two| one.key.cmp(&two.key));
         rows.dedup_by(|row, first| {

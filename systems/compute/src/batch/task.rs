@@ -16,7 +16,7 @@ use crate::mapreduce::bugs::{COMMIT_FILE_BY_FILE, MISSING_OUTPUT_SKIPPED};
 use crate::spark::bugs::{EVICTED_AS_EMPTY, SHARED_SHUFFLE_FILE};
 use crate::spark::cache::Cache;
 
-/// An attempt writes its output as so many files.
+/// The number of files into which an attempt divides its output.
 const OUTPUT_FILES: usize = 2;
 
 /// What an attempt waits for.
@@ -26,7 +26,7 @@ pub(super) enum Call {
     /// The block of the map output at this position.
     Fetch(usize),
     Write,
-    /// The move of its files before this one.
+    /// The transaction that moves the attempt's files, up to but excluding this index, into the output.
     Commit(usize),
 }
 
@@ -39,11 +39,11 @@ pub(super) struct Machine {
 
 pub(super) struct Execution {
     pub(super) id: EpochId,
-    /// The ticks since its master last asked for it.
+    /// The number of ticks since its master last asked for it.
     pub(super) silence: u32,
     master: NodeId,
     task: Task,
-    /// The positions of the map outputs that it still needs.
+    /// The indices of the map outputs that the attempt still has to fetch.
     missing: Vec<usize>,
     rows: Vec<Row>,
     /// The second side of a join.
@@ -122,7 +122,7 @@ impl Execution {
         }
     }
 
-    /// Handles a repeated order of the master, and repeats the reports that may have been lost.
+    /// Handles a repeated `Run` message from the master, and repeats the reports that may have been lost.
     pub(super) fn update(&mut self, task: &Task, may_commit: bool, machine: &mut Machine, cx: &mut Cx<'_>) {
         self.silence = 0;
         for &position in &self.missing {
@@ -188,7 +188,8 @@ impl Execution {
         }
     }
 
-    /// The rows are few, so a timer stands for the time of the computation. Rows in memory need no parsing.
+    /// Simulates the duration of the computation with a timer, since the few rows take no real time. Cached
+    /// input is faster, because it needs no parsing.
     fn compute(&mut self, rows: Vec<Row>, cx: &mut Cx<'_>) {
         self.rows = rows;
         let milliseconds = if matches!(self.task.input, Input::Cached(_)) { 10..30 } else { 60..180 };

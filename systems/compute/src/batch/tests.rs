@@ -1,4 +1,4 @@
-//! The results of both papers, and bad requests.
+//! Tests that reproduce results of the MapReduce and Spark papers, and tests of malformed requests.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use rashomon_core::{NodeId, StateView};
 
 use super::protocol::Probe;
 
-/// `last_stage` is what the system calls a task that writes output.
+/// All views of the system. `last_stage` is what the system calls a task that writes output.
 pub(crate) fn all(last_stage: &'static str) -> Vec<StateView<Probe>> {
     vec![jobs(), attempts(last_stage)]
 }

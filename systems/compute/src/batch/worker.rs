@@ -10,16 +10,17 @@ use super::protocol::{BatchProtocol, Cx, Message, Progress, Timer};
 use super::task::{Execution, Machine, stage_folder};
 use crate::spark::cache::Cache;
 
-/// An attempt ends if its master is silent for so many timeouts.
+/// Number of timeouts without a message from its master after which a worker abandons an attempt.
 const ORPHAN_TIMEOUTS: u32 = 4;
 
 pub(super) struct Worker {
     machine: Machine,
     process: u64,
     running: Vec<Execution>,
-    /// The latest attempts that have ended, in order. All before the first count as ended too.
+    /// The most recently ended attempts, sorted by id. Any attempt below the first entry also counts as
+    /// ended.
     ended: Vec<EpochId>,
-    /// The map outputs of earlier stages are deleted.
+    /// The oldest stage whose map outputs are kept. Those of earlier stages are deleted.
     oldest_stage: EpochId,
 }
 

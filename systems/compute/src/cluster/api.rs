@@ -10,7 +10,7 @@ use super::protocol::{Chapter, Cx};
 pub(crate) const TENANTS: usize = 2;
 const MAX_APPS: u32 = 16;
 const MAX_REPLICAS: u32 = 256;
-/// The ticks for which a request may wait for the store.
+/// The number of ticks for which a request may wait for the store.
 const REQUEST_TIMEOUT: u32 = 10;
 
 /// The desired state of an app.
@@ -39,7 +39,8 @@ impl Spec {
         Instance { id, app, tenant, kind, ordinal, version, resources: self.resources(), scheduler: 0 }
     }
 
-    /// Whether this spec is newer than the stored one. It is an error if it changes what is fixed.
+    /// Whether this spec is newer than the stored one. Returns an error if it changes the app's tenant, kind
+    /// or resources.
     pub(crate) fn replaces(&self, stored: Option<&Spec>) -> Result<bool, RpcError> {
         let fixed = |spec: &Spec| (spec.tenant, spec.kind, spec.resources());
         if stored.is_some_and(|stored| fixed(stored) != fixed(self)) {
@@ -61,7 +62,7 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    /// The tenant of a request that a control plane can serve, if its workers have this capacity.
+    /// Validates a request to the control plane, and returns its tenant. `capacity` is that of one worker.
     pub(crate) fn validate(&self, capacity: Resources) -> Result<usize, RpcError> {
         let reason = match *self {
             Request::Inspect { .. } => return Err(RpcError::wrong_role()),
@@ -147,8 +148,8 @@ impl Requests {
         }
     }
 
-    /// Answers what a copy of the store at `revision` can answer. `stored` finds an app in it, and `list`
-    /// lists a tenant.
+    /// Answers the waiting requests for which a copy of the store at `revision` is recent enough. `stored`
+    /// looks up an app in that copy, and `list` lists a tenant's instances.
     pub(crate) fn answer<C: Chapter>(
         &mut self,
         revision: u64,

@@ -44,7 +44,7 @@ pub(crate) const fn role(name: &'static str, summary: &'static str, nodes: u16, 
     RoleInfo { at_least: nodes, at_most: nodes, serves, ..RoleInfo::new(name, summary) }
 }
 
-/// The role of all other nodes.
+/// The role of the workers, which all remaining nodes get.
 pub(crate) const fn workers(name: &'static str, summary: &'static str) -> RoleInfo {
     RoleInfo { at_most: 32, ..role(name, summary, 1, Serves::Only(&["inspect"])) }
 }
@@ -65,8 +65,8 @@ pub(crate) fn capacity(setup: &Setup) -> Result<Resources, BootError> {
 pub(crate) struct Shares(pub(crate) [u64; TENANTS]);
 
 impl Shares {
-    /// The option has the percentage of tenant 0. Each tenant has at least 10: in a small cluster, even one
-    /// that is promised less keeps about that much, such as its masters.
+    /// Reads the percentage of tenant 0 from the option; tenant 1 gets the rest. Each must get at least 10%.
+    /// In a small cluster, a tenant keeps about that much anyway, for example for its application masters.
     pub(crate) fn new(setup: &Setup, option: &OptionInfo) -> Result<Shares, BootError> {
         let first = setup.count(option, 90)? as u64;
         if first < 10 {

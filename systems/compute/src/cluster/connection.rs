@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{Chapter, Cx};
 
-/// The ticks of silence after which a master gives up a connection. A peer waits twice as long.
+/// The number of ticks of silence after which a master gives up a connection. A peer waits twice as long.
 const TIMEOUT: u32 = 12;
 
 /// A system whose nodes have such connections.
@@ -25,7 +25,8 @@ pub(crate) trait Connected: Chapter {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Packet<M> {
-    /// Without content it is a ping or its answer. The first ping opens the connection.
+    /// A message on the connection. A frame without content is a ping or its answer, and the first ping opens
+    /// the connection.
     Frame(Frame<Option<M>>),
     /// The peer does not have this connection.
     Reset(u64),

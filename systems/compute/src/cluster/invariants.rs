@@ -1,4 +1,5 @@
-//! What must hold of the runs on all workers. Probes show even runs that are too short for two inspections.
+//! Invariants about the instances that run on the workers. They use probes, and so also see instances that
+//! start and end between two `inspect` requests of clients.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +12,7 @@ use super::protocol::Chapter;
 /// How many starts of stateful instances are compared.
 const RECENT_STARTS: usize = 256;
 
-/// The shared invariants, and one of the chapter.
+/// The invariants that all three systems share, plus the system's `own`.
 pub(crate) fn with<C: Chapter>(own: Invariant<C::Probe>) -> Vec<Invariant<C::Probe>> {
     vec![placements_fit::<C>(), placed_once::<C>(), one_per_ordinal::<C>(), own]
 }

@@ -19,7 +19,7 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// One of the replicas that the nodes of this node's role have.
+    /// Starts a replica. All nodes that have this node's role form one Raft group.
     pub(crate) fn boot(setup: &Setup, records: Vec<raft::Record<Store>>) -> Result<Replica, BootError> {
         let config = raft::Config::new(setup, setup.roles.nodes(setup.role()).to_vec())?;
         Ok(Replica { raft: RaftNode::boot(config, records)?, term: 0, is_current: false, reads: Vec::new() })

@@ -1,4 +1,4 @@
-//! How a tenant gets back the room that another has borrowed. Mesos and YARN decide this alike.
+//! How a tenant gets back the resources that another tenant has borrowed. Mesos and YARN share this code.
 //!
 //! To stop borrowed instances is not enough. A large request needs several of them on one worker, and they
 //! end one after another. Each piece that becomes free is too small for the request, so it would go back to
@@ -21,7 +21,7 @@ struct Reservation {
     victim: Option<u64>,
 }
 
-/// At most one for each worker. They are soft state.
+/// The active reservations, at most one for each worker. They are kept only in memory.
 pub(crate) struct Reservations {
     capacity: Resources,
     shares: Shares,
@@ -45,8 +45,8 @@ impl Reservations {
         self.all.retain(|reservation| (reservation.node, reservation.claim.0) != (node, tenant));
     }
 
-    /// Reserves workers for the claims within their tenant's share, and returns the instances to stop now.
-    /// `held` has all that occupies the `nodes`.
+    /// Reserves workers for the waiting requests that are within their tenant's share, and returns the
+    /// instances to stop now. `held` lists all instances that occupy resources on `nodes`.
     pub(crate) fn update(
         &mut self,
         mut claims: Vec<Claim>,

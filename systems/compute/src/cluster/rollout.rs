@@ -1,5 +1,5 @@
-//! Which replicas an app must start and stop. A framework of Mesos and an application master of YARN decide
-//! this alike.
+//! Which replicas an app must start and stop. A framework of Mesos and an application master of YARN share
+//! this code.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Instance, Kind, State};
@@ -16,7 +16,7 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// The same, as it appears while these nodes are unreachable.
+    /// This placement, marked as unreachable if it has not ended and its node is in `unreachable`.
     pub(crate) fn seen_without(self, unreachable: &[NodeId]) -> Placement {
         if !self.state.is_final() && unreachable.contains(&self.node) {
             Placement { state: State::Unreachable, ..self }
@@ -48,7 +48,8 @@ impl Rollout {
             placements.iter().filter(|placed| placed.instance.app == spec.app && !placed.state.is_final())
         {
             match holders.get_mut(placed.instance.ordinal as usize) {
-                // An unreachable instance may still run. It is replaced only where two do no harm.
+                // An unreachable instance may still be running. Replace it only if a duplicate does no harm,
+                // so not in a stateful app.
                 Some(None) if placed.state == State::Unreachable && spec.kind != Kind::Stateful => {}
                 Some(holder @ None) => *holder = Some(placed),
                 Some(Some(_)) | None => stop.push(placed.instance.id),

@@ -8,7 +8,7 @@ use rashomon_kit::kv::{Digest, Hasher, Proposal, Query, Reply, RestoreError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// So many entries fit into a message.
+/// The number of entries that fit into one message.
 pub(crate) const PAGE: usize = 12;
 
 /// A version of an object, or its deletion.
@@ -19,7 +19,7 @@ pub(crate) struct Entry {
     pub(crate) uid: u64,
     /// The revision that changed it last.
     pub(crate) revision: u64,
-    /// JSON, so that one store serves every system.
+    /// The object as JSON, so that all systems can use the same store. `None` for a deletion.
     value: Option<String>,
 }
 
@@ -59,7 +59,8 @@ impl Write {
     }
 }
 
-/// Raft requires this for the commands of its own clients, which a store does not have.
+/// Raft's `StateMachine` requires this conversion for commands from clients. It is never used, since this
+/// store has no direct clients.
 impl From<Proposal> for Write {
     fn from(proposal: Proposal) -> Write {
         Write::put(proposal.command.key(), Expect::Anything, &proposal.command)
@@ -91,14 +92,15 @@ impl Store {
         self.objects.values().filter(move |entry| entry.key.starts_with(prefix))
     }
 
-    /// The same in pages. There is at least one.
+    /// The objects with this prefix, in pages that each fit into a message. There is always at least one
+    /// page.
     pub(crate) fn pages(&self, prefix: &str) -> Vec<Vec<Entry>> {
         let pages = self.list(prefix).count().div_ceil(PAGE).max(1);
         let mut entries = self.list(prefix).cloned();
         (0..pages).map(|_| entries.by_ref().take(PAGE).collect()).collect()
     }
 
-    /// The condition that a key is still as it is here.
+    /// The condition for a write that must fail if the key has changed since this copy of the store.
     pub(crate) fn unchanged(&self, key: &str) -> Expect {
         self.get(key).map_or(Expect::Absent, |entry| Expect::Revision(entry.revision))
     }
@@ -140,7 +142,7 @@ impl StateMachine for Store {
     type Command = Write;
     type Chunk = (u64, Vec<Entry>);
 
-    // The hashes are only for the invariants of Raft, which its own chapter checks. So they leave out the
+    // The hashes are only for the invariants of Raft, which the system `raft` checks. So they leave out the
     // values.
     fn hash(write: &Write, hasher: Hasher) -> Hasher {
         hasher.text(&write.key)

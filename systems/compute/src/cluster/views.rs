@@ -1,4 +1,4 @@
-//! What the report shows of a cluster: what runs where, and for which tenant.
+//! The views that the HTML report shows of a cluster: what runs where, and for which tenant.
 
 use rashomon_core::{Lanes, NodeId, StateView};
 use rashomon_kit::names;
@@ -6,10 +6,11 @@ use rashomon_kit::worker::{Instance, Kind, State};
 
 use super::protocol::Chapter;
 
-/// Changes lanes after an instance has started or ended on a node. It also gets all that run now.
+/// Updates the rows of a view after an instance has started or ended on a node. It also gets all instances
+/// that are running now.
 type Draw = fn(NodeId, Instance, &[(NodeId, Instance)], &mut Lanes);
 
-/// `per_worker` is the title of the first view, in the words of the system.
+/// All views of a cluster. `per_worker` is the title of the first view, in the words of the system.
 pub(crate) fn all<C: Chapter>(per_worker: &'static str) -> Vec<StateView<C::Probe>> {
     vec![
         view::<C>(

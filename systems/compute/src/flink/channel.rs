@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use super::protocol::{Element, Input};
 
-/// The most bytes of elements in a message.
+/// Maximum number of bytes of elements in a message.
 const MAX_BYTES: usize = 6000;
 
-/// How many of the first items fit into so many bytes. One item always does.
+/// How many of the first items fit into `most` bytes. The first item always counts as fitting.
 pub(super) fn fitting(sizes: impl Iterator<Item = usize>, most: usize) -> usize {
     let mut sum = 0;
     sizes
@@ -50,7 +50,7 @@ impl Sender {
     /// The message to send, if there is something new. It has all unconfirmed elements, so it may overtake
     /// earlier ones.
     ///
-    /// A retry is sent even without credits, since the message with new ones may be lost.
+    /// A retry is sent even without credits, since the message that granted new credits may have been lost.
     pub(super) fn flush(&mut self, from: usize, is_retry: bool) -> Option<Input> {
         let end = self.end();
         let is_due = std::mem::replace(&mut self.sent, end) < end || is_retry && !self.queue.is_empty();

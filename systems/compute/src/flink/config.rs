@@ -77,7 +77,7 @@ pub(super) struct Config {
     pub(super) store: NodeId,
     pub(super) task_managers: Vec<NodeId>,
     pub(super) interval: Duration,
-    /// In ticks.
+    /// The number of ticks after which a silent node counts as dead.
     pub(super) timeout: u32,
     pub(super) stops_globally: bool,
     pub(super) functions: Option<StreamFunctions>,

@@ -7,7 +7,8 @@ use super::protocol::{Checkpoint, Cx, Deployment, Input, Message, Metadata, Prob
 /// What the job manager asks of all subtasks. It repeats that until each has answered.
 enum Round {
     Deploy,
-    /// No checkpoint begins meanwhile: a split on its way would be in the state of neither side.
+    /// Assigns the splits to the sources. No checkpoint may begin meanwhile, because it would miss a split
+    /// that is still on its way.
     Assign,
     Checkpoint(Snapshot),
     None,
@@ -78,7 +79,8 @@ impl Execution {
         );
     }
 
-    /// Partitions are discovered once. After that, the checkpoint says which splits there are.
+    /// The splits to assign to a subtask. Partitions are discovered once. After that, the checkpoint says
+    /// which splits there are.
     fn splits(&self, subtask: usize) -> Vec<Split> {
         let mut splits = match &self.deployment.restore {
             Some(restore) => restore.splits.clone(),
@@ -107,7 +109,7 @@ impl Execution {
         }
     }
 
-    /// Returns a checkpoint with its last acknowledgement.
+    /// Handles the report of a subtask. Returns the checkpoint if this was its last missing acknowledgement.
     pub(super) fn on_report(&mut self, subtask: usize, report: Report, cx: &mut Cx<'_>) -> Option<Snapshot> {
         let position = self.awaited.iter().position(|other| *other == subtask)?;
         match (&mut self.round, report) {

@@ -63,8 +63,8 @@ impl Gate {
         }
     }
 
-    /// Returns true for the last barrier of a checkpoint. A later checkpoint ends the alignment of an aborted
-    /// one.
+    /// Handles a barrier, and returns true once all channels have delivered it. The barrier of a later
+    /// checkpoint cancels the alignment of an aborted one.
     fn align(&mut self, channel: usize, barrier: EpochId) -> bool {
         if barrier > self.barrier {
             self.barrier = barrier;

@@ -1,4 +1,4 @@
-//! What must hold.
+//! The invariants of Flink.
 
 use rashomon_core::Invariant;
 

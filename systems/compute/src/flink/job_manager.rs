@@ -39,9 +39,9 @@ impl From<ElectionCall> for Call {
 enum State {
     /// A standby, or a new leader that reads the parallelism.
     Inactive,
-    /// It fetches the latest checkpoint, once none is being recorded.
+    /// The job manager fetches the latest checkpoint, once none is being recorded.
     Restarting,
-    /// It waits for a task manager.
+    /// The job manager waits for a task manager.
     Scheduling,
     Running(Execution),
 }
@@ -82,15 +82,15 @@ impl JobManager {
 
     fn restart(&mut self, cx: &mut Cx<'_>) {
         self.state = State::Restarting;
-        // A checkpoint that is recorded after this read would commit output that the new execution produces
-        // again.
+        // Wait if a checkpoint is being recorded. If it were recorded after this read, it would commit output
+        // that the new execution produces again.
         if !self.is_completing() {
             cx.probe(Probe::Restarting);
             self.store.read(LATEST.to_owned(), Call::Recover, cx);
         }
     }
 
-    /// Restarts the job if it has a subtask in such a process.
+    /// Restarts the job if one of its subtasks ran in a process for which `is_lost` is true.
     fn restart_if(&mut self, is_lost: &dyn Fn(&(NodeId, u64)) -> bool, cx: &mut Cx<'_>) {
         if matches!(&self.state, State::Running(execution) if execution.deployment.placement.iter().any(is_lost))
         {
@@ -125,7 +125,8 @@ impl JobManager {
     /// Records a checkpoint. This write is the decision to commit its output.
     fn complete(&mut self, snapshot: Snapshot, cx: &mut Cx<'_>) {
         let metadata = &snapshot.metadata;
-        // Recovery has committed what it needs of earlier executions. The rest of their output is aborted.
+        // Delete the pending output of earlier executions. Recovery has already committed the part that its
+        // checkpoint covers.
         let mut changes = vec![Change::DeleteRange(
             pending_folder(EpochId::default(), 0),
             pending_folder(metadata.execution, 0),

@@ -7,44 +7,55 @@
 //! positions of all sources and the state of all operators fit together. Stopping the job for that is slow.
 //! And going back to a snapshot repeats work, whose output the world must not see twice.
 //!
-//! This chapter follows Paris Carbone et al., *Lightweight Asynchronous Snapshots for Distributed Dataflows*
-//! (2015) and *State Management in Apache Flink* (2017).
+//! This implementation follows Paris Carbone et al., *Lightweight Asynchronous Snapshots for Distributed
+//! Dataflows* (2015) and *State Management in Apache Flink* (2017).
 //!
 //! # The protocol
 //!
-//! There are two job managers, an input log, a store for checkpoints and output, and task managers. One job
-//! runs: it counts the records of each key, and collects them in windows of event time. Each *subtask* has a
-//! source, a keyed operator and a sink. `task_manager.rs`, `subtask.rs`, `storage.rs`
+//! A *job manager* coordinates the job, and a second one stands by. *Task managers* do the work. An input log
+//! holds the records, and a store holds snapshots and output.
 //!
-//! The job manager assigns the partitions of the log to the sources as *splits*. A source sends each record
-//! to the owner of its *key group* (2017, 3.1). It also sends *watermarks*, which say how far event time has
-//! come, or that it is *idle*. `source.rs`
+//! One job runs. It counts the records of each key, and groups them into windows by *event time*, the
+//! timestamp in each record. The job runs as several parallel *subtasks*. Each has a *source* that reads
+//! input, an *operator* that keeps the state of some keys, and a *sink* that writes output.
+//! `task_manager.rs`, `subtask.rs`, `storage.rs`
+//!
+//! The job manager assigns each partition of the log, called a *split*, to a source. Keys are divided into
+//! *key groups*, and a source sends each record to the operator that owns its group (2017, 3.1). A source
+//! also sends *watermarks*: a watermark t means that it expects no more records before time t. A source
+//! without input declares itself *idle*, so that operators do not wait for its watermarks. `source.rs`
 //!
 //! [Your own functions](crate::functions) are a second branch of that job. The source turns the line of a
 //! record into keys and values, and the owner of each key processes them with the key's state.
 //!
-//! A channel keeps its elements in order over a network that does not. The receiver gives *credits* for its
-//! free buffers, so a slow operator slows the sources down. `channel.rs`
+//! A *channel* connects each source to each operator, and delivers in order even if the network does not. The
+//! receiver grants a *credit* for each free buffer, and the sender may send only as much as it has credits
+//! for. So a slow operator slows the sources down. `channel.rs`
 //!
-//! For a *checkpoint*, each source notes its offsets and puts a *barrier* into all its channels. An operator
-//! blocks a channel at its barrier until the barriers of all others have arrived: the *alignment* (2015,
-//! 4.2). Its state then reflects exactly the records before the offsets. It writes that state in the
-//! background, and continues. `gate.rs`
+//! A *checkpoint* is a snapshot of the whole job. Each source notes its offsets in the log, and puts a
+//! marker, the *barrier*, into all its channels. When an operator reads a barrier, it stops reading that
+//! channel until the barrier has arrived on all its other channels. This is called *alignment* (2015, 4.2).
+//! The operator's state then reflects exactly the records before the noted offsets. It writes that state in
+//! the background, and continues. `gate.rs`
 //!
-//! The operator's watermark is the lowest of its active inputs. A window fires when the watermark reaches its
-//! end. A record for such a window is *late*, and has an output of its own. `operator.rs`
+//! An operator's watermark is the lowest watermark of its inputs that are not idle. When it reaches the end
+//! of a window, the operator emits that window. A record that arrives for the window afterwards is *late*,
+//! and is reported separately. `operator.rs`
 //!
-//! The sink commits in two phases. At a barrier, it writes its output to a pending file. When all subtasks
-//! have acknowledged, the job manager records the checkpoint in the store and notifies them. Only then does a
-//! sink move its pending files to the output. A notice can be lost, so the next one covers it, and recovery
-//! repeats the commit. `subtask.rs`
+//! The sink commits in two phases, so that readers never see output that a recovery would produce again. At a
+//! barrier, it writes its output to a pending file. When all subtasks have acknowledged, the job manager
+//! records the checkpoint in the store and notifies them. Only then does a sink move its pending files to the
+//! output. A notification can be lost, so each one also commits the files of earlier checkpoints, and
+//! recovery repeats the commit. `subtask.rs`
 //!
 //! After any failure, the job manager starts a new *execution* of all subtasks from the latest checkpoint. It
-//! rescales the job in the same way: key groups and splits go to their new owners. A *savepoint* is a
-//! checkpoint that a client asks for, and that is never deleted. The store fences a job manager that the
-//! standby has replaced. `job_manager.rs`, `execution.rs`
+//! changes the number of subtasks in the same way: key groups and splits go to their new owners. A
+//! *savepoint* is a checkpoint that a client asks for, and that is never deleted. Once the standby has taken
+//! over, the store refuses the writes of the former job manager. `job_manager.rs`, `execution.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant           | says                                                                                      |
 //! |---------------------|-------------------------------------------------------------------------------------------|
@@ -52,22 +63,24 @@
 //! | `no-task-failure`   | no order of messages makes a task fail                                                    |
 //! | `checkpoints-resume`| after the faults, one job manager is active, and its checkpoints complete (termination)   |
 //!
-//! The checker `stream` verifies the output. Checkpoints may be aborted, and records may be late. Sinks
-//! commit separately, so a reader may see a record before an earlier one. No promise depends on a clock.
+//! The checker `stream` verifies that the output reflects each record exactly once. Aborted checkpoints and
+//! late records are not violations. Sinks commit separately, so a reader may see a record before an earlier
+//! one. No guarantee depends on a clock.
 //!
 //! A test reproduces section 7 of the first paper: frequent snapshots delay a job far less with barriers than
-//! with a global stop.
+//! when the whole job stops for each snapshot.
 //!
 //! # What is left out
 //!
-//! - Your own windows, cycles (2015, 4.3), incremental and unaligned checkpoints, and the restart of only a
-//!   part of the job.
+//! - User-defined windows, cycles in the dataflow (2015, 4.3), incremental and unaligned checkpoints, and the
+//!   restart of only a part of the job.
 //! - The log and the store are one node each, and keep input and output forever.
 //! - A task manager runs any number of subtasks.
 //!
 //! # Departures
 //!
-//! - `savepoint` and `rescale` are answered when they are accepted. A failure may abort the savepoint.
+//! - The requests `savepoint` and `rescale` are answered when they are accepted, not when they are complete.
+//!   A failure may abort the savepoint.
 //! - A savepoint commits output and is used for recovery. Since version 1.15, Flink does neither while a job
 //!   continues.
 //!

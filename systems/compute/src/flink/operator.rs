@@ -27,12 +27,12 @@ enum Saved {
 
 #[derive(Default)]
 pub(super) struct Operator {
-    /// In the order of their keys.
+    /// The state of each key, sorted by key.
     keys: Vec<KeyState>,
     /// For each key of the user: the number of its values so far, and its state.
     processed: BTreeMap<String, (u64, String)>,
-    /// As in Flink, it is in no checkpoint. So after a recovery, a record that would be late can open its
-    /// window again.
+    /// The operator's watermark. As in Flink, checkpoints do not contain it. So after a recovery, a record
+    /// that would be late can open its window again.
     watermark: u64,
     /// The open transaction of the sink: the output since the last snapshot.
     pub(super) output: String,
@@ -64,7 +64,8 @@ impl Operator {
         }
     }
 
-    /// An error is that of the user's function.
+    /// Passes the pairs of a record to the user's `process` function. Returns an error if that function
+    /// fails.
     pub(super) fn on_pairs(
         &mut self,
         id: u64,

@@ -33,7 +33,7 @@ pub struct Record {
     pub(super) line: Option<String>,
 }
 
-/// The most bytes of JSON for a record without a line.
+/// Maximum number of bytes of JSON for a record without a line.
 const RECORD_BYTES: usize = 90;
 
 impl Record {
@@ -70,9 +70,9 @@ pub(super) type Processed = (String, u64, u64, usize, String);
 /// A line of the output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Output {
-    /// Key, id, and the number of the key's records so far.
+    /// A running count: the key, the id of the record, and the number of the key's records so far.
     Count(u64, u64, u64),
-    /// Key, end and ids.
+    /// A closed window: its key, its end, and the ids of its records.
     Window(u64, u64, Vec<u64>),
     Late(u64),
     Processed(Processed),
@@ -134,8 +134,8 @@ pub enum Message {
     Ping {
         execution: EpochId,
     },
-    /// Repeats the execution of the ping. `process` is a random number that changes when the subtasks are
-    /// lost.
+    /// A task manager's answer to a ping, with the ping's `execution`. `process` is a random number that
+    /// changes when the subtasks are lost.
     Pong {
         execution: EpochId,
         process: u64,
@@ -167,7 +167,7 @@ pub enum Input {
         first: usize,
         elements: Vec<Element>,
     },
-    /// So many elements have arrived, and there are buffers for those before `limit`.
+    /// The receiver has `received` elements, and has buffers for all positions before `limit`.
     Credit {
         from: usize,
         received: usize,
@@ -181,7 +181,7 @@ pub enum Input {
 /// What a subtask reports.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Report {
-    /// It has restored its state, and repeated the commits of the checkpoint.
+    /// The subtask has restored its state, and repeated the commits of the checkpoint.
     Running,
     Assigned,
     /// Its part of a checkpoint is in the store. Its state reflects `counted` records.
@@ -200,7 +200,7 @@ pub enum Timer {
     Poll(usize),
 }
 
-/// See the workload `stream`.
+/// A client's request. The workload `stream` describes each one.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Request {
@@ -235,16 +235,16 @@ pub enum Reply {
 pub enum Probe {
     /// A job manager has won an epoch.
     Leader { epoch: u32 },
-    /// It gives up the execution, and fetches the latest checkpoint.
+    /// The job manager gives up the execution, and fetches the latest checkpoint.
     Restarting,
-    /// It starts an execution from a checkpoint, with the task manager of each subtask.
+    /// The job manager starts an execution from a checkpoint, with the task manager of each subtask.
     Deployed { execution: EpochId, from: Option<EpochId>, nodes: Vec<NodeId> },
-    /// It begins a checkpoint.
+    /// The job manager begins a checkpoint.
     Triggered { checkpoint: EpochId },
-    /// It gives up a checkpoint that takes too long.
+    /// The job manager gives up a checkpoint that takes too long.
     Aborted { checkpoint: EpochId },
-    /// It has recorded a checkpoint, whose splits were `read` so far, and whose state has `counted` so many
-    /// records.
+    /// The job manager has recorded a checkpoint. Its sources have read `read` records, and its operators
+    /// have counted `counted`.
     Completed { checkpoint: EpochId, savepoint: bool, splits: usize, read: u64, counted: u64 },
     /// An operator has received all barriers of a checkpoint.
     Aligned { checkpoint: EpochId, subtask: usize },

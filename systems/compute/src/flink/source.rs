@@ -7,7 +7,7 @@ use crate::functions::StreamFunctions;
 
 /// How far the watermark of a split is behind its highest event time.
 const OUT_OF_ORDERNESS: u64 = 30;
-/// A split is idle after so many fetches in a row without a record.
+/// Number of consecutive empty fetches after which a split counts as idle.
 const IDLE_AFTER: u8 = 3;
 
 pub(super) struct Source {
@@ -29,7 +29,7 @@ impl Source {
         self.outputs.iter_mut().for_each(|output| output.push(element.clone()));
     }
 
-    /// An error is that of the user's function.
+    /// Sends fetched records to their operators. Returns an error if the user's function fails.
     pub(super) fn on_fetched(
         &mut self,
         batches: Vec<(Split, Vec<Record>)>,
@@ -63,7 +63,8 @@ impl Source {
         Ok(())
     }
 
-    /// The watermark is the lowest of the active splits. Without any, no split holds back the others.
+    /// Sends the source's watermark: the lowest among the splits that are not idle. If all splits are idle,
+    /// it sends the highest, and declares the source idle.
     fn emit_watermark(&mut self) {
         let active = self.splits.iter().filter(|split| self.empty_fetches[split.partition] < IDLE_AFTER);
         let lowest = active.map(|split| split.watermark).min();

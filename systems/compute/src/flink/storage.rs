@@ -15,7 +15,8 @@ use super::protocol::{
 };
 
 const MAX_TIME: u64 = 1 << 53;
-/// The most bytes of a record, of the records of a split in one answer, and of the output in one reply.
+/// Maximum number of bytes of a record, of the records of a split in one answer, and of the output in one
+/// reply.
 const MAX_RECORD_BYTES: usize = 900;
 const FETCH_BYTES: usize = 2 * MAX_RECORD_BYTES;
 const PAGE_BYTES: usize = 500_000;
@@ -26,7 +27,7 @@ pub(super) fn malformed(text: String) -> RpcError {
     RpcError::new(ErrorCode::MalformedRequest, text)
 }
 
-/// The most records of a split in one answer of the log.
+/// Maximum number of records of a split in one answer of the log.
 fn fetch_size(cx: &Cx<'_>) -> usize {
     cx.limit(16, 4)
 }
@@ -117,7 +118,7 @@ impl Store {
         (1..parallelism).contains(&(0..parallelism).filter_map(file).count()).then_some(checkpoint.id)
     }
 
-    /// A cursor is the offset of a line in the output.
+    /// Returns a page of the output from `cursor` on, which is the byte offset of a line.
     fn answer(&self, ticket: Ticket, cursor: usize, cx: &mut Cx<'_>) {
         let output = self.files.local().read(OUTPUT).unwrap_or_default();
         let Some((_, rest)) =

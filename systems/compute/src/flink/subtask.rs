@@ -18,7 +18,7 @@ use super::protocol::{
 use super::source::Source;
 use super::storage::is_full;
 
-/// The time between two fetches, and the time that a full batch takes.
+/// The usual time between two fetches, and the shorter time after a fetch that returned a full batch.
 const POLL: Duration = Duration::from_millis(90);
 const BATCH: Duration = Duration::from_millis(10);
 
@@ -45,7 +45,7 @@ pub(super) struct Subtask {
     source: Source,
     gate: Gate,
     operator: Operator,
-    /// The calls that must end before it runs.
+    /// The number of calls to the store that must finish before the subtask is running.
     restoring: usize,
     is_assigned: bool,
     /// Whether the source waits for the end of a global stop.
@@ -116,7 +116,8 @@ impl Subtask {
         }
     }
 
-    /// A checkpoint also covers the output of aborted ones before it, so their writes must have ended too.
+    /// Acknowledges the checkpoint once no snapshot is being written. A checkpoint also covers the output of
+    /// aborted ones before it, so their writes must have ended too.
     fn acknowledge(&self, cx: &mut Cx<'_>) {
         if let Some(report) = self.acknowledgement.as_ref().filter(|_| self.writing == 0) {
             self.report(report.clone(), cx);
@@ -133,7 +134,7 @@ impl Subtask {
         }
     }
 
-    /// Nothing arrives before all subtasks are running. An error fails the task.
+    /// Handles an input, which can arrive only once all subtasks are running. An error fails the subtask.
     pub(super) fn on_input(
         &mut self,
         input: Input,
@@ -210,7 +211,8 @@ impl Subtask {
         cx.probe(Probe::Aligned { checkpoint: id, subtask: self.index });
     }
 
-    /// The second phase of the commit. A notice that a later one has overtaken finds nothing to do.
+    /// The second phase of the commit. If the notification of a later checkpoint arrived first, nothing is
+    /// left to commit.
     fn on_completed(
         &mut self,
         id: EpochId,

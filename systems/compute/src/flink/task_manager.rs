@@ -13,7 +13,8 @@ use super::subtask::{Machine, Subtask};
 
 pub(super) struct TaskManager {
     machine: Machine,
-    /// A deployment names this number, so that a copy of it cannot start a lost subtask again.
+    /// A random id that changes when the subtasks are lost. A deployment names it, so that a duplicate of the
+    /// message cannot start a lost subtask again.
     process: u64,
     execution: EpochId,
     subtasks: Vec<Subtask>,

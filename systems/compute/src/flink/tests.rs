@@ -1,4 +1,4 @@
-//! The result of the paper, and bad requests.
+//! Tests that reproduce the paper's result, and tests of malformed requests.
 
 use std::time::Duration;
 

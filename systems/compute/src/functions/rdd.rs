@@ -97,7 +97,7 @@ impl<K: Data, V: Data> Rdd<K, V> {
             .map(move |key, values| (key, values.into_iter().reduce(&function).expect("a group has a value")))
     }
 
-    /// Deals the pairs to new partitions in turn. This is a shuffle.
+    /// Distributes the pairs round-robin over new partitions. This is a shuffle.
     pub fn repartition(self) -> Self {
         self.then(Transformation::Repartition)
     }

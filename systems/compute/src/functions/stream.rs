@@ -2,7 +2,7 @@
 
 use super::{Data, Pair, decode, encode, encode_pairs, guarded};
 
-/// The most bytes of the pairs of one line, and of one output. They must fit into a message.
+/// Maximum number of bytes of the pairs of one line, and of one output. They must fit into a message.
 const MAX_BYTES: usize = 5000;
 
 /// A job for `flink`. Its input is a stream of lines.

@@ -13,13 +13,14 @@ use crate::cluster::store::{Expect, Write};
 
 /// How many ended pods stay in the store.
 const ENDED_PODS: usize = 3;
-/// The ticks for which a new pod is expected. A list can skip its whole life.
+/// How many ticks a controller waits for a pod that it created to appear in its cache. It may never appear,
+/// if it was created and deleted between two lists.
 const EXPECTATION_TIMEOUT: u32 = 20;
 
 type Pods<'a> = [Cached<'a, Pod>];
 
-/// The pods that were created and are not in the cache yet, each with its key and age. They count, or each
-/// pass would add more.
+/// The pods that were created and are not in the cache yet, each with its key and age. They count as
+/// replicas, since each pass would otherwise create more pods.
 #[derive(Default)]
 pub(super) struct Expectations(Vec<(String, Spec, u32)>);
 
@@ -85,8 +86,8 @@ impl Pass<'_> {
         }
     }
 
-    /// Shrinks the old replica sets as far as availability allows, and grows the new one as far as the surge
-    /// allows.
+    /// Rolls out a version. Shrinks the old replica sets as long as enough pods stay ready, and grows the new
+    /// one up to the allowed number of extra pods (the *surge*).
     fn deployment(&mut self, spec: &Spec, cx: &mut Cx<'_>) {
         let Spec { app, replicas, version, .. } = *spec;
         let (surge, unavailable) = (replicas.div_ceil(4), replicas / 4);
@@ -113,7 +114,8 @@ impl Pass<'_> {
         self.ensure(&format!("replicaset/{app}-{version}"), &Object::ReplicaSet(Spec { replicas, ..*spec }));
     }
 
-    /// Keeps the number of active pods, also for a job. Pods that are not ready are deleted first.
+    /// Creates or deletes pods until a replica set or a job has the desired number. Pods that are not ready
+    /// are deleted first.
     fn replica_set(&mut self, spec: &Spec, Expectations(expected): &mut Expectations, cx: &mut Cx<'_>) {
         let Spec { app, tenant, kind, replicas, .. } = *spec;
         let active = self.pods.iter().filter(|pod| owns(spec, &pod.template) && pod.is_active());
@@ -130,8 +132,8 @@ impl Pass<'_> {
         }
     }
 
-    /// Creates a pod when all before it are ready. The store has one pod for each name, however old this
-    /// cache is.
+    /// Creates each pod of a stateful set once all lower ordinals are ready. Pods have fixed names, so even a
+    /// stale cache cannot cause two pods with the same ordinal.
     fn stateful_set(&mut self, spec: &Spec, cx: &mut Cx<'_>) {
         let Spec { app, tenant, replicas, version, .. } = *spec;
         let own = self.pods.iter().filter(|pod| owns(spec, &pod.template));

@@ -14,7 +14,7 @@ use crate::cluster::config::PASS;
 use crate::cluster::protocol::Timer;
 use crate::cluster::store::{Expect, Write};
 
-/// The ticks after which a write is sent again.
+/// The number of ticks after which a write is sent again.
 const RETRY: u32 = 3;
 
 struct Version {
@@ -89,7 +89,8 @@ impl Informer {
         self.tick(cx);
     }
 
-    /// Whether the cache has all that has arrived, and is at least as new as any that an earlier process had.
+    /// Whether the cache is safe to act on: it has applied all received changes, and is at least as new as
+    /// any cache that this node had before a restart.
     pub(super) fn is_synced(&self) -> bool {
         self.queue.is_empty() && self.start.is_some_and(|start| start <= self.reflector.revision)
     }
@@ -115,7 +116,8 @@ impl Informer {
             None => return,
             Some(Update::Changes(entries)) => entries,
             Some(Update::List(entries)) => {
-                // A list does not name what was deleted. That is every known object that it lacks.
+                // A list does not name deleted objects. Treat every known object that is missing from it as
+                // deleted.
                 let queued = self.queue.iter().map(|(key, _)| key).filter(|_| !cx.has(RELIST_MISSES_QUEUED));
                 let gone = self
                     .cache

@@ -12,7 +12,7 @@ use crate::cluster::config::TICK;
 use crate::cluster::protocol::Timer;
 use crate::cluster::store::{Expect, Write};
 
-/// The ticks between two renewals of the node's lease.
+/// The number of ticks between two renewals of the node's lease.
 const RENEW: u32 = 4;
 
 pub(super) struct Kubelet {

@@ -15,11 +15,11 @@ use crate::cluster::protocol::Timer;
 const LEASE: &str = "lease";
 /// The age of the lease, in ticks, at which its holder renews it.
 const RENEW: u32 = 4;
-/// The age at which its holder stops working.
+/// The age of the lease, in ticks, at which its holder stops working.
 const RENEW_DEADLINE: u32 = 12;
-/// The age at which another manager takes it.
+/// The age of the lease, in ticks, at which another manager takes it over.
 const LEASE_DURATION: u32 = 15;
-/// The ticks without a renewal after which a node is unreachable.
+/// The number of ticks without a renewal after which a node is unreachable.
 const NODE_TIMEOUT: u32 = 14;
 
 pub(super) struct Manager {
@@ -27,7 +27,8 @@ pub(super) struct Manager {
     /// Identifies this process. A restarted one has forgotten its assumed pods, so it must not continue the
     /// same term.
     identity: u64,
-    /// The ticks since it saw the lease change. So the clocks of the managers need not agree.
+    /// The ticks since this manager saw the lease change. Each manager counts for itself, so their clocks
+    /// need not agree.
     lease_age: u32,
     nodes: FailureDetector,
     scheduler: Scheduler,
@@ -89,7 +90,8 @@ impl Node<Protocol> for Manager {
             self.scheduler.tick();
             self.expectations.tick();
             self.lease_age += 1;
-            // If the lease is not renewed either, the silence of a node says nothing about that node.
+            // Count a node's silence only while renewals of the managers' lease arrive. Otherwise the store
+            // or the watch may be at fault, and not the node.
             if self.lease_age <= RENEW + 1 {
                 self.nodes.tick();
             }

@@ -8,41 +8,52 @@
 //! (Verma et al., 2015, sections 3.3 and 4) therefore stores the desired state, and compares it with the
 //! actual one again and again. Omega (Schwarzkopf et al., 2013, section 3.4) lets several components do so at
 //! once, each with its own copy of the state. Kubernetes combines both. Its difficulty is that every decision
-//! is based on a cache, which may be old.
+//! is based on a cache, which may be out of date.
+//!
+//! Here a user declares *apps*. Each replica of an app runs as a *pod* on a worker node. A *service* has
+//! interchangeable replicas. A *stateful* app has numbered replicas, and each number (its *ordinal*) must
+//! never run twice at the same time. A *task* runs once and ends.
 //!
 //! # The protocol
 //!
-//! **The store** is replicated by [`raft`](rashomon_consensus::raft). Each change has a *revision*. A write
-//! names the revision that its author has seen, and has no effect if the object has changed since. A name can
-//! be used again, so each object also has a *UID*. `etcd.rs`, `objects.rs`
+//! **The store** is replicated by [`raft`](rashomon_consensus::raft). Each change gets the next number, its
+//! *revision*. A write names the revision that its author has seen, and has no effect if the object has
+//! changed since. A name can be used again, so each object also has a unique id, its *UID*. `etcd.rs`,
+//! `objects.rs`
 //!
 //! **List and watch.** A client lists the objects once, and then receives their changes. Servers keep only
-//! recent changes, so a client that falls behind gets a new list. Two *API servers* watch the store, and all
-//! other nodes watch their caches. A consistent read asks the store for its revision, and waits until the
-//! cache has reached it. `watch.rs`, `api_server.rs`, `informer.rs`
+//! recent changes, so a client that falls behind gets a new list. Two *API servers* watch the store, and keep
+//! a cache of it. All other nodes watch an API server. A consistent read asks the store for its revision, and
+//! waits until the cache has reached it. `watch.rs`, `api_server.rs`, `informer.rs`
 //!
-//! **Managers** compete for a lease in the store. Its holder runs the scheduler and the controllers. The
-//! lease only saves work: it does not fence the writes of a former holder. `manager.rs`
+//! **Managers** compete for a *lease*, an object in the store that its holder must keep renewing. The holder
+//! runs the scheduler and the controllers. The lease only avoids duplicate work. The store still accepts late
+//! writes of a former holder, so safety must come from the revisions. `manager.rs`
 //!
-//! **Controllers** each compare one kind of object with the pods. `controllers.rs`
+//! **Controllers** each compare one kind of desired state with the existing pods, and write the next step
+//! towards it. `controllers.rs`
 //!
 //! | controller  | does                                                                                       |
 //! |-------------|--------------------------------------------------------------------------------------------|
-//! | deployment  | scales a replica set for each version of a service, with a surge of 25% and 25% unavailable |
+//! | deployment  | scales a replica set for each version of a service, with up to 25% extra and 25% unavailable pods |
 //! | replica set | creates and deletes pods until their number is right; so does a job for tasks               |
 //! | stateful set | creates pods with fixed names, in order, and replaces them one at a time                   |
 //! | endpoints   | lists the ready pods of each service                                                       |
 //! | node        | evicts the pods of a node that no longer renews its lease                                  |
 //!
-//! **The scheduler** takes pending pods by priority. It filters the nodes with room, scores them, and *binds*
-//! the pod to the best. If none has room, it preempts pods of lower priority (Borg, 3.2). It *assumes* that a
-//! binding succeeds, and counts it until its cache shows the result. `scheduler.rs`
+//! **The scheduler** handles the pods that have no node yet, highest priority first. It filters the nodes
+//! with room, scores them, and *binds* (assigns) the pod to the best. If none has room, it preempts (deletes)
+//! pods of lower priority (Borg, 3.2). It *assumes* that a binding succeeds, and counts the pod's resources
+//! as used until its cache shows the result. Otherwise it could give the same room to two pods.
+//! `scheduler.rs`
 //!
-//! **A kubelet** runs the pods that are bound to its node, and reports their state. Deletion is *graceful*: a
-//! controller only marks the pod, and the kubelet removes it once it has stopped. Until then its name is
-//! taken, so a stateful set cannot create its successor. `kubelet.rs`
+//! **A kubelet** is the agent on a worker node. It runs the pods that are bound to its node, and reports
+//! their state. Deletion is *graceful*: a controller only marks the pod, and the kubelet removes it once it
+//! has stopped. Until then its name is taken, so a stateful set cannot create its successor. `kubelet.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant         | says                                                           |
 //! |-------------------|----------------------------------------------------------------|
@@ -51,8 +62,9 @@
 //! | `one-per-ordinal` | a stateful pod starts only after its predecessor has ended     |
 //! | `endpoints-ready` | once the faults are over, the endpoints are the ready pods     |
 //!
-//! A service may have extra replicas. A stateful pod waits as long as its node is unreachable. The late
-//! binding of a former scheduler may overcommit a node, whose kubelet then rejects a pod.
+//! Three things look like bugs, but are allowed. A service may temporarily have extra replicas. A stateful
+//! pod is not replaced while its node is unreachable, because it may still be running. And a late binding
+//! from a former scheduler may assign more to a node than fits, in which case the kubelet rejects a pod.
 //!
 //! # What is left out
 //!
@@ -64,8 +76,9 @@
 //! - Borg may preempt on the node with the best score. Like Kubernetes, this scheduler preempts only if no
 //!   node has room.
 //! - A write has no reply. Its author repeats it until the cache shows a change.
-//! - A server answers a compacted watch with a list, and not with an error that makes the client ask for one.
-//! - Pods die with their kubelet. It starts them again, except for tasks.
+//! - If a watch asks for changes that the server has discarded, the server sends a full list. Kubernetes
+//!   returns an error, and the client then asks for the list.
+//! - Pods die with their kubelet. After its restart, the kubelet starts them again, except for tasks.
 //! - A pod that is larger than a node is refused, and does not stay pending.
 //!
 //! # Try it

@@ -36,7 +36,7 @@ pub(super) struct Pod {
     pub(super) template: Spec,
     pub(super) ordinal: u32,
     pub(super) node: Option<NodeId>,
-    /// The term of the scheduler that has bound it.
+    /// The term of the scheduler that bound the pod.
     pub(super) scheduler: u64,
     pub(super) phase: State,
     /// Whether its graceful deletion has begun.

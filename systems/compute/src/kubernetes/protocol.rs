@@ -1,4 +1,4 @@
-//! What the nodes exchange and report.
+//! The messages between the nodes, and the probes that they report to the harness.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Kind, Run};
@@ -11,7 +11,8 @@ use crate::cluster::store::{Entry, Write};
 pub(super) type Protocol = ClusterProtocol<Kubernetes>;
 pub(super) type Cx<'a> = protocol::Cx<'a, Kubernetes>;
 
-/// API servers use the same messages with the store as their clients use with them.
+/// A message. The same messages are used between a client and an API server, and between an API server and
+/// the store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Message {

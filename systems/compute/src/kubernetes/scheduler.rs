@@ -12,7 +12,7 @@ use super::objects::{Cached, Object, Pod};
 use super::protocol::{Cx, Probe};
 use crate::cluster::store::{Expect, Write};
 
-/// The ticks after which an assumed pod expires, with the seeded bug.
+/// Number of ticks after which the seeded bug `assumed-pod-expires` forgets a binding.
 const ASSUMED_TTL: u32 = 3;
 
 /// A binding that was sent. It can take effect as long as its pod has this revision.
@@ -23,7 +23,8 @@ struct Assumed {
     age: u32,
 }
 
-/// A live node, with the pods that are bound, assumed or nominated there.
+/// A live node, with the pods that are bound to it, whose binding was sent, or that wait for a preemption
+/// there.
 struct Candidate<'a> {
     node: NodeId,
     capacity: Resources,
@@ -35,7 +36,8 @@ impl<'a> Candidate<'a> {
         self.pods.iter().map(|pod| pod.template.resources()).sum()
     }
 
-    /// Lower is better: it spreads the replicas of an app, and then the load.
+    /// The node's score for a pod; lower is better. It prefers nodes with fewer replicas of the same app, and
+    /// then nodes with less load.
     fn score(&self, pod: &Pod) -> (usize, u64) {
         let siblings = self.pods.iter().filter(|other| other.template.app == pod.template.app).count();
         (siblings, self.used().dominant_share(self.capacity))
@@ -116,7 +118,8 @@ impl Scheduler {
             }
             let choices = candidates.iter_mut().filter_map(|node| Some((node.victims(pod)?, node)));
             if let Some((victims, nominated)) = choices.min_by_key(|(victims, _)| victims.len()) {
-                // The pods after it must not take the room for which it waits.
+                // Count the pod on this node already, so that later pods do not take the room that its
+                // preemption frees.
                 nominated.pods.push(*pod);
                 for victim in victims {
                     cx.probe(Probe::Preempt { pod: victim.uid, by: pod.uid });

@@ -7,7 +7,7 @@ use super::objects::PODS;
 use super::protocol::{Cx, Message, Probe, Watch};
 use crate::cluster::store::{Entry, PAGE, Store};
 
-/// The ticks without an answer after which a client looks for another server.
+/// The number of ticks without an answer after which a client looks for another server.
 const TIMEOUT: u32 = 3;
 
 /// The watches that wait at a server.
@@ -48,7 +48,7 @@ impl Watchers {
     }
 }
 
-/// What brings a cache to the revision of its reflector.
+/// An update for a cache: either the next changes, or a full list that replaces its content.
 pub(super) enum Update {
     Changes(Vec<Entry>),
     List(Vec<Entry>),

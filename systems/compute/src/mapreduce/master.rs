@@ -16,7 +16,7 @@ pub(super) struct JobTracker(Vec<Phases>);
 /// The tasks of a job, as a template for each phase.
 struct Phases {
     map: Task,
-    /// Its sources are the locations of the completed maps (3.2).
+    /// The template of the reduce tasks. Its `sources` are the locations of the completed map outputs (3.2).
     reduce: Task,
     reducers: usize,
 }
@@ -129,7 +129,8 @@ impl Scheduler for JobTracker {
                         cluster.attempts.all_mut().filter(|other| other.work.task.stage == reduce.stage)
                     {
                         reducer.work.task.sources.clone_from(&reduce.sources);
-                        // Waiting for a map does not make it a straggler.
+                        // Reset the age, so that waiting for a map task does not make the reducer a
+                        // straggler.
                         reducer.age = 0;
                         send(reducer, cx);
                     }

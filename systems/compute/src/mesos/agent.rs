@@ -10,7 +10,7 @@ use crate::cluster::config::TICK;
 use crate::cluster::connection::Uplink;
 use crate::cluster::protocol::Timer;
 
-/// The ticks between two repetitions of an update.
+/// The number of ticks between two repetitions of an update.
 const RETRY: u32 = 8;
 
 pub(super) struct Agent {
@@ -50,7 +50,8 @@ impl Agent {
                 self.master.send(Call::Update(Task { state, ..task }), cx);
             }
             Call::Kill(task) => self.worker.stop(task.instance.id, cx),
-            // A run never ends as lost, so that acknowledges no update of a run.
+            // A task that ran never ends as `Lost`, so an acknowledgement of that state must not count for a
+            // run.
             Call::Acknowledge(task) if task.state != State::Lost => {
                 self.worker.acknowledge(task.instance.id, cx);
             }

@@ -107,8 +107,9 @@ impl Allocator {
     }
 
     /// How much a framework is offered of resources that another wants too. Whole agents are too coarse to
-    /// meet the weights. So one that would exceed its guaranteed share gets room for only one task. The
-    /// exception is one that holds nothing, if the weights are equal: then the frameworks can take turns.
+    /// meet the weights. So a framework that would exceed its guaranteed share gets room for only one task.
+    /// The exception is a framework that holds nothing, if the weights are equal: then the frameworks can
+    /// take turns.
     fn portion(&self, tenant: usize, free: Resources) -> Resources {
         let (used, shares) = (self.used(tenant), self.config.shares);
         let takes_turn = used == Resources::default() && shares.0[0] == shares.0[1];

@@ -16,11 +16,11 @@ use crate::cluster::connection::Uplink;
 use crate::cluster::protocol::{Record, Timer};
 use crate::cluster::rollout::Rollout;
 
-/// The ticks between two reconciliations.
+/// The number of ticks between two reconciliations.
 const RECONCILE: u32 = 6;
 /// How many ended tasks it remembers.
 const ENDED_TASKS: usize = 5;
-/// So many tasks fit into a message.
+/// The number of tasks that fit into one message.
 const MAX_LAUNCHES: usize = 24;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ impl From<Change> for Record<Change> {
 #[derive(Default)]
 struct Durable {
     apps: Vec<Spec>,
-    /// In the order of their last changes.
+    /// The known tasks, in the order of their last changes.
     tasks: Vec<Task>,
     last_task: u64,
     connection: u64,
@@ -132,7 +132,7 @@ impl Framework {
             for _ in 0..self.config.tasks_per_offer.min(MAX_LAUNCHES - tasks.len()) {
                 let fitting = self.demand().filter(|(spec, _)| spec.resources().fits(resources));
                 let Some((spec, ordinal)) = fitting.max_by_key(|(spec, _)| spec.priority) else { break };
-                // The ids of the frameworks alternate.
+                // One framework uses even task ids and the other odd ones, so that they never collide.
                 let id = self.state.last_task.max(self.tenant as u64) + TENANTS as u64;
                 let task = Task { instance: spec.instance(id, ordinal), node: agent, state: State::Pending };
                 self.state.append(Change::Task(task), cx);

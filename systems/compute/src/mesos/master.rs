@@ -10,9 +10,9 @@ use super::protocol::{Call, Cx, Offer, Probe, Task};
 use super::system::Config;
 use crate::cluster::connection::Peers;
 
-/// The ticks after which an offer is rescinded.
+/// The number of ticks after which an offer is rescinded.
 const OFFER_TIMEOUT: u64 = 5;
-/// The ticks that agents have to register with a new master, before their tasks are unreachable.
+/// The number of ticks that agents have to register with a new master, before their tasks are unreachable.
 const REGISTRATION_TIMEOUT: u64 = 12;
 
 pub(super) struct Master {
@@ -20,7 +20,7 @@ pub(super) struct Master {
     pub(super) peers: Peers<Mesos>,
     frameworks: Vec<NodeId>,
     allocator: Allocator,
-    /// Each with the tick at which it was made.
+    /// The open offers, each with the tick at which it was made.
     offers: Vec<(Offer, u64)>,
     /// The tasks that are alive, or whose final update is not acknowledged.
     tasks: Vec<Task>,
@@ -150,7 +150,8 @@ impl Master {
                 .map(|(other, _)| other.resources);
             let held = offered.chain(self.alive(agent).map(|task| task.instance.resources)).sum();
             cx.probe(Probe::Offer { agent, tenant, counted: self.allocator.agent(agent).allocated(), held });
-            // So a framework that answers slowly lowers its own chance of more offers (3.5).
+            // Count the offer as allocated. A framework that answers slowly thus lowers its own chance of
+            // more offers (3.5).
             self.allocator.agent(agent).allocate(tenant, resources);
             self.offers.push((offer, self.ticks));
             self.peers.send(self.frameworks[tenant], Call::Offer(offer), cx);

@@ -1,4 +1,4 @@
-//! What the nodes exchange and report.
+//! The messages between the nodes, and the probes that they report to the harness.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Resources, Run, State};
@@ -32,7 +32,7 @@ pub(crate) enum Call {
     Registered {
         id: u64,
     },
-    /// A framework wants only offers with room for one of these.
+    /// A framework wants only offers with room for at least one of these task sizes.
     Filter(Vec<Resources>),
     Offer(Offer),
     Rescind(u64),
@@ -70,8 +70,8 @@ pub(crate) enum Probe {
         agent: NodeId,
         id: u64,
     },
-    /// Before an offer, the allocator has `counted` this much of the agent, and offers and live tasks have
-    /// `held` this much.
+    /// The master makes an offer. Before it, `counted` is what the allocator counts as allocated on the
+    /// agent, and `held` is the sum of the agent's offers and live tasks. The two must be equal.
     Offer {
         agent: NodeId,
         tenant: usize,

@@ -11,7 +11,7 @@ use crate::cluster::protocol::Timer;
 use crate::cluster::replica::Replica;
 use crate::cluster::store::{Expect, Write};
 
-/// More than there can be agents.
+/// The number of agent ids reserved for each epoch, which is more than there can be agents.
 const IDS_PER_EPOCH: u64 = 100;
 
 pub(super) struct Registrar {

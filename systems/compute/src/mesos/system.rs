@@ -33,7 +33,8 @@ const REVOKE_AFTER: OptionInfo = count(
     8,
     (4, 20),
 );
-/// A framework may have to wait several times in one closing step.
+/// Upper limit for the option `revoke-after`. A framework may have to wait this long several times within one
+/// step of the workload's final checks.
 const MAX_REVOKE_AFTER: usize = 25;
 
 #[derive(Clone, Debug)]

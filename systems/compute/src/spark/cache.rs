@@ -15,7 +15,7 @@ pub(crate) const CACHE: OptionInfo = OptionInfo {
 
 pub(crate) struct Cache {
     capacity: usize,
-    /// Those of the least recently used RDD come first.
+    /// The cached partitions. Those of the least recently used RDD come first.
     partitions: Vec<(EpochId, usize, Vec<Row>)>,
 }
 
@@ -31,7 +31,8 @@ impl Cache {
         rows
     }
 
-    /// An RDD never evicts its own partitions: a scan would cycle all of them in and out.
+    /// Caches a partition, and evicts another if the cache is full. An RDD never evicts its own partitions: a
+    /// scan would cycle all of them in and out.
     pub(crate) fn insert(&mut self, rdd: EpochId, partition: usize, rows: Vec<Row>) {
         if self.get(rdd, partition).is_some() {
             return;

@@ -6,9 +6,10 @@ use crate::batch::job::{Job, Step};
 use crate::batch::protocol::{Input, MapOutput, Narrow, Sink};
 use crate::batch::rows::Reduce;
 
-/// A result with more shuffles in a row behind it is read from its checkpoint.
+/// Maximum number of consecutive shuffles in a lineage that is kept. A result with more is read from the
+/// store instead.
 const MAX_DEPTH: usize = 3;
-/// So many results keep their lineage.
+/// Maximum number of job results whose lineage is kept.
 const MAX_RESULTS: usize = 6;
 
 /// A dataset: a source or a wide dependency, followed by narrow ones.
@@ -66,7 +67,7 @@ impl Stage {
 
 #[derive(Default)]
 pub(super) struct Lineage {
-    /// In the order of their ids, so parents come first.
+    /// All stages, sorted by id, so parents come before their children.
     pub(super) stages: Vec<Stage>,
     /// The results of jobs that have succeeded, the least recently used first.
     results: Vec<(u64, Rdd)>,

@@ -7,39 +7,53 @@
 //! replicating it is slow again. A *resilient distributed dataset* (RDD) therefore remembers how it was
 //! computed: its *lineage*. That is enough only if a partition comes out the same the second time.
 //!
-//! This chapter follows Matei Zaharia et al., *Resilient Distributed Datasets* (2012). Stage attempts,
+//! This implementation follows Matei Zaharia et al., *Resilient Distributed Datasets* (2012). Stage attempts,
 //! executor epochs, the commit coordinator and the rollback are from Apache Spark. The folder `batch` has the
 //! code that MapReduce uses too.
 //!
 //! # The protocol
 //!
-//! There are a driver, a store, and executors.
+//! A *driver* schedules the tasks, *executors* run them and cache their results, and a store holds the input
+//! and the output.
 //!
-//! Each step of a job makes an RDD. With a *narrow* dependency, each partition of the parent is used by at
-//! most one of the child; with a *wide* one, by several (4). The driver cuts the lineage into *stages* at the
-//! wide dependencies (5.1). A `join` continues the lineage of an earlier job, with its shuffle files and
-//! cached partitions. If that lineage is long, old or indeterminate, the rows in the store replace it as a
-//! *checkpoint* (5.4). `lineage.rs`
+//! Each step of a job makes a new RDD, which is divided into partitions. A step has a *narrow* dependency if
+//! each input partition feeds at most one output partition, as in a filter. It has a *wide* dependency if an
+//! input partition feeds several, as in grouping by key (4). A wide dependency needs a *shuffle*, in which
+//! executors exchange rows through files. The driver cuts the lineage into *stages* at the shuffles (5.1).
 //!
-//! A task runs the narrow steps of a stage for one partition. It reads shuffle blocks in the order of their
-//! arrival, and writes its own to the local disk. `batch/worker.rs`, `batch/task.rs`
+//! A `join` with an earlier job continues that job's lineage, and reuses its shuffle files and cached
+//! partitions. If that lineage is long, old or not repeatable, the join reads the earlier job's output from
+//! the store instead, as a *checkpoint* (5.4). `lineage.rs`
+//!
+//! A task runs the narrow steps of a stage for one partition. It fetches a block of rows from each task of
+//! the previous stage, and reads these blocks in the order in which they arrive. It writes the blocks for the
+//! next stage to the local disk. `batch/worker.rs`, `batch/task.rs`
 //!
 //! An executor keeps cached partitions in memory, and evicts from the RDD that was used least recently (5.3).
 //! `cache.rs`
 //!
-//! The driver works backwards from the result, and starts only the tasks whose output is missing. A task with
-//! a cached input goes to its executor. A slow task gets a speculative copy. After a *fetch failure*, the
-//! driver forgets all output of that executor and begins a new *stage attempt*. Tasks of the old one continue
-//! as *zombies*. The executor's *epoch* identifies reports from before its failure. `driver.rs`
+//! The driver works backwards from the result, and starts only the tasks whose output is missing. A task
+//! whose input is cached runs on the executor that has the cache. A slow task gets a second, speculative
+//! attempt on another executor.
 //!
-//! A round-robin `repartition` of shuffled rows is *indeterminate*: a second run deals the rows differently.
-//! If such a stage must run again after it was complete, the driver *rolls back* all of it, and all stages
-//! after it. If the result stage has begun to commit, that is impossible, and the job fails.
+//! When a task cannot fetch a block, the driver assumes that all output of that block's executor is lost, and
+//! starts the stage again as a new *stage attempt*. Tasks of the old stage attempt keep running, and are
+//! called *zombies*. The driver also notes when the executor failed, as its *epoch*, so that it can ignore
+//! late reports from before the failure. `driver.rs`
 //!
-//! The commit coordinator lets one attempt of each result task commit, and adds only its accumulator.
-//! `batch/commit.rs`
+//! A round-robin `repartition` of shuffled rows is *indeterminate*: the rows may arrive in another order in a
+//! second run, and then go to other partitions. Mixing the output of two runs would lose some rows and
+//! duplicate others. If such a stage must run again after it was complete, the driver therefore *rolls back*:
+//! it discards the output of that stage and of all later stages. If the result stage has begun to commit,
+//! that is impossible, and the job fails.
+//!
+//! A task of the last stage may have several attempts, but the driver's *commit coordinator* lets only one of
+//! them commit its output. Only that attempt adds to the job's *accumulator*, a counter of what was
+//! processed. `batch/commit.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant    | says                                                              |
 //! |--------------|-------------------------------------------------------------------|
@@ -47,8 +61,8 @@
 //! | `jobs-end`   | after the faults, the driver is active, and every job ends        |
 //!
 //! The checker `batch` verifies that a job that succeeds has the output and the counter of a sequential run.
-//! A job may fail if its driver dies, or if it cannot roll back. An accumulator in a transformation counts
-//! again when its task runs again.
+//! A job may fail if its driver dies, or if it cannot roll back. It is also allowed that an accumulator in an
+//! earlier stage counts rows twice when a task runs again.
 //!
 //! A test reproduces section 6.3: after an executor is killed, only its partitions are computed again, and
 //! one iteration is slower.
@@ -56,7 +70,7 @@
 //! # What is left out
 //!
 //! - A job chooses among built-in functions, or runs [your own](crate::functions), which cannot join. A timer
-//!   stands for their running time.
+//!   simulates their running time.
 //! - A join always shuffles, even if its parents are partitioned alike.
 //! - A task waits for the executor with its cached input without a time limit. Executors do not read each
 //!   other's caches.
@@ -67,7 +81,8 @@
 //! - In the paper, the user asks for a checkpoint. Here every job saves its result, and the driver decides
 //!   when to cut the lineage.
 //! - Shuffle files outlive a restart of their executor, as with Spark's external shuffle service.
-//! - The epoch is the id of the next attempt, and not a counter of its own.
+//! - An executor's epoch is the id of the first task attempt after its failure. Spark uses a separate
+//!   counter.
 //!
 //! # Try it
 //!

@@ -26,7 +26,8 @@ pub(super) struct Active {
     completed: Vec<(u64, State)>,
     /// The containers that an AM has released before their node has reported them.
     early_releases: Vec<u64>,
-    /// The ended containers that no AM seems to wait for, each with the read that is to confirm it.
+    /// The ended containers that no AM seems to wait for. Each has the nonce of the read that must confirm
+    /// that this RM still leads, before the node may forget the container.
     obsolete: Vec<(Placement, Option<u64>)>,
 }
 
@@ -69,7 +70,8 @@ impl Active {
         match stored {
             Stored::App(spec) if self.spec(spec.app).is_none() => self.apps.push(App::new(spec)),
             Stored::App(spec) => owner(&mut self.apps, spec.app).spec = spec,
-            // All that earlier attempts have recorded is before this in the log, so the new one will see it.
+            // Launch the AM only now that its attempt is committed. All records of earlier attempts precede
+            // it in the log, so the new AM will see them.
             Stored::Attempt(attempt) => self.peers.send(attempt.placed.node, Call::Launch(attempt), cx),
             Stored::Container(container) => {
                 let app = owner(&mut self.apps, container.placed.instance.app);
@@ -117,8 +119,8 @@ impl Active {
             if is_awaited && !self.completed.contains(&(id, placed.state)) {
                 self.completed.push((id, placed.state));
             }
-            // That list dies with this RM, so the node must remember the container until the AM has recorded
-            // its end.
+            // `completed` is lost if this RM fails, so the node must remember the container until the AM has
+            // recorded its end.
             if cx.has(COMPLETION_FORGOTTEN) {
                 self.peers.send(placed.node, Call::Forget(id), cx);
             } else if !is_awaited && self.obsolete.iter().all(|(other, _)| other.instance.id != id) {
@@ -135,8 +137,9 @@ impl Active {
         }
     }
 
-    /// Returns whether it needs a read of the store, which then gets this nonce. A replaced RM lacks the
-    /// containers that AMs have recorded with its successor, and must not let a node forget those.
+    /// Assigns `nonce` to the obsolete containers that have none, and returns whether the caller must start a
+    /// read with it. The read confirms that this RM still leads. A replaced RM does not know the containers
+    /// recorded with its successor, and must not let a node forget them.
     pub(super) fn begin_read(&mut self, nonce: u64) -> bool {
         for (_, read) in &mut self.obsolete {
             read.get_or_insert(nonce);
@@ -165,7 +168,7 @@ impl Active {
             }
             FromMaster::Ask { nodes, received } => {
                 if let Some(session) = &mut app.session {
-                    // Some containers may be on their way.
+                    // Subtract the containers that were granted, but had not reached the AM when it asked.
                     session.asks = nodes.into_iter().skip(session.granted.saturating_sub(received)).collect();
                 }
             }
@@ -254,7 +257,8 @@ fn owner(apps: &mut [App], app: u32) -> &mut App {
     apps.iter_mut().find(|known| known.spec.app == app).expect("an app is stored before it gets a container")
 }
 
-/// The container keeps its resources until the node reports that it has ended, or will never start.
+/// Asks the node to stop a container. The container keeps its resources until the node reports that it has
+/// ended, or will never start.
 fn stop(allocation: &mut Allocation, peers: &mut Peers<Yarn>, cx: &mut Cx<'_>) {
     allocation.stop_in = Some(0);
     peers.send(allocation.placed.node, Call::Stop(allocation.placed.instance.id), cx);

@@ -8,7 +8,7 @@ use super::protocol::{Container, Cx, FromMaster, Probe, ToMaster};
 use crate::cluster::api::Spec;
 use crate::cluster::rollout::{Placement, Rollout};
 
-/// A container of the app, until the registry has its end.
+/// A container of the app. The AM tracks it until its end is stored in the registry.
 struct Held {
     container: Container,
     /// Whether the registry has its present state.
@@ -97,7 +97,8 @@ impl ApplicationMaster {
         Some(container)
     }
 
-    /// A container starts only once the registry has it, so that a later attempt cannot miss it.
+    /// Handles the confirmation that the registry has stored a container. A container starts only once the
+    /// registry has it, so that a later attempt cannot miss it.
     fn on_recorded(&mut self, container: Container) {
         match self.held.iter_mut().find(|held| held.container.id() == container.id()) {
             Some(held) if held.container == container => held.is_recorded = true,

@@ -27,7 +27,8 @@ pub(super) enum Stored {
 }
 
 impl Stored {
-    /// Apps come first in the order of the keys.
+    /// The object's key in the store. Apps sort first, so recovery reads them before their attempts and
+    /// containers.
     pub(super) fn key(&self) -> String {
         match self {
             Stored::App(spec) => format!("app/{}", spec.app),
@@ -36,7 +37,8 @@ impl Stored {
         }
     }
 
-    /// Only the active RM writes, and its writes keep their order. So they need no condition.
+    /// The write that stores this object. Only the active RM writes, and its writes keep their order. So they
+    /// need no condition.
     pub(super) fn write(&self) -> Write {
         Write::put(&self.key(), Expect::Anything, self)
     }

@@ -4,37 +4,48 @@
 //!
 //! In the first Hadoop, one process both divided the cluster and supervised every task. It limited the size
 //! of the cluster, and could run only one kind of job. YARN (Vavilapalli et al., 2013) separates the two
-//! duties. The *resource manager* (RM) knows only containers. Each application brings an *application master*
-//! (AM), which runs in a container itself. So the process that starts a container is not the one that has
-//! allocated it, and either can fail in between.
+//! duties. The *resource manager* (RM) only hands out *containers*: amounts of CPU and memory on a node. Each
+//! application brings an *application master* (AM), which supervises its tasks and itself runs in a
+//! container. So the process that starts a container is not the one that has allocated it, and either can
+//! fail in between.
+//!
+//! Here two users, the *tenants*, share the cluster, and each AM keeps the replicas of one app running. The
+//! replicas of a *stateful* app are numbered, and each number (its *ordinal*) must never run twice at the
+//! same time.
 //!
 //! # The protocol
 //!
 //! **Requests** (3.2). An AM asks for containers, each with the node that it prefers. Each tenant has a
-//! *queue* with a guaranteed capacity, and the queue that uses the least of it is served first. A queue may
-//! borrow idle capacity. To get that back, the RM asks an AM to give up a container, and kills it if the AM
-//! does not. `scheduler.rs`
+//! *queue* with a guaranteed capacity, and the queue that uses the smallest fraction of its capacity is
+//! served first. A queue may borrow idle capacity. To get that back, the RM *preempts* a container: it asks
+//! the AM to give the container up, and kills it if the AM does not. `scheduler.rs`
 //!
 //! **Reservations.** Preemption alone does not help a large request. Each small container that ends frees too
 //! little for it, so the room would go back to the borrower, forever. Therefore the RM first *reserves* the
 //! node on which the fewest containers must stop. It preempts them one at a time, and allocates nothing there
 //! until the request fits. `../cluster/reservations.rs`
 //!
-//! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It stores that in
-//! a registry, and then presents the container's *token* to the node. `application_master.rs`
+//! **Late binding** (3.3). The AM decides what to run in a container only when it has one. It first stores
+//! this decision in a durable *registry*, so that its successor can find the container. Then it asks the node
+//! to start the container, and presents a *token* as proof that the RM has allocated it.
+//! `application_master.rs`
 //!
-//! **A node manager** (3.4) starts a container once for each valid token. Its heartbeats report each
-//! container until the RM confirms that the AM knows how it ended. `node_manager.rs`
+//! **A node manager** (3.4) runs on each worker node. It starts a container once for each valid token. Its
+//! heartbeats report each container until the RM confirms that the AM knows how it ended. `node_manager.rs`
 //!
-//! **AM restart** (3.6). If an AM dies or its node is unreachable, the RM starts a new *attempt*, and ignores
-//! the earlier one. The new attempt reads the registry, and takes over the containers. `applications.rs`
+//! **AM restart** (3.6). If an AM dies or its node is unreachable, the RM starts a new AM, the next
+//! *attempt*, and ignores the earlier one. The new attempt reads the registry, and takes over the containers.
+//! `applications.rs`
 //!
 //! **RM restart.** Three RMs replicate apps, attempts and the registry by [`raft`](rashomon_consensus::raft).
-//! Allocations are soft state. A new leader learns them from the node managers, so containers keep running.
-//! It cannot learn of a token that was not used yet, so a node that registers again refuses all earlier
-//! tokens. `resource_manager.rs`, `active.rs`
+//! Allocations are kept only in memory. A new leader learns them from the node managers, so containers keep
+//! running. It cannot learn of a token that was not used yet, so a node that registers again refuses all
+//! earlier tokens. Otherwise an old token could claim resources that the new leader has allocated again.
+//! `resource_manager.rs`, `active.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant         | says                                                              |
 //! |-------------------|-------------------------------------------------------------------|
@@ -43,8 +54,8 @@
 //! | `one-per-ordinal` | a stateful container starts only after its predecessor has ended  |
 //! | `ids-unique`      | no two allocations have the same container id                     |
 //!
-//! Queues may exceed their capacity, a completion may be reported twice, and two attempts of an AM may run at
-//! once.
+//! Three things look like bugs, but are allowed. A queue may use more than its capacity by borrowing. The end
+//! of a container may be reported twice. And two attempts of an AM may run at the same time.
 //!
 //! # What is left out
 //!
@@ -56,10 +67,12 @@
 //! - The paper's RM kills all containers when it restarts. This one preserves them, as Hadoop does since
 //!   version 2.6.
 //! - In the paper, YARN does not help a new AM to find its containers, and those of a silent node count as
-//!   killed (3.6). Here they are unreachable, and may return.
+//!   killed (3.6). Here the registry lists the containers, and those of a silent node count as unreachable
+//!   and may return.
 //! - An AM shares the process and the connection of its node manager, and containers die with that process.
 //! - The registry is in the RM's store, and `list` reads it. A real AM keeps such state in HDFS or ZooKeeper.
-//! - Hadoop reserves a node for any request that does not fit. This RM does so only for a guaranteed one.
+//! - Hadoop reserves a node for any request that does not fit. This RM does so only for a request within its
+//!   queue's guaranteed capacity.
 //! - The RM allocates on a timer, and not on each heartbeat. A request does not wait for its preferred node.
 //!
 //! # Try it

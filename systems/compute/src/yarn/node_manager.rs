@@ -13,7 +13,7 @@ use crate::cluster::config::TICK;
 use crate::cluster::connection::Uplink;
 use crate::cluster::protocol::Timer;
 
-/// The most ended containers in one heartbeat.
+/// Maximum number of ended containers in one heartbeat.
 const MAX_ENDED: usize = 24;
 
 pub(super) struct NodeManager {

@@ -1,4 +1,4 @@
-//! What the nodes exchange and report.
+//! The messages between the nodes, and the probes that they report to the harness.
 
 use rashomon_core::NodeId;
 use rashomon_kit::worker::{Run, State};
@@ -17,8 +17,8 @@ pub(super) type Cx<'a> = protocol::Cx<'a, Yarn>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Container {
     pub(super) placed: Placement,
-    /// The connection between the RM and the node on which it was allocated. It can start only while that
-    /// lasts.
+    /// The id of the connection that the RM had to the node when it allocated the container. The container
+    /// can start only while that connection lasts.
     pub(super) token: u64,
 }
 
@@ -39,7 +39,8 @@ pub(crate) enum Message {
     Packet(Packet<Call>),
     /// An AM asks a node manager to start a container. It repeats this until it gets an answer.
     Start(Container),
-    /// The state of that container. It is lost if the token is no longer valid.
+    /// The answer to `Start`: the id and the state of the container. The state is `Lost` if the token is no
+    /// longer valid.
     Started(u64, State),
 }
 
@@ -47,7 +48,8 @@ pub(crate) enum Message {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Call {
-    /// The containers that run or whose end is unconfirmed. The first one on a connection registers the node.
+    /// The containers that run or whose end is unconfirmed. The first heartbeat on a connection registers the
+    /// node.
     Heartbeat(Vec<Run>),
     /// Starts the container of an AM.
     Launch(Container),
@@ -65,8 +67,8 @@ pub(crate) enum Call {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum FromMaster {
     Register,
-    /// The preferred node of each container that it needs, after it has `received` so many on this
-    /// connection.
+    /// Asks for one container on each of these preferred nodes. `received` counts the containers that the AM
+    /// has got on this connection, so that the RM can subtract those still on their way.
     Ask {
         nodes: Vec<NodeId>,
         received: usize,
@@ -79,8 +81,8 @@ pub(crate) enum FromMaster {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ToMaster {
-    /// The registry has this. After `Register`, the RM sends all live containers of the app before the first
-    /// `Update`.
+    /// This container is stored in the registry. After `Register`, the RM sends all live containers of the
+    /// app before the first `Update`.
     Recorded(Container),
     /// The desired state, and the unreachable nodes.
     Update(Spec, Vec<NodeId>),

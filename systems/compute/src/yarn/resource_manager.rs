@@ -20,7 +20,8 @@ pub(super) struct ResourceManager {
     /// The revision of the store that it has handled.
     revision: u64,
     requests: Requests,
-    /// The nonce of its last own read. It counts down, since those of clients count up.
+    /// The nonce of the last read that the RM began for itself. It counts down, so that it cannot collide
+    /// with the nonces of clients' reads, which count up.
     nonce: u64,
 }
 
@@ -67,8 +68,8 @@ impl ResourceManager {
         self.requests.answer(self.revision, |app| active.spec(app), list, cx);
     }
 
-    /// Writes the specs that wait. Two of one app may be on their way, so each expects the version that it
-    /// replaces.
+    /// Writes the specs of the waiting `apply` requests. Two specs of one app may be in flight, so each write
+    /// is conditional on the revision that it replaces.
     fn submit(&mut self, cx: &mut Cx<'_>) {
         for waiting in self.requests.iter() {
             if let (Request::Apply(spec), Some(active)) = (waiting.request, &self.active)

@@ -14,13 +14,13 @@ use crate::cluster::reservations::Reservations;
 use crate::cluster::rollout::Placement;
 
 const IDS_PER_EPOCH: u64 = 1_000_000_000;
-/// The ticks after which a token expires, if its container has not started.
+/// The number of ticks after which a token expires, if its container has not started.
 const TOKEN_TIMEOUT: u32 = 10;
 
 /// A container that holds resources.
 pub(super) struct Allocation {
     pub(super) placed: Placement,
-    /// The ticks until the RM stops it. At 0 it has done so, and waits for the node's report.
+    /// The number of ticks until the RM stops it. At 0 it has done so, and waits for the node's report.
     pub(super) stop_in: Option<u32>,
 }
 

@@ -20,7 +20,7 @@ use crate::cluster::{invariants, views};
 
 const RESOURCE_MANAGER: RoleInfo =
     role("resource-manager", "allocates containers if it is elected", 3, CONTROL_PLANE);
-/// With fewer, the AMs could occupy the whole cluster.
+/// The role of the workers. With fewer than three, the AMs could occupy the whole cluster.
 const NODE_MANAGER: RoleInfo =
     RoleInfo { at_least: 3, ..workers("node-manager", "runs containers, and application masters in them") };
 
