@@ -29,7 +29,7 @@ pub struct Echo;
 pub enum Request {
     /// Return this value.
     Echo {
-        /// Anything.
+        /// Any JSON value.
         #[serde(default)]
         echo: Value,
     },

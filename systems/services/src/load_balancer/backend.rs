@@ -8,7 +8,8 @@ use rashomon_kit::ledger::{Ledger, Request};
 
 use super::protocol::{BalancerProtocol, Cx, Message, Probe, Record, Timer};
 
-/// The most connections. A balancer that dies does not close its own.
+/// Maximum number of open connections. The limit is needed because a balancer that dies never closes its
+/// connections.
 const MAX_CONNECTIONS: usize = 1024;
 
 #[derive(Debug, Default)]

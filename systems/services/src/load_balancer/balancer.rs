@@ -1,4 +1,4 @@
-//! A balancer: the way of a call to a backend and back.
+//! A balancer: it forwards each call to a backend, retries when that is safe, and returns the response.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::upstream::{Connection, Upstream};
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_WEIGHT: u32 = 100;
 const MAX_ATTEMPTS: usize = 3;
-/// What a retry takes from the budget, and the most that the budget holds.
+/// The cost of one retry, and the capacity of the retry budget.
 const RETRY_COST: usize = 100;
 const MAX_BUDGET: usize = 10 * RETRY_COST;
 
@@ -30,7 +30,7 @@ struct Exchange {
     ticket: Ticket,
     entry: Entry,
     idempotent: bool,
-    /// Whether any backend may have received it.
+    /// Whether any backend may have received the call.
     was_sent: bool,
     /// The backends at which it has failed.
     failed: Vec<usize>,
@@ -52,7 +52,7 @@ pub(super) struct Balancer {
     policy: Policy,
     upstreams: Vec<Upstream>,
     attempts: Vec<Attempt>,
-    /// The name of the current round of health checks.
+    /// The id of the current round of health checks.
     round: u64,
     budget: usize,
 }

@@ -1,4 +1,5 @@
-//! What must hold of the balancers, and what only seems as if it should.
+//! The invariants of the balancers. Also some plausible invariants that the correct system violates, which
+//! the controls in `bugs.rs` use.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -80,7 +81,7 @@ fn all_healthy() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold for idempotent calls.
+/// A plausible invariant that the correct system violates: a retried idempotent call may run on two backends.
 pub(super) fn applied_once() -> Invariant<Probe> {
     let mut applied = BTreeMap::new();
     Invariant::new("applied-once", "only one backend applies a call", move |_, node, probe| {
@@ -90,7 +91,8 @@ pub(super) fn applied_once() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold, since health checks take time.
+/// A plausible invariant that the correct system violates: calls fail at a dead backend until the health
+/// checks notice it.
 pub(super) fn up_means_served() -> Invariant<Probe> {
     Invariant::new("up-means-served", "no call fails at a backend that is up", |_, node, probe| match probe {
         Probe::Error { id, backend, up: true } => {
@@ -100,7 +102,8 @@ pub(super) fn up_means_served() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold: a policy promises shares, and no order.
+/// A plausible invariant that the correct system violates: a policy guarantees each backend's share, but no
+/// particular order.
 pub(super) fn backends_alternate() -> Invariant<Probe> {
     let mut last = None;
     Invariant::new("backends-alternate", "no backend gets two calls in a row", move |_, node, probe| {

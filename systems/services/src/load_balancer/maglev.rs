@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use rashomon_core::Seed;
 
-/// The size of the lookup table: a prime, so that every skip visits all slots.
+/// The size of the lookup table. It is prime, so that stepping through the table with any stride visits all
+/// slots.
 const SLOTS: usize = 1021;
 
 /// The backend of each slot; empty if all weights are 0.

@@ -9,21 +9,23 @@ use super::upstream::Upstream;
 
 #[derive(Debug)]
 pub(super) enum Policy {
-    /// The credit of each backend.
+    /// Smooth weighted round-robin, with the credit of each backend. For each call, every backend gains its
+    /// weight in credit. The one with the most credit is chosen, and pays the sum of all weights.
     Smooth(Vec<i64>),
-    /// The next turn: it counts through the backends, round after round.
+    /// Weighted round-robin, with the number of the next turn. Turns count through the backends, round after
+    /// round.
     RoundRobin(usize),
     Random,
     TwoChoices,
     Maglev(Maglev),
 }
 
-/// The most flows that a balancer tracks.
+/// Maximum number of flows that a balancer tracks.
 pub(super) fn max_flows(cx: &Cx<'_>) -> usize {
     cx.limit(1024, 4)
 }
 
-/// Draws an available backend by weight, but none of `except`.
+/// Chooses an available backend randomly, in proportion to its weight. Backends in `except` are skipped.
 pub(super) fn draw(upstreams: &[Upstream], except: &[usize], cx: &mut Cx<'_>) -> Option<usize> {
     let candidates = (0..upstreams.len()).filter(|backend| !except.contains(backend));
     let mut lots = candidates
@@ -42,7 +44,7 @@ impl Policy {
         }
     }
 
-    /// What it promises to clients about the shares.
+    /// How closely this policy follows the weights, as reported to clients.
     pub(super) fn sharing(&self) -> &'static str {
         match self {
             Policy::Smooth(_) | Policy::RoundRobin(_) => "rotation",
@@ -51,7 +53,7 @@ impl Policy {
         }
     }
 
-    /// Starts again, after a weight or the health of a backend has changed.
+    /// Resets the policy's state, after the weight or the health of a backend has changed.
     pub(super) fn rebuild(&mut self, upstreams: &[Upstream]) {
         match self {
             Policy::Smooth(credits) => *credits = vec![0; upstreams.len()],

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) type Cx<'a> = Context<'a, BalancerProtocol>;
 
-/// The types of the load balancer.
+/// The message, timer and record types of the load balancer.
 #[derive(Clone, Copy, Debug)]
 pub struct BalancerProtocol;
 
@@ -26,16 +26,17 @@ impl Protocol for BalancerProtocol {
 pub enum Message {
     /// A health check.
     Check { round: u64 },
-    /// Its answer.
+    /// The answer to a health check.
     Healthy { round: u64 },
     /// Begins a handshake for an attempt of a call.
     Connect { attempt: u64 },
-    /// Ends it. The backend draws the name of the connection, so a late copy of `Connect` cannot reopen an
-    /// old one.
+    /// Completes the handshake. The backend chooses a random id for the connection, so a delayed duplicate of
+    /// `Connect` cannot reopen an old connection.
     Accept { attempt: u64, connection: u64 },
     /// A call. `number` counts the calls of the connection from 1.
     Request { connection: u64, number: u64, entry: Entry },
-    /// The call `id` is applied. That is the body of the response, which a balancer only passes on.
+    /// The response to a call. `id` names the call that was applied. It is the response's body, which the
+    /// balancer forwards without checking it.
     Response { connection: u64, number: u64, id: u64 },
     /// The sender does not have this connection any more.
     Close { connection: u64 },
@@ -62,11 +63,11 @@ pub enum Record {
     Entry(Entry),
 }
 
-/// What nodes report.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Probe {
-    /// A balancer starts, with room to track so many flows.
+    /// A balancer starts. It can remember the backends of at most `flows` clients.
     Start { flows: usize },
     /// The weight or the health of a backend changes.
     Backend { backend: NodeId, weight: u32, up: bool },

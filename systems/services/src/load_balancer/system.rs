@@ -91,7 +91,8 @@ impl System for LoadBalancer {
             workloads: &["effects"],
             options: &[POLICY, TIMEOUT, RISE, FALL, RETRY_BUDGET],
             extra_faults: &[FaultKind::SlowNode],
-            // Backends rise, and idle connections to their former processes expire.
+            // Time for backends to be marked up again, and for idle connections to their former processes to
+            // expire.
             settle: Duration::from_secs(2),
             bugs: BUGS,
             controls: CONTROLS,

@@ -1,4 +1,4 @@
-//! The results of nginx and Maglev, retries, and bad requests.
+//! Tests of the documented behaviour of nginx and Maglev, of retries, and of malformed requests.
 
 use rashomon_kit::testing::Scenario;
 

@@ -1,10 +1,10 @@
-//! What the report shows of the balancers.
+//! The views that the HTML report shows of the balancers.
 
 use rashomon_core::{NodeId, StateView};
 
 use super::protocol::Probe;
 
-/// The choices of a balancer from which one share is computed.
+/// Number of a balancer's choices over which each displayed share is computed.
 const SAMPLE: u64 = 50;
 
 pub(super) fn all() -> Vec<StateView<Probe>> {

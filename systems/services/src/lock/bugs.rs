@@ -1,5 +1,5 @@
-//! The seeded bugs: each is one small mistake that a real system made, and nothing else. And behaviour that
-//! only looks like one.
+//! The seeded bugs, each of which is one small mistake that a real system made, and the controls: allowed
+//! behaviour that looks like a bug.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 

@@ -66,13 +66,13 @@ const CHECKPOINT_EVERY: OptionInfo = OptionInfo {
 /// All options.
 pub(super) const OPTIONS: &[OptionInfo] = &[LEASE, RETRY, ACQUIRE_TIMEOUT, WORK, CHECKPOINT_EVERY];
 
-/// Long critical sections limit the throughput of a lock.
+/// Rules out tests under load if critical sections are long, since they limit the throughput of a lock.
 pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
     let reason = "with `work` above 10 ms, since clients then queue for the lock until they time out";
     Ok(Vec::from_iter((setup.option(&WORK)? > 10).then_some((RuledOut::Load, reason))))
 }
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) me: NodeId,
@@ -90,7 +90,8 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn new(setup: &Setup) -> Result<Config, BootError> {
-        // A client waits during these times, and its own timeout does not grow with them.
+        // Keep these options within their usual range. A client waits during these times, and its timeout
+        // does not grow with them.
         let awaited = |option: &OptionInfo| setup.milliseconds_in(option, option.range.0..=option.range.1);
         Ok(Config {
             me: setup.me,
@@ -105,7 +106,7 @@ impl Config {
         })
     }
 
-    /// Whether this mutant is active at boot.
+    /// Whether this seeded bug is active. For use at boot, when there is no context yet.
     pub(super) fn has(&self, bug: BugInfo) -> bool {
         self.setup.has(bug)
     }

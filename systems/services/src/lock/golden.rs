@@ -6,7 +6,7 @@ use rashomon_kit::testing::Scenario;
 
 use super::{Lock, LockProtocol, Probe, Redlock, Round, SectionId, SectionTimer, Timer};
 
-/// Some probes only repeat a message, for an invariant.
+/// Whether the transcript shows a probe. It omits probes that only repeat a message.
 fn is_shown(probe: &Probe) -> bool {
     !matches!(probe, Probe::Granted { .. } | Probe::Hold { .. } | Probe::Free { .. })
 }

@@ -2,8 +2,7 @@
 //!
 //! A section acquires the lock, reads the value at the resource, works, writes, works, writes again, and
 //! releases the lock. It renews its lease meanwhile, and stops as soon as it knows that the lease is over.
-//! But between what it knows and what it does there is always a moment, and a process can pause in it for any
-//! length of time.
+//! But a process can always pause, for any length of time, between checking its lease and using it.
 //!
 //! A holder persists nothing. When it dies its sections die with it, and their leases expire.
 
@@ -129,14 +128,14 @@ impl Holder {
             return self.abort(owner.section, "its lease expired", cx);
         }
         if servers > 1 {
-            // A minority of grants would only block other holders.
+            // Release the grants from a minority of servers, since they would only block other holders.
             self.release(owner.section, cx);
         }
         let pause = Duration::from_millis(cx.rng().random_range(4..=12));
         cx.set_timer(Timer::Section(owner.section, SectionTimer::Retry), pause);
     }
 
-    /// The value was read (step 0), or a write is done.
+    /// Handles the resource's confirmation of the read (step 0) or of a write.
     fn on_accepted(&mut self, owner: Owner, accepted: u64, value: u64, cx: &mut Cx<'_>) {
         let work = self.config.work;
         let Some(section) = self.section(owner) else { return };

@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so where two nodes matter their times decide. A missing
 //! probe never violates an invariant.
@@ -14,7 +15,7 @@ use super::protocol::{Owner, Probe, Round, Token};
 /// A lock and the number of one of its grants.
 type Grant = (String, Token);
 
-/// When a holder accessed the resource, and which one.
+/// The time of an access to the resource, and the holder that made it.
 type Access = (Time, NodeId);
 
 /// All invariants of the lock service with tokens.
@@ -68,8 +69,9 @@ fn tokens_rise() -> Invariant<Probe> {
     )
 }
 
-/// The lock server itself reports that a lease expired. Otherwise the owner must be done: whatever it does
-/// under its token after the next grant shows that two sections had a lease at that moment.
+/// Checks that a lock is not granted again while an earlier lease is in use. If the server has not reported
+/// that the earlier lease expired, its owner must have finished. Any use of the old token after the new grant
+/// is then a violation.
 fn one_lease() -> Invariant<Probe> {
     // The last grant of each lock, and whether it expired.
     let mut last: BTreeMap<String, (Token, bool)> = BTreeMap::new();
@@ -196,8 +198,9 @@ fn fence_holds() -> Invariant<Probe> {
     )
 }
 
-/// A probe waits for the record before it, so an answer that does not wait shows in the times, even without a
-/// crash.
+/// Checks that a holder relies on a grant, a read or a write only after it is on disk. A probe is held back
+/// until the preceding record is durable. So if an answer is sent too early, the times of the probes show it,
+/// even without a crash.
 fn durable_before_use() -> Invariant<Probe> {
     // For each token and step of a section: when it was on disk, and when the holder first relied on it.
     let mut durable: BTreeMap<(Owner, u64, &'static str), Time> = BTreeMap::new();
@@ -225,8 +228,9 @@ fn durable_before_use() -> Invariant<Probe> {
     )
 }
 
-/// Safety does not need this, as the fence stops such a holder. But it means that the holder and the lock
-/// server do not agree on the length of the lease.
+/// Checks that a holder does not use an expired lease, in runs without pauses or clock faults. Safety does
+/// not need this, since the fence stops such a holder. But a violation shows that the holder and the server
+/// disagree on the length of the lease.
 fn no_work_past_lease() -> Invariant<Probe> {
     // When each lease expired, and the last access under each token.
     let mut expired: BTreeMap<Grant, Time> = BTreeMap::new();
@@ -264,7 +268,8 @@ fn no_work_past_lease() -> Invariant<Probe> {
     invariant.if_nodes_are_timely()
 }
 
-/// Otherwise no work that takes longer than a lease is ever done.
+/// Checks that a holder tries to renew its lease before it runs out. Otherwise work that takes longer than
+/// one lease could never finish.
 fn leases_renewed() -> Invariant<Probe> {
     // When each section last asked for a renewal or got a lease, and its last round that was renewed.
     let mut sections: BTreeMap<Owner, (Time, Round)> = BTreeMap::new();
@@ -312,7 +317,8 @@ fn owner_not_denied() -> Invariant<Probe> {
     })
 }
 
-/// Grants of different rounds or tokens do not add up: each may have ended before the next one began.
+/// Checks that a holder works only with grants from a majority of the servers. Grants of different rounds or
+/// tokens do not add up: each may have ended before the next one began.
 pub(super) fn majority_granted() -> Invariant<Probe> {
     Invariant::new(
         "majority-granted",
@@ -350,7 +356,8 @@ pub(super) fn sections_apart() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold: a holder can pause. See the control `two-believers`.
+/// A plausible invariant that the correct system violates: a paused holder can use its old token after the
+/// lock has moved on. The control `two-believers` uses it to confirm that a run reached this situation.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The first and the last access under each token.
     let mut accesses: BTreeMap<Grant, (Access, Access)> = BTreeMap::new();
@@ -379,7 +386,8 @@ pub(super) fn one_believer() -> Invariant<Probe> {
     )
 }
 
-/// Another token means that the lease has expired in between. Its renewals must not keep the section going.
+/// Checks that a section stops when it is granted a different token. The new token means that its original
+/// lease has expired, so it must not treat the grant as a renewal.
 fn one_token() -> Invariant<Probe> {
     // The token with which each section works, and whether it has got another one since.
     let mut sections: BTreeMap<Owner, (Option<Token>, bool)> = BTreeMap::new();
@@ -401,8 +409,8 @@ fn one_token() -> Invariant<Probe> {
     )
 }
 
-/// Only for Redlock. Its other servers usually keep a second holder out, so one that gives up a lease hardly
-/// shows.
+/// Checks that a Redlock server does not end a lease for another section, or for a delayed release. Clients
+/// would rarely notice, because the other servers usually still keep a second holder out.
 pub(super) fn grants_stay() -> Invariant<Probe> {
     // The owner of each lock at each server, and its last round.
     let mut held: BTreeMap<(NodeId, String), (Owner, Round)> = BTreeMap::new();

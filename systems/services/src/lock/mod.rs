@@ -5,16 +5,18 @@
 //!
 //! Several processes change something that only one may change at a time. A lock server decides which one. A
 //! holder can die, so the server grants a lock for a limited time, the *lease*, and the holder must renew it.
-//! But then no holder can be sure that it still has its lock. Between the look at the clock and the write
-//! that follows, the scheduler, the garbage collector or the network can stop a process for any length of
-//! time. When it continues it writes, although another process has had the lock for long. No lease and no
-//! timer prevents that. The resource itself must refuse.
+//!
+//! But then no holder can be sure that it still has its lock. After it checks its lease and before its write
+//! arrives, the scheduler, the garbage collector or the network can delay it for any length of time. The
+//! write then arrives when another process already has the lock. No timeout can prevent that. The protected
+//! resource itself must refuse the late write.
 //!
 //! Leases are by Cary Gray and David Cheriton, *Leases: An Efficient Fault-Tolerant Mechanism for Distributed
-//! File Cache Consistency* (1989). The number that lets a resource refuse is in Mike Burrows, *The Chubby
-//! Lock Service for Loosely-Coupled Distributed Systems* (2006), section 2.4: a *sequencer* contains the lock
-//! generation number. Martin Kleppmann, *How to Do Distributed Locking* (2016), calls it a *fencing token*
-//! and shows what the Redlock algorithm lacks without it.
+//! File Cache Consistency* (1989). A resource can recognise a late write if each grant of the lock has a
+//! higher number. This idea is in Mike Burrows, *The Chubby Lock Service for Loosely-Coupled Distributed
+//! Systems* (2006), section 2.4: a *sequencer* contains the lock generation number. Martin Kleppmann, *How to
+//! Do Distributed Locking* (2016), calls it a *fencing token* and shows what the Redlock algorithm lacks
+//! without it.
 //!
 //! # The protocol
 //!
@@ -25,16 +27,19 @@
 //! increments the lock's *token* with each grant. Only the owner can renew the lease or release the lock. The
 //! lock is free again when the lease expires. `server.rs`
 //!
-//! With the lock, the section reads the value at the resource and shows its token. It works, writes the value
-//! plus one, works, writes the value plus two, releases the lock, and answers the client. Meanwhile it renews
-//! its lease. `holder.rs`, `section.rs`
+//! With the lock, the section reads the value at the resource and sends its token with this and every later
+//! access. It works, writes the value plus one, works, writes the value plus two, releases the lock, and
+//! answers the client. It writes twice so that a fault can interrupt it half-way. Meanwhile it renews its
+//! lease. `holder.rs`, `section.rs`
 //!
-//! The resource remembers the greatest token that it was shown, the *fence*, and refuses any smaller one.
+//! The resource remembers the greatest token that it has received, the *fence*, and refuses any smaller one.
 //! Reads raise the fence as writes do: otherwise an old section could still change a value that a later
 //! section has read. The resource keeps a journal of all accepted reads and writes, which clients can check.
 //! `resource.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant             | says                                                                                     |
 //! |-----------------------|------------------------------------------------------------------------------------------|
@@ -54,62 +59,68 @@
 //! | `locks-free`          | once no client works any more, every section ends and every lock is free                |
 //! | `grants-stay`         | in Redlock, neither another section nor a late release ends a lease                      |
 //!
-//! `fence-holds` and `sections-apart` are the purpose of the system. A history shows them too, and the
-//! checker `lock` checks it. The first four are what the lock server promises. When it breaks them, the fence
-//! protects the resource, and clients only see that a section was refused which should have succeeded; so
-//! they have invariants of their own.
+//! `fence-holds` and `sections-apart` are the purpose of the system. Clients can see violations of them in
+//! the resource's journal, which the checker `lock` verifies. The first four invariants are the guarantees of
+//! the lock server. If it breaks them, the fence usually still protects the resource, and clients see only
+//! that some work was refused. So these guarantees are checked from inside the nodes.
 //!
 //! # Clocks
 //!
-//! The server measures leases by a timer, and a holder measures its own view of the lease by another. Neither
-//! reads the wall clock, which can jump. A holder counts from the moment when it asked for the lease, and
-//! only nine tenths of its length. While clock *rates* differ by less than a tenth and no process pauses, a
-//! holder stops before the server grants the lock again. So two clients rarely believe that they hold the
-//! lock at the same time, but it can still happen.
+//! The server and the holder each measure a lease with their own timer. Neither reads the wall clock, which
+//! can jump. The holder is deliberately cautious: it starts its timer when it sends the request, and relies
+//! on only nine tenths of the lease. So it stops before the server grants the lock again, provided that clock
+//! *rates* differ by less than a tenth and no process pauses. If either condition fails, two holders can
+//! believe that they have the lock at the same time.
 //!
-//! Safety rests on the tokens alone: with them the resource sees no overlap, whatever the clocks do. So
-//! clock faults are allowed here without limit.
+//! Safety rests on the tokens alone: with them the resource sees no overlap, whatever the clocks do. So tests
+//! of this system may inject any clock fault.
 //!
 //! # Disk
 //!
 //! The server persists a grant and its token before it informs the owner, and it persists releases. It does
 //! not persist renewals and expirations: after a restart it cannot know how much time has passed, so every
-//! remembered lease starts anew. That costs waiting time and breaks no promise. The resource persists every
-//! accepted read and write with its token, so the fence returns with the journal. Holders persist nothing;
-//! their sections die with them.
+//! remembered lease starts anew. Other holders may have to wait longer, but no lease ends early. The resource
+//! persists every accepted read and write with its token, so it can rebuild the fence after a restart.
+//! Holders persist nothing; their sections die with them.
 //!
 //! # Redlock
 //!
 //! Salvatore Sanfilippo's *Distributed Locks with Redis* (2014) works without help from the resource. Five
 //! independent servers each set a key with a time to live; a holder that gets a majority in time has the
-//! lock. There is no token, since the servers share no counter. `redlock.rs` is such a server; holders and
-//! resource are the same, so a different outcome comes from the algorithm. It is a system of its own,
-//! `redlock`, with a *known flaw*: it is what its author describes, not a mistake in building it. The zoo
-//! expects violations as it stands. Three things cause them: a holder that pauses, servers that lose their
-//! memory in a crash (no log, as Redis does not sync by default), and clocks whose rates differ. The rule
-//! that a crashed server stays away for one lease is left out, as most libraries left it out.
+//! lock. There is no token, since the servers share no counter.
+//!
+//! The system `redlock` uses such servers (`redlock.rs`) with the same holders and the same resource, so any
+//! difference in the outcome comes from the algorithm. It has a *known flaw*: tests are expected to find
+//! violations without any seeded bug.
+//!
+//! Three things cause these violations: a holder that pauses, clocks that run at different rates, and servers
+//! that forget their locks in a crash. The servers here persist nothing, since Redis does not sync by
+//! default. Redlock's rule that a crashed server must stay down for one lease is left out, as most libraries
+//! left it out.
 //!
 //! # What is left out
 //!
 //! - The lock server is one node and not replicated; Chubby's is a Paxos group. While it is down, no lock is
 //!   granted.
-//! - There is no queue: a holder asks again, and grants do not follow the order of requests.
+//! - There is no queue of waiting holders. A holder that is denied asks again, so grants do not follow the
+//!   order of requests.
 //! - Requests are not deduplicated: a client without an answer does not know the outcome, and does not ask
 //!   again.
-//! - The journal of the resource is never shortened; a plan bounds its length.
+//! - The journal of the resource is never shortened. It stays small enough in a test run.
 //!
 //! # Departures
 //!
 //! - Chubby's server invalidates a sequencer when the lock is lost, and a resource may ask the server. Here,
 //!   as in Kleppmann's article, the resource remembers the greatest token and asks no one.
-//! - Kleppmann's storage checks writes. This one checks reads as well, for the reason above; the seeded bug
-//!   `fence-on-writes-only` shows what happens otherwise.
+//! - Kleppmann's storage checks writes. This resource checks reads as well, so that an old section cannot
+//!   change a value that a newer section has read. The seeded bug `fence-on-writes-only` shows what happens
+//!   otherwise.
 //!
 //! # Try it
 //!
 //! A holder pauses in its critical section for longer than its lease, and another holder gets the lock. The
-//! resource then refuses the older fencing token. The journal has `[work, token, access, value]`, and shows
-//! no overlap.
+//! resource then refuses the older fencing token. The last read returns the journal, with entries of the form
+//! `[work, token, access, value]`. It shows that the two sections did not overlap.
 //!
 //! ```sh
 //! rashomon shell lock --set work=200 --set lease=1000 <<'END'

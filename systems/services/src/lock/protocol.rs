@@ -7,7 +7,7 @@ use rashomon_kit::kv::key;
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Serialize, Serializer};
 
-/// The types of the lock service, with tokens or without.
+/// The message, timer and record types of the lock service, with tokens or without.
 #[derive(Clone, Copy, Debug)]
 pub struct LockProtocol;
 
@@ -40,7 +40,7 @@ pub struct Round(pub u64);
 pub struct Owner {
     /// The holder.
     pub node: NodeId,
-    /// A random number that the holder's process draws when it starts.
+    /// A random number that the holder's process chooses when it starts.
     pub incarnation: u64,
     /// The section.
     pub section: SectionId,
@@ -53,7 +53,7 @@ pub struct Owner {
 pub enum Message {
     /// From a holder to a lock server.
     Lock {
-        /// What to do.
+        /// Whether to acquire, renew or release the lock.
         action: Action,
         /// The lock.
         lock: String,
@@ -68,11 +68,11 @@ pub enum Message {
         key: String,
         /// The critical section.
         owner: Owner,
-        /// The token of its lease; none from a server that does not count.
+        /// The token of the section's lease. `None` in Redlock, which has no tokens.
         token: Option<Token>,
         /// The client's name for the work.
         work: u64,
-        /// What to do.
+        /// The read or write.
         access: Access,
     },
     /// From a lock server or the resource to a holder.
@@ -119,7 +119,7 @@ pub enum Answer {
     Granted {
         /// The lock.
         lock: String,
-        /// The token to show the resource, if the server counts.
+        /// The token to send to the resource. `None` in Redlock.
         token: Option<Token>,
         /// The round that is answered.
         round: Round,
@@ -186,9 +186,9 @@ pub enum Record {
 /// An active lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// The critical section that has it.
+    /// The critical section that holds the lease.
     pub owner: Owner,
-    /// The last round in which the owner asked for it.
+    /// The last round in which the owner requested or renewed the lease.
     pub round: Round,
     /// Its fencing token.
     pub token: Token,
@@ -209,7 +209,7 @@ pub struct Entry {
     pub value: u64,
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`lock`, `token` and `owner` mean the same in every probe")]
@@ -232,8 +232,8 @@ pub enum Probe {
     Free { lock: String, by: Owner, round: Round },
     /// A grant with this token reaches an open section.
     Granted { owner: Owner, token: Option<Token> },
-    /// A holder accesses the resource; step 0 is the read. Its lease has unreleased `grants` from so many of
-    /// the `servers`.
+    /// A holder accesses the resource; step 0 is the read. `grants` counts the servers that granted its lease
+    /// and to which it has not released it, out of `servers`.
     Act { lock: String, token: Option<Token>, owner: Owner, step: u64, grants: usize, servers: usize },
     /// A holder has the value, or has written, and works before the write of this step.
     Work { lock: String, owner: Owner, step: u64 },
@@ -276,7 +276,7 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `work`.
+    /// The reply to `work`.
     WorkOk {
         /// The token under which it was done; null without tokens.
         token: Option<Token>,
@@ -285,7 +285,7 @@ pub enum Reply {
         /// The value that it wrote last.
         wrote: u64,
     },
-    /// To `read`.
+    /// The reply to `read`.
     ReadOk {
         /// Every accepted read and write, in order.
         #[serde(serialize_with = "journal")]

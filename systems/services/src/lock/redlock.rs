@@ -1,7 +1,7 @@
 //! A lock server of the Redlock algorithm: one of several that do not know each other.
 //!
 //! It does what a Redis instance does for the algorithm: it sets a key if there is none, with a time to live,
-//! and deletes it for the owner. It persists nothing, and it counts nothing that a resource could compare.
+//! and deletes it for the owner. It persists nothing, and it issues no fencing tokens.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +44,7 @@ impl Node<LockProtocol> for RedlockServer {
         let may_have = present.map_or(action == Action::Acquire, |(other, _)| other == owner);
         let answer = if may_have {
             cx.probe(Probe::Hold { lock: lock.clone(), owner, round, is_new: present.is_none() });
-            // A late request must not let a late release free the lock.
+            // Keep the highest round. If a delayed request lowered it, a delayed release could free the lock.
             let latest = present.map_or(round, |(_, since)| since.max(round));
             self.leases.insert(lock.clone(), (owner, latest));
             cx.set_timer(Timer::LeaseExpires(lock.clone()), self.lease);

@@ -48,7 +48,7 @@ impl Cell {
 }
 
 impl Resource {
-    /// A resource with the state of its log.
+    /// Rebuilds a resource from its log.
     pub(super) fn boot(records: Vec<Record>) -> Result<Resource, BootError> {
         let mut resource = Resource::default();
         for record in records {

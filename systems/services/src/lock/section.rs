@@ -32,13 +32,13 @@ impl Section {
 /// How far a section is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It has no lease yet and has done nothing.
+    /// The section has no lease yet and has done nothing.
     Acquiring,
-    /// It waits for the value from the resource.
+    /// The section waits for the value from the resource.
     Reading,
-    /// It works. Then comes the write of this step.
+    /// The section works. Then comes the write of this step.
     Working { read: u64, step: u64 },
-    /// It waits for the resource to accept the write of this step.
+    /// The section waits for the resource to accept the write of this step.
     Writing { read: u64, step: u64 },
 }
 
@@ -47,9 +47,9 @@ pub(super) enum Stage {
 pub(super) struct Claim {
     /// The latest round.
     pub(super) round: Round,
-    /// The servers that granted it.
+    /// The servers that granted the latest round.
     granted: BTreeSet<NodeId>,
-    /// The servers that denied it.
+    /// The servers that denied the latest round.
     denied: BTreeSet<NodeId>,
     /// The last round that a quorum granted.
     confirmed: Round,
@@ -88,8 +88,8 @@ impl Claim {
         self.granted.contains(&server) || self.denied.contains(&server)
     }
 
-    /// Counts a grant. Answers to earlier rounds come too late. So does a grant after a denial: the round may
-    /// be released.
+    /// Counts a grant. Ignores grants for earlier rounds. Also ignores a grant from a server that has denied
+    /// this round, because the holder may have released the round since.
     pub(super) fn grant(&mut self, server: NodeId, round: Round, quorum: usize) -> Tally {
         if round != self.round
             || round <= self.over
@@ -111,8 +111,8 @@ impl Claim {
         if round != self.round || self.confirmed == round {
             return Tally::Undecided;
         }
-        // The request was repeated. If this denial ends the round, the holder releases what was granted
-        // before.
+        // A server can answer a repeated request differently. Its earlier grant no longer counts, because the
+        // holder releases it if this denial ends the round.
         self.granted.remove(&server);
         self.denied.insert(server);
         if self.is_lost(servers, quorum) { Tally::Denied } else { Tally::Undecided }

@@ -35,7 +35,7 @@ struct Lock {
 }
 
 impl Server {
-    /// A lock server with the state of its log.
+    /// Rebuilds a lock server from its log.
     pub(super) fn boot(config: &Config, records: Vec<Record>) -> Result<Server, BootError> {
         let logged = records.len() as u64;
         let mut locks = BTreeMap::new();
@@ -148,7 +148,8 @@ impl Node<LockProtocol> for Server {
         Some(Probe::Status { locks: taken.map(|(name, _)| name.clone()).collect() })
     }
 
-    /// A lease expires. Its owner may still believe in it, which is what tokens are for.
+    /// Expires a lease. Its owner may still believe that it holds the lock, but its token will be refused
+    /// once the next owner has accessed the resource.
     fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
         let Timer::LeaseExpires(name) = timer else { return };
         let Some(lock) = self.locks.get_mut(&name) else { return };

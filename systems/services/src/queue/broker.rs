@@ -17,21 +17,21 @@ use super::protocol::{
 use super::replica::Replica;
 use super::system::{Config, Cx};
 
-/// The most messages of a key that a poll returns: Kafka's `max.poll.records`.
+/// Maximum number of messages of a key that a poll returns: Kafka's `max.poll.records`.
 const MAX_POLLED: usize = 100;
 
 /// A broker.
 #[derive(Debug)]
 pub(super) struct Broker {
     config: Arc<Config>,
-    /// By partition.
+    /// The broker's replicas, indexed by partition.
     replicas: Vec<Replica>,
-    /// What the committed records of its partition say.
+    /// The state built from the committed records of the coordinator's partition.
     coordinator: Coordinator,
 }
 
 impl Broker {
-    /// A broker with the logs of its disk.
+    /// Rebuilds a broker from its disk.
     pub(super) fn boot(mut config: Config, records: Vec<Record>) -> Result<Broker, BootError> {
         let starts = records.iter().filter(|record| matches!(record, Record::Start)).count();
         config.broker_epoch = BrokerEpoch(starts as u64 + 1);
@@ -60,7 +60,8 @@ impl Broker {
         &mut self.replicas[usize::from(partition.0)]
     }
 
-    /// The partition of a key, which is always the same. A number names its partition itself.
+    /// The partition of a key. A numeric key is used directly, modulo the number of partitions. Other keys
+    /// are hashed.
     fn partition_of(&self, key: &str) -> PartitionId {
         let number = key.parse().unwrap_or_else(|_| Hasher::new("key").text(key).finish().0);
         PartitionId((number % u64::from(self.config.coordinator.0)) as u16)
@@ -109,7 +110,8 @@ impl Broker {
         if is_coordinator {
             let before = self.coordinator.members().to_vec();
             outcomes.extend(self.coordinator.apply_committed(&replica.log, replica.high_watermark, cx));
-            // The time of a new member begins now: its request may have waited for longer than that.
+            // Start a new member's timeout now, since its request to join may have waited for longer than the
+            // timeout.
             for joined in self.coordinator.members().iter().filter(|member| !before.contains(member)) {
                 cx.set_timer(Timer::Expired(*joined), self.config.member_timeout);
             }
@@ -222,8 +224,8 @@ impl Broker {
         cx.reply(ticket, Reply::ListCommittedOffsetsOk { offsets: self.coordinator.committed(keys) });
     }
 
-    /// A broker answers for the group from its state once it knows everything that earlier coordinators have
-    /// accepted.
+    /// Checks that this broker may answer for the consumer group. It must be the coordinator, and know
+    /// everything that earlier coordinators accepted.
     fn may_answer(&self, cx: &mut Cx<'_>) -> Result<(), RpcError> {
         let replica = &self.replicas[usize::from(self.config.coordinator.0)];
         let Some(leadership) = &replica.leadership else {
@@ -238,7 +240,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Coordinator: the member has to send its next request in time.
+    /// Coordinator: restarts the timeout after which a silent member is removed.
     fn expect_member(&self, member: u64, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Expired(member), self.config.member_timeout);
     }

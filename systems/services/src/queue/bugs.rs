@@ -1,5 +1,5 @@
-//! The seeded bugs: each is one small mistake that real systems made, and nothing else. And behaviour that
-//! only looks like one.
+//! The seeded bugs, each of which is one small mistake that real systems made, and the controls: allowed
+//! behaviour that looks like a bug.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 
@@ -26,7 +26,7 @@ pub(super) const ACK_BEFORE_FLUSH: BugInfo = BugInfo {
     summary: "a follower acknowledges records before they are on its disk, as Kafka does by default: it leaves flushing to \
               the operating system",
     anomaly: "acknowledged messages are lost when the power of all brokers fails",
-    // A sweep keeps the plan only of such bugs.
+    // With `Sim`, a simulation over many seeds keeps this plan instead of replacing it with random plans.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/ack-before-flush.json")),
 };
@@ -47,7 +47,7 @@ pub(super) const COMMIT_BEFORE_PROCESSING: BugInfo = BugInfo {
     summary: "offsets are committed when messages are delivered and not when they are processed, as automatic commits did \
               in many applications",
     anomaly: "after a rebalance, no member processes the messages",
-    // A sweep keeps the plan only of such bugs.
+    // With `Sim`, a simulation over many seeds keeps this plan instead of replacing it with random plans.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/rebalance.json")),
 };
@@ -78,7 +78,7 @@ pub(super) const REBALANCE_DELIVERS_TWICE: BugInfo = BugInfo {
     summary: "the coordinator accepts offsets of an earlier generation, from a member whose partitions went to another one: \
               what KIP-447 prevents for transactions",
     anomaly: "two members process the same message",
-    // A sweep keeps the plan only of such bugs.
+    // With `Sim`, a simulation over many seeds keeps this plan instead of replacing it with random plans.
     found_in: FoundIn::Sim,
     plan: Some(include_str!("plans/rebalance.json")),
 };

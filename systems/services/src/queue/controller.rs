@@ -25,8 +25,7 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    /// A controller with the state of its disk. At first all replicas are in sync, since their logs are
-    /// empty.
+    /// Rebuilds a controller from its disk. At first all replicas are in sync, since their logs are empty.
     pub(super) fn boot(config: Config, records: Vec<Record>) -> Result<Controller, BootError> {
         let replicas = config.brokers.clone();
         let first = |number: usize| PartitionState {
@@ -58,7 +57,8 @@ impl Controller {
         cx.set_timer(Timer::Dead(broker), self.config.broker_timeout);
     }
 
-    /// The answer has all states, so a broker that lost a message has them after its next heartbeat.
+    /// Handles a broker's heartbeat. The answer has the states of all partitions, so a broker that missed an
+    /// update gets it with its next heartbeat.
     fn on_heartbeat(&mut self, from: NodeId, epoch: BrokerEpoch, cx: &mut Cx<'_>) {
         let latest = self.brokers.entry(from).or_default();
         if epoch < *latest {

@@ -1,8 +1,8 @@
 //! The coordinator: the consumer group, the offsets that consumers committed, and the names of producers.
 //!
-//! All of it is a function of the committed records of one partition, whose leader is the coordinator. It
-//! appends what a client asks for, and answers when the record is committed. So a record is checked by what
-//! is before it in the log, whichever broker leads by then.
+//! All this state is computed from the committed records of one partition, whose leader is the coordinator.
+//! The coordinator appends a client's request, and answers when the record is committed. So the outcome
+//! depends only on the earlier records in the log, and is the same whichever broker leads.
 
 use std::collections::BTreeMap;
 
@@ -116,7 +116,7 @@ impl Coordinator {
         cx.probe(Probe::Group { at, generation: self.generation, members: self.members.len() });
     }
 
-    /// The partitions of a member, each with the next offset to process. The members take turns.
+    /// The partitions of a member, each with the next offset to process. Partitions are assigned round-robin.
     fn assignment(&self, member: u64) -> BTreeMap<String, u64> {
         let turns = self.members.iter().cycle();
         let mine = (0..self.partitions).zip(turns).filter(|(_, owner)| **owner == member);
@@ -148,12 +148,12 @@ impl Coordinator {
     }
 }
 
-/// The member must subscribe again. What it asked for has no effect.
+/// The error for a member of an old generation. Its request has no effect, and it must subscribe again.
 pub(super) fn illegal_generation() -> RpcError {
     RpcError::new(ErrorCode::PreconditionFailed, "illegal generation")
 }
 
-/// No client waits for this record.
+/// The placeholder outcome of a record for which no client waits.
 fn misplaced() -> RpcError {
     RpcError::new(ErrorCode::Crash, "not a request to the coordinator")
 }

@@ -6,10 +6,10 @@ use serde::Serialize;
 
 use super::protocol::{End, Entry, LeaderEpoch, Offset, Origin, Payload, ProducerId};
 
-/// The most bytes of records in a message.
+/// Maximum number of bytes of records in a message.
 const MAX_BYTES: usize = 6 << 10;
-/// The most bytes that a client may put into a record: Kafka's `max.message.bytes`. The longest name of a
-/// producer still fits beside it.
+/// Maximum number of bytes that a client may put into a record: Kafka's `max.message.bytes`. The longest name
+/// of a producer still fits beside it.
 const MAX_PAYLOAD: usize = 4 << 10;
 
 fn bytes(value: &impl Serialize) -> usize {

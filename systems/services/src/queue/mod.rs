@@ -3,48 +3,56 @@
 //!
 //! # The problem
 //!
-//! Programs pass messages to each other, and none of them may wait for another. A queue stores the messages
-//! in between. It must keep what it has confirmed, and keep it in order, while machines fail. It must also be
-//! fast, so it does not track which consumer has which message. It is a set of *logs*, the *partitions*. The
-//! key of a message selects its partition, where it becomes the *record* at the next *offset*. Only the
-//! records of one partition have an order. A consumer says from which offset on it wants to read. Whatever a
-//! consumer does, the log stays the same. So the consumer alone can know what it has processed, and it stores
-//! this, too, in the queue.
+//! Programs pass messages to each other, and should not have to wait for each other. A queue stores the
+//! messages in between. It must keep what it has confirmed, and keep it in order, while machines fail. It
+//! must also be fast, so it does not track which consumer has which message.
+//!
+//! The queue is a set of *logs*, the *partitions*. The key of a message selects its partition, where it
+//! becomes the *record* at the next *offset*. Only the records of one partition have an order. A consumer
+//! says from which offset on it wants to read. Reading does not change the log, so only the consumer knows
+//! what it has processed. It stores that position in the queue too, by *committing* its offset.
 //!
 //! The log and its consumers are by Jay Kreps, Neha Narkhede and Jun Rao, *Kafka: a Distributed Messaging
-//! System for Log Processing* (2011). That paper leaves replication for later. Kafka's protocols are
-//! described since by its improvement proposals, cited here as KIP, and many seeded bugs of this chapter are
+//! System for Log Processing* (2011). That paper leaves replication for later. Kafka's later protocols are
+//! described in its improvement proposals, cited here as KIP, and many seeded bugs of this system are
 //! mistakes that they correct.
 //!
 //! # The protocol
 //!
 //! The first node is the *controller*, and the others are *brokers*, each with a replica of every partition.
 //! One replica is the *leader*. It accepts messages, and the others fetch its log. The controller numbers the
-//! leaders of a partition: the *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR), a
-//! set that only the controller changes, mostly because the leader asks for it (KIP-497). A broker that sends
-//! no heartbeats leaves the set. If no in-sync replica is alive, the partition waits for one. `controller.rs`
+//! leaders of a partition: the *leader epoch*. It elects the next leader from the *in-sync replicas* (ISR),
+//! those that keep up with the leader. Only the controller changes this set, usually when the leader proposes
+//! a change (KIP-497). A broker that sends no heartbeats leaves the set. If no in-sync replica is alive, the
+//! partition waits for one. `controller.rs`
 //!
 //! A record is *committed* when every in-sync replica has it. The end of the committed records is the *high
-//! watermark*. Producers get their answer, and consumers see a message, only when it is committed. A follower
-//! names the end of its log in each fetch: the offset, and the epoch of its last record. If the leader's log
-//! does not have that, it answers with the end of its own records of that epoch, and the follower removes
-//! what comes after (KIP-101, KIP-279). A follower that does not keep up leaves the in-sync replicas. It
-//! returns when it has reached both the high watermark and the offset at which the leader began to lead.
-//! `replica.rs`, `log.rs`
+//! watermark*. Producers get their answer, and consumers see a message, only when it is committed.
+//!
+//! A follower names the end of its log in each fetch: the offset, and the epoch of its last record. If the
+//! leader does not have that record, the logs have diverged. The leader then answers with the end of its own
+//! records of that epoch, and the follower removes what comes after (KIP-101, KIP-279). A follower that does
+//! not keep up leaves the in-sync replicas. It returns when it has reached both the high watermark and the
+//! offset at which the leader began to lead. `replica.rs`, `log.rs`
 //!
 //! A producer that gets no answer sends its message again. Each record contains the producer's identity, its
-//! *epoch* and a *sequence* number, so the leader recognises a message that it has (KIP-98). A producer can
-//! have a name that outlives its process. The next process with that name gets a higher epoch, which *fences*
-//! the one before: a partition with a record of the new epoch accepts none of the old. `replica.rs`
+//! *epoch* and a *sequence* number, so the leader recognises a message that it has already appended (KIP-98).
+//! A producer can have a name that outlives its process. The next process with that name gets a higher epoch,
+//! which *fences* (locks out) the earlier process: a partition with a record of the new epoch accepts none of
+//! the old. `replica.rs`
 //!
 //! Consumers form a *group* that shares the partitions. Each change of its members begins a new *generation*
-//! with another assignment. A member polls its partitions from the committed offsets on, and commits what it
-//! has processed. Only members of the latest generation can commit. So if the effects of a member are part of
-//! its commit, as in a transaction, every message is processed exactly once (KIP-447). If they are not, it is
-//! processed at least once. An extra partition stores members, offsets and the epochs of producers. Its
-//! leader is the *coordinator*, which also removes silent members. `coordinator.rs`, `broker.rs`
+//! with a new assignment of partitions to members. A member polls its partitions from the committed offsets
+//! on, and commits what it has processed. Only members of the latest generation can commit. If a member's
+//! results take effect together with its commit, as in a transaction, every message is therefore processed
+//! exactly once (KIP-447). Otherwise a message is processed at least once.
+//!
+//! An extra partition stores members, offsets and the epochs of producers. Its leader is the *coordinator*,
+//! which also removes silent members. `coordinator.rs`, `broker.rs`
 //!
 //! # What must hold
+//!
+//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
 //!
 //! | invariant                | says                                                                     | source  |
 //! |--------------------------|--------------------------------------------------------------------------|---------|
@@ -59,7 +67,7 @@
 //! | `joins-complete`         | a replica that becomes in sync has all that may be committed             | KAFKA-7128 |
 //! | `commits-wait`           | a leader waits for every replica that the controller may count as in sync | KIP-497 |
 //! | `proposals-expire`       | no proposal is accepted after a later state or process of its leader     | KIP-497 |
-//! | `brokers-are-known`      | the controller knows a process before that leads, and never forgets it   | KIP-380 |
+//! | `brokers-are-known`      | the controller knows a process before it leads, and never forgets it     | KIP-380 |
 //! | `versions-rise`          | every start of a broker and every state of a partition has a higher number | KIP-380 |
 //! | `leader-in-sync`         | the leader of a partition is one of its in-sync replicas                 |         |
 //! | `laggards-leave`         | a leader asks to drop a replica that makes no progress                   |         |
@@ -69,62 +77,68 @@
 //! | `silent-members-leave`   | a consumer that sends nothing leaves the group                           |         |
 //! | `same-state`             | every broker knows the same group, offsets and producers in the end      |         |
 //!
-//! Clients see most violations, too: the workload `kafka` has logs with lost, repeated or reordered messages,
-//! and `consumer-group` messages that the group processes twice or never.
+//! Clients can see most violations too. The workload `kafka` detects lost, duplicated and reordered messages.
+//! The workload `consumer-group` detects messages that the group processes twice or never.
 //!
 //! The offsets of a client's sends and polls only rise, which `kafka` checks. *Committed* offsets can fall,
-//! as in Kafka: the last commit counts, so a consumer can go back. A coordinator that does not know of its
-//! successor also answers `list_committed_offsets` with old offsets. In both cases a consumer on its own
-//! reads messages again, which is allowed. Members of the group get their offsets through the coordinator's
-//! log, so these are never old.
+//! as in Kafka, for two reasons. The last commit wins, so a consumer can go back on purpose. And a
+//! coordinator that was replaced without noticing answers `list_committed_offsets` with old offsets. In both
+//! cases a consumer outside the group reads some messages again, which is allowed. Members of the group never
+//! get old offsets, because their requests for them go through the coordinator's log.
 //!
 //! # Why committed records survive
 //!
-//! The leader knows a set of in-sync replicas that may be out of date. So it waits for all that the
-//! controller may have in its own set: those of the last state that it received, and those that it has
-//! proposed since. Every state of a partition has a version, and the controller accepts a proposal only if it
-//! is based on the latest. The next leader is an in-sync replica, so it has what the leader before it
-//! committed. It does not know *which* of its records these are. They all are before the end of its log at
-//! that moment, and that is why a replica has to reach this offset before it counts as in sync (KAFKA-7128).
+//! The next leader is elected from the controller's set of in-sync replicas, so every member of that set must
+//! have every committed record. But the leader's copy of the set may be out of date. Before it commits, the
+//! leader therefore waits for all replicas in its copy, and for all that it has proposed to add since. Older
+//! proposals cannot take effect later: each state of a partition has a version, and the controller accepts
+//! only proposals based on the latest version.
+//!
+//! A new leader has all committed records, but does not know *which* of its records were committed, since its
+//! high watermark may lag. It knows only that they lie before the end of its log at its election. That is why
+//! a replica must reach this offset before it counts as in sync (KAFKA-7128).
 //!
 //! A broker that restarts has forgotten its proposals, and old messages may still be on their way. So each
 //! start of a broker has a number, the *broker epoch*. The controller ignores proposals of an earlier
-//! process, and a broker ignores states that were sent to one (KIP-380).
+//! process, and a broker ignores states that were sent to an earlier process (KIP-380).
 //!
 //! # Disk
 //!
 //! A broker persists records before it sends or acknowledges them, and the controller a state before it
-//! publishes it. By the [law of effects](rashomon_core::Effect) a message waits for what the code has
-//! persisted before it.
+//! publishes it. Every node follows the rule [persist before send](rashomon_core::Effect): when its code
+//! calls `persist`, all later messages and replies are held back until that record is on disk.
 //!
 //! Kafka leaves it to the operating system to write records to the disk, and relies on other replicas in the
-//! meantime. Then a power failure of all brokers loses messages: the seeded bug `ack-before-flush`. The high
-//! watermark is stored beside the records. It may be too low after a restart, which delays answers and breaks
-//! nothing.
+//! meantime. A power failure of all brokers then loses messages, as the seeded bug `ack-before-flush` shows.
+//!
+//! The high watermark is stored beside the records. It may be too low after a restart, which delays answers
+//! and breaks nothing.
 //!
 //! # What is left out
 //!
-//! - The controller is one node. In Kafka it is a Raft group, whose protocol is the chapter `raft`.
-//! - A log is never shortened, neither by age nor by compaction. A plan bounds its length.
-//! - `min.insync.replicas`: one replica is enough here, since every record is on its disk.
+//! - The controller is one node. In Kafka it is a Raft group, whose protocol the system `raft` shows.
+//! - A log is never shortened, neither by age nor by compaction. It stays small enough in a test run.
+//! - Kafka's `min.insync.replicas`, which refuses writes when too few replicas are in sync. One replica is
+//!   enough here, since it has every record on disk.
 //! - Transactions over several partitions. There is one group, and leaders are not moved back to balance the
 //!   load.
 //!
 //! # Departures
 //!
 //! - The network may lose, repeat and reorder messages, unlike Kafka's connections. So every answer to a
-//!   fetch repeats the end that it continues.
-//! - Kafka wants the sequence numbers of a producer without gaps. Here a client numbers all its requests, of
-//!   which a partition gets only some, and has one request at a time.
+//!   fetch names the end of the log for which it was requested, and the follower ignores it if its log has
+//!   changed since.
+//! - Kafka requires a producer's sequence numbers to have no gaps. Here gaps are allowed, because a client
+//!   uses one counter for all partitions. This is safe because a client has only one request in flight.
 //! - The coordinator assigns the partitions, as in KIP-848. A new member begins a generation at once, and the
-//!   others learn about it when they are refused.
-//! - A member polls through the coordinator, which replaces heartbeats. Other consumers can poll any broker
-//!   (KIP-392).
+//!   others learn about it when their next request is refused.
+//! - A member polls through the coordinator, so its polls also serve as heartbeats. Other consumers can poll
+//!   any broker (KIP-392).
 //!
 //! # Try it
 //!
-//! A message is acknowledged when every in-sync replica has it, so it survives its leader. A consumer
-//! commits its offset, and the next one learns it.
+//! A message is acknowledged when every in-sync replica has it, so it survives its leader. A consumer commits
+//! its offset, and the next consumer continues from there.
 //!
 //! ```sh
 //! rashomon shell queue <<'END'

@@ -9,7 +9,7 @@ use rashomon_kit::kv::{Digest, key};
 use rashomon_kit::{debug_as_display, display_inner};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The types of the queue.
+/// The message, timer and record types of the queue.
 #[derive(Clone, Copy, Debug)]
 pub struct QueueProtocol;
 
@@ -66,7 +66,8 @@ impl fmt::Debug for End {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ProducerId {
-    /// A client process that only avoids its own duplicates.
+    /// An unnamed producer, identified by its client session. Its retries are deduplicated, but it fences no
+    /// other process.
     Session(u64),
     /// A transactional id, which successive processes of one application share.
     Name(String),
@@ -81,7 +82,7 @@ impl fmt::Debug for ProducerId {
     }
 }
 
-/// Identifies what a producer sent (KIP-98). A repeated request has the same.
+/// Identifies a producer's request (KIP-98). A retry has the same origin, so the leader can detect it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Origin {
     /// The producer.
@@ -107,7 +108,7 @@ pub struct Entry {
     /// The request that it comes from; none for what the coordinator decides itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// What it says.
+    /// The content of the record.
     pub payload: Payload,
 }
 
@@ -120,7 +121,7 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// What a record says. All but messages are in the coordinator's log.
+/// The content of a record. All variants except `Message` belong to the coordinator's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Payload {
@@ -133,7 +134,7 @@ pub enum Payload {
     },
     /// A consumer has processed the messages up to these offsets.
     Commit {
-        /// The generation of a group's member; none for a consumer on its own.
+        /// The generation, for a member of the consumer group. `None` for a consumer outside the group.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         generation: Option<Generation>,
         /// The last offset that was processed, by key.
@@ -152,7 +153,7 @@ pub enum Payload {
 pub struct PartitionState {
     /// The leader; none before a broker has received its first state.
     pub leader: Option<NodeId>,
-    /// The number of the leader.
+    /// The leader epoch, which increases with each new leader.
     pub epoch: LeaderEpoch,
     /// The replicas that have every committed record, the leader included.
     pub isr: BTreeSet<NodeId>,
@@ -205,7 +206,7 @@ pub enum Message {
         end: End,
         /// The leader's high watermark.
         high_watermark: Offset,
-        /// What comes next.
+        /// The next records, or the point at which the logs diverge.
         records: Records,
     },
 }
@@ -216,8 +217,8 @@ pub enum Message {
 pub enum Records {
     /// The records after the end of its log.
     Next(Vec<Entry>),
-    /// Its log is not the beginning of the leader's. This is where the leader's records of the follower's
-    /// last epoch end, or those of the latest epoch before it (KIP-101, KIP-279).
+    /// The follower's log has diverged from the leader's. This is where the leader's records of the
+    /// follower's last epoch end, or those of the latest epoch before it (KIP-101, KIP-279).
     Diverging(End),
 }
 
@@ -267,7 +268,7 @@ pub enum Record {
     },
 }
 
-/// What nodes report about themselves.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are named like those of messages")]
@@ -280,15 +281,15 @@ pub enum Probe {
         offset: Offset,
         /// The epoch of the record.
         epoch: LeaderEpoch,
-        /// The epoch in which the replica learns it.
+        /// The leader epoch in which the replica learns of the commit.
         during: LeaderEpoch,
         origin: Option<Origin>,
     },
     /// A follower removes the records from `to` up to `end`. Its log ended at `inherited` when it began to
     /// follow its leader.
     Truncate { partition: PartitionId, to: Offset, high_watermark: Offset, end: End, inherited: End },
-    /// The coordinator applies a record of its log. It accepts the offsets of a member in `generation`, or
-    /// begins that. The group then has this number of `members`.
+    /// The coordinator applies a record of its log. The record either begins `generation`, or commits a
+    /// member's offsets in it. The group then has this number of `members`.
     Group { at: Offset, generation: Generation, members: usize },
     /// The leader raises its high watermark to `end`. So these replicas, which are in sync, have all records
     /// before it on disk. The followers in `behind` have not acknowledged them. `basis` is the leader's
@@ -300,8 +301,8 @@ pub enum Probe {
         behind: Vec<NodeId>,
         basis: (BrokerEpoch, u64),
     },
-    /// The leader, whose log ended at `start` when it began to lead, proposes to add a replica that has the
-    /// records up to `matched` to those in sync.
+    /// The leader proposes to add a replica to the in-sync replicas. The replica has the records up to
+    /// `matched`, and the leader's log ended at `start` when it began to lead.
     Rejoin {
         partition: PartitionId,
         replica: NodeId,
@@ -321,8 +322,8 @@ pub enum Probe {
     },
     /// The leader asks for other in-sync replicas.
     Proposal { partition: PartitionId },
-    /// A broker answers for the group, and takes `leader` for the coordinator. The answer depends on so many
-    /// records that it has not applied.
+    /// A broker answers a request about the consumer group. `leader` is the coordinator as far as it knows,
+    /// and `unapplied` counts the records that it should have applied first.
     Answered { leader: Option<NodeId>, unapplied: u64 },
     /// A request of a member arrives.
     Heard { member: u64, now: Time },
@@ -334,9 +335,9 @@ pub enum Probe {
     Registered { broker: NodeId, before: BrokerEpoch, epoch: BrokerEpoch },
     /// The controller accepts a proposal that the leader made on this `basis`. It publishes the result next.
     Accepted { partition: PartitionId, leader: NodeId, basis: (BrokerEpoch, u64) },
-    /// A broker starts with these logs: the end and the high watermark of each. This is also its status,
-    /// together with the members of the consumer group, and the digest of all that the coordinator's log says
-    /// and of each producer's last record.
+    /// A broker starts, or reports its status. `logs` has the end and the high watermark of each log, and
+    /// `members` the consumer group. `state` is a digest of the coordinator's state and of each producer's
+    /// last offset.
     Logs { broker_epoch: BrokerEpoch, logs: Vec<(End, Offset)>, members: Vec<u64>, state: Digest },
     /// The coordinator applies a record of its log, with the last offsets that a consumer has processed, by
     /// key.
@@ -373,7 +374,7 @@ pub enum Ask {
     Poll {
         /// The first offset to return, by key.
         offsets: BTreeMap<String, u64>,
-        /// The generation of a group's member; none for a consumer on its own.
+        /// The generation, for a member of the consumer group. `None` for a consumer outside the group.
         #[serde(default)]
         generation: Option<Generation>,
     },
@@ -381,11 +382,11 @@ pub enum Ask {
     CommitOffsets {
         /// The last offset that was processed, by key.
         offsets: BTreeMap<String, u64>,
-        /// The generation of a group's member; none for a consumer on its own.
+        /// The generation, for a member of the consumer group. `None` for a consumer outside the group.
         #[serde(default)]
         generation: Option<Generation>,
     },
-    /// Return what consumers on their own have committed.
+    /// Return the committed offsets, for a consumer outside the group.
     ListCommittedOffsets {
         /// The keys.
         keys: Vec<String>,
@@ -412,31 +413,31 @@ fn producer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<(String
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `send`.
+    /// The reply to `send`.
     SendOk {
         /// The offset of the message.
         offset: Offset,
     },
-    /// To `poll`.
+    /// The reply to `poll`.
     PollOk {
         /// Offsets and messages by key.
         msgs: BTreeMap<String, Vec<(Offset, i64)>>,
     },
-    /// To `commit_offsets`.
+    /// The reply to `commit_offsets`.
     CommitOffsetsOk,
-    /// To `list_committed_offsets`.
+    /// The reply to `list_committed_offsets`.
     ListCommittedOffsetsOk {
         /// The last offset that was processed, by key.
         offsets: BTreeMap<String, u64>,
     },
-    /// To `subscribe`.
+    /// The reply to `subscribe`.
     SubscribeOk {
         /// The generation.
         generation: Generation,
         /// The next offset to process of each log that is assigned to the client.
         offsets: BTreeMap<String, u64>,
     },
-    /// To `init_producer`.
+    /// The reply to `init_producer`.
     InitProducerOk {
         /// The epoch of the client's process.
         epoch: u64,

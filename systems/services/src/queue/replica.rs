@@ -217,7 +217,8 @@ impl Replica {
         cx.send(self.config.controller, proposal);
     }
 
-    /// Leader: reports the replicas that hold up a commit. One more fetch may extend the time of each.
+    /// Leader: reports the replicas that hold up a commit. The reported limit is generous, because one more
+    /// fetch may restart a replica's lag timer.
     pub(super) fn report_waiting(&self, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let timeout = 6 + 2 * self.config.replica_lag.div_duration_f64(self.config.heartbeat) as u64;
@@ -232,8 +233,9 @@ impl Replica {
 
     /// Leader: no longer waits for a replica that does not catch up.
     ///
-    /// The replica may be only proposed, if the proposal was lost or refused. Then the leader proposes the
-    /// unchanged set. That gets a new version, so the controller can no longer accept the earlier proposal.
+    /// The replica may not be in sync at all, if the proposal to add it was lost or refused. Then the leader
+    /// proposes the unchanged set. That gets a new version, so the controller can no longer accept the
+    /// earlier proposal.
     pub(super) fn on_lagging(&mut self, replica: NodeId, cx: &mut Cx<'_>) {
         let Some(leadership) = &self.leadership else { return };
         let is_needed = self.state.isr.contains(&replica) || leadership.proposed.contains(&replica);

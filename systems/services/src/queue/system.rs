@@ -72,7 +72,7 @@ const IDEMPOTENCE: OptionInfo = OptionInfo::choice(
     &["on", "off"],
 );
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) controller: NodeId,
@@ -136,7 +136,8 @@ impl System for Queue {
             roles: &[CONTROLLER, BROKER],
             workloads: &["kafka", "consumer-group"],
             sessions: true,
-            // Each partition has a leader of its own. The first one stands for all.
+            // Each partition has its own leader, but the harness tracks only one: that of the first
+            // partition.
             leads: Some(|probe| match probe.get() {
                 Some(Probe::Leader { partition: PartitionId(0), epoch, .. }) => Some(epoch.0),
                 _ => None,

@@ -1,4 +1,4 @@
-//! What the report shows of the queue's state.
+//! The views that the HTML report shows of the queue's state.
 
 use std::collections::BTreeMap;
 

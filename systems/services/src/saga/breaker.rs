@@ -1,14 +1,14 @@
 //! A circuit breaker: it keeps load away from a service that does not answer.
 
-/// The timeouts in a row that open it.
+/// Number of consecutive timeouts that open the breaker.
 const THRESHOLD: u32 = 3;
-/// The ticks from one trial to the next.
+/// Number of ticks between two test commands while the breaker is open.
 const PAUSE: u32 = 3;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Breaker {
     timeouts: u32,
-    /// The ticks until an open breaker is half open, and admits a trial.
+    /// The ticks until an open breaker becomes half open, and lets one test command through.
     pause: u32,
 }
 
@@ -31,7 +31,7 @@ impl Breaker {
         self.pause = self.pause.saturating_sub(1);
     }
 
-    /// Counts a timeout. Returns whether that opens it.
+    /// Counts a timeout. Returns true if this opens the breaker.
     pub(super) fn time_out(&mut self) -> bool {
         if self.is_open() {
             return false;
@@ -41,7 +41,7 @@ impl Breaker {
         self.is_open()
     }
 
-    /// Counts an answer. Returns whether that closes it.
+    /// Counts an answer. Returns true if this closes the breaker.
     pub(super) fn succeed(&mut self) -> bool {
         std::mem::take(self).is_open()
     }

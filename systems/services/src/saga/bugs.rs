@@ -1,4 +1,5 @@
-//! The seeded bugs, and allowed behaviour that looks like one.
+//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
+//! report.
 
 use rashomon_core::{BugInfo, Control, FoundIn};
 

@@ -9,7 +9,7 @@ use super::protocol::{Cx, Message, SagaProtocol, State, Steps, TICK, Timer};
 use super::registry::Directory;
 use super::system::{Config, ORDER, PAYMENT};
 
-/// The ticks after which a request times out.
+/// The number of ticks after which a request times out.
 const TIMEOUT: u32 = 5;
 
 #[derive(Debug)]

@@ -1,4 +1,5 @@
-//! What must hold of sagas, and what only seems as if it should.
+//! The invariants of sagas. Also some plausible invariants that the correct system violates, which the
+//! controls in `bugs.rs` use.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,8 @@ fn all_ended() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold: sagas are not isolated (1).
+/// A plausible invariant that the correct system violates. Sagas are not isolated, so a ledger shows steps
+/// that are undone later (1).
 pub(super) fn only_final_states() -> Invariant<Probe> {
     Invariant::new("only-final-states", "a ledger shows only steps that stay", |_, node, probe| match probe {
         Probe::Applied { entry: Entry { id, step, action: Action::Undo, .. }, .. } => {
@@ -54,7 +56,8 @@ pub(super) fn only_final_states() -> Invariant<Probe> {
     })
 }
 
-/// Does not hold: a saga that is compensated later holds its stock until then.
+/// A plausible invariant that the correct system violates. A saga holds its stock until it is compensated, so
+/// another saga may be refused needlessly.
 pub(super) fn refusals_are_needed() -> Invariant<Probe> {
     // The last refusal, until its service applies something.
     let mut last = None;

@@ -25,7 +25,7 @@ impl SagaLog {
         self.0.keys().copied().filter(|id| self.next(*id).is_some()).collect()
     }
 
-    /// The service that a saga waits for, and what it asks of it.
+    /// The service that a saga waits for, and the step or compensation that the service must run.
     pub(super) fn next(&self, id: u64) -> Option<(usize, Entry)> {
         let (state, steps) = self.0.get(&id)?;
         let (step, action) = match *state {
@@ -37,7 +37,8 @@ impl SagaLog {
         Some((service, Entry { id, step, action, amount }))
     }
 
-    /// Whether a saga can turn back while it waits for `entry`, if its first `steps` may have run.
+    /// Whether a saga that waits for `entry` can still be compensated, given that its first `steps` steps may
+    /// have run. It cannot if they include a payment.
     pub(super) fn can_abort(&self, entry: Entry, steps: usize) -> bool {
         entry.action == Action::Do
             && self.0[&entry.id].1[..steps].iter().all(|(service, _)| *service != PAYMENT)

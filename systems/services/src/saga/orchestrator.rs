@@ -46,7 +46,7 @@ impl Orchestrator {
 
     fn begin(&mut self, id: u64, steps: Steps, cx: &mut Cx<'_>) {
         self.log.append(Record::Begin { id, steps }, cx);
-        // A refusal must be in the log too, since a copy of the request may arrive when there is room.
+        // Log a refusal for overload too. Otherwise a duplicate of the request could start the saga later.
         if self.pending.len() >= cx.limit(1024, 8) {
             return self.advance(id, State::Compensated, cx);
         }

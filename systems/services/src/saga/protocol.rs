@@ -12,7 +12,7 @@ pub(super) type Cx<'a> = Context<'a, SagaProtocol>;
 /// The interval of [`Timer::Tick`].
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
-/// The types of sagas.
+/// The message, timer and record types of sagas.
 #[derive(Clone, Copy, Debug)]
 pub struct SagaProtocol;
 
@@ -38,7 +38,7 @@ pub(super) fn key_of(entry: Entry) -> Key {
 /// What a service is asked to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Command {
-    /// Of the commands with one key, only the first runs.
+    /// The idempotency key. A service runs only the first command with a given key.
     pub key: Option<Key>,
     /// The step or compensation.
     pub entry: Entry,
@@ -48,9 +48,9 @@ pub struct Command {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// It waits for this step.
+    /// The saga waits for this step.
     Doing(usize),
-    /// It waits for the compensation of this step.
+    /// The saga waits for the compensation of this step.
     Undoing(usize),
     /// All steps are done.
     Committed,
@@ -118,7 +118,7 @@ pub enum Record {
     Published(Entry),
 }
 
-/// What nodes report.
+/// Events that nodes report about themselves to the harness, which checks the invariants against them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Probe {

@@ -10,14 +10,15 @@ use super::protocol::{Cx, Message, SagaProtocol, Timer};
 
 /// The time between two renewals.
 const RENEWAL: Duration = Duration::from_millis(250);
-/// The length of a lease, in such intervals.
+/// The length of a lease, in renewal intervals.
 const LEASE: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct Registry(FailureDetector);
 
 impl Registry {
-    /// Leases are not on disk. So after a start, any node may still have one.
+    /// Creates a registry that lists all nodes. Leases are not persisted, so after a restart any node may
+    /// still have one.
     pub(super) fn boot(nodes: &[NodeId]) -> Registry {
         let mut leases = FailureDetector::new(LEASE);
         for node in nodes {

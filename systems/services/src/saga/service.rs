@@ -19,7 +19,7 @@ pub(super) struct Service {
     balance: Option<i64>,
     /// The entry that came with each key, and whether it was applied.
     handled: BTreeMap<Key, (Entry, bool)>,
-    /// The same for the commands whose events are not acknowledged.
+    /// The results that the orchestrator has not acknowledged: each entry, and whether it was applied.
     outbox: Vec<(Entry, bool)>,
     /// The commands that it works on.
     working: Vec<Command>,

@@ -52,7 +52,7 @@ const STOCK: OptionInfo = OptionInfo {
     range: (1, 1000),
 };
 
-/// What a node knows from its start.
+/// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
 pub(super) struct Config {
     pub(super) orchestrator: NodeId,
@@ -85,7 +85,7 @@ impl System for Saga {
             options: &[STEP_TIMEOUT, STOCK],
             tolerates: Some(|setup| Ok(vec![Tolerance::up_to(usize::MAX, setup.roles.nodes("gateway"))])),
             extra_faults: &[FaultKind::SlowNode],
-            // Leases are renewed, and circuit breakers close.
+            // Time for leases to be renewed, and for circuit breakers to close.
             settle: Duration::from_secs(2),
             bugs: BUGS,
             controls: CONTROLS,

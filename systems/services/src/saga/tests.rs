@@ -36,7 +36,8 @@ fn step(cluster: &mut Scenario<Saga>) {
     }
 }
 
-/// The entries and the outcome of a saga, if a node crashes when so many records are written in all.
+/// The ledger entries and the outcome of a saga, if `node` crashes once the cluster has written `written`
+/// records.
 fn trace(stock: i32, money: i32, node: u16, written: usize) -> String {
     let is_entry = |probe: &Probe| matches!(probe, Probe::Applied { .. });
     let mut cluster = Scenario::<Saga>::new(6, &[], &[]).with_messages(|_| false).with_probes(is_entry);

@@ -1,10 +1,10 @@
-//! What the report shows of sagas.
+//! The views that the HTML report shows of sagas.
 
 use rashomon_core::{Roles, StateView};
 
 use super::protocol::{Probe, State};
 
-/// The most sagas that are shown at a time.
+/// Maximum number of sagas that are shown at a time.
 const LANES: usize = 8;
 
 pub(super) fn all(roles: &Roles) -> Vec<StateView<Probe>> {

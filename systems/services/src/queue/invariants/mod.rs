@@ -1,4 +1,5 @@
-//! What must hold of the nodes, checked with their probes.
+//! The invariants of the system. They are checked against probes, the events that nodes report about
+//! themselves.
 //!
 //! Probes of different nodes arrive in any order, so no invariant depends on which of two nodes reported
 //! first. A missing probe never violates an invariant.
@@ -55,8 +56,9 @@ fn one_leader_per_epoch() -> Invariant<Probe> {
     )
 }
 
-/// Epochs never fall along a log. So a log with a record ends neither before its offset nor in an earlier
-/// epoch.
+/// Checks that every new leader has the records committed in earlier epochs, by looking at the end of its
+/// log. Epochs never decrease along a log, so a log that ends at a lower offset or epoch than a record cannot
+/// contain that record.
 fn leader_completeness() -> Invariant<Probe> {
     // The last record that was known to be committed in each epoch, as the end of a log, and the first log of
     // each leader.
@@ -110,7 +112,8 @@ fn committed_stays() -> Invariant<Probe> {
     )
 }
 
-/// A leader's log only grows, even across a restart, and a follower appends only to a prefix of it.
+/// Checks that a follower never removes records that it fetched from its current leader. A leader's log only
+/// grows, even across a restart, and a follower appends only to a prefix of it.
 fn fetched_stays() -> Invariant<Probe> {
     Invariant::new(
         "fetched-stays",
@@ -170,8 +173,8 @@ fn producers_are_fenced() -> Invariant<Probe> {
     )
 }
 
-/// This needs a new generation for each change of the members. A generation without one fences members for no
-/// reason.
+/// Checks that only the latest generation commits offsets, and that a new generation begins exactly when a
+/// member joins or leaves. An unnecessary generation would lock members out for no reason.
 fn generations_are_fenced() -> Invariant<Probe> {
     let mut generations: BTreeMap<Offset, (Generation, usize)> = BTreeMap::new();
     Invariant::new(
@@ -257,8 +260,8 @@ fn joins_complete() -> Invariant<Probe> {
     )
 }
 
-/// The controller may accept a proposal until the partition has another version, or the leader another
-/// process.
+/// Checks that a leader commits only what all in-sync and all proposed replicas have. The controller may
+/// accept a proposal until the partition has another version, or the leader another process.
 fn commits_wait() -> Invariant<Probe> {
     // The basis of the last proposal, by leader and proposed replica.
     let mut proposals: BTreeMap<(NodeId, PartitionId, NodeId), (BrokerEpoch, u64)> = BTreeMap::new();
@@ -282,7 +285,8 @@ fn commits_wait() -> Invariant<Probe> {
     )
 }
 
-/// The controller's side of `commits-wait`: by then the leader may commit without the proposed replicas.
+/// Checks that the controller accepts no proposal from an earlier version or an earlier process of the
+/// leader. The leader may already have stopped waiting for the proposed replicas: see `commits-wait`.
 fn proposals_expire() -> Invariant<Probe> {
     let mut processes: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
     let mut versions: Vec<u64> = Vec::new();
@@ -315,6 +319,7 @@ fn proposals_expire() -> Invariant<Probe> {
     )
 }
 
+/// Checks that the controller knows a broker's process before that process leads, and never forgets it.
 /// Otherwise the controller may accept a proposal of an earlier process, for which the leader does not wait.
 fn brokers_are_known() -> Invariant<Probe> {
     let mut starts: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
@@ -349,7 +354,8 @@ fn brokers_are_known() -> Invariant<Probe> {
     )
 }
 
-/// Nodes recognise late messages by these numbers.
+/// Checks that broker epochs and the versions of partitions only increase. Nodes recognise late messages by
+/// these numbers.
 fn versions_rise() -> Invariant<Probe> {
     let mut starts: BTreeMap<NodeId, BrokerEpoch> = BTreeMap::new();
     let mut versions: BTreeMap<(NodeId, PartitionId), u64> = BTreeMap::new();
@@ -399,8 +405,8 @@ fn leader_in_sync() -> Invariant<Probe> {
     )
 }
 
-/// What operators of Kafka watch as *under-replicated partitions*. No client notices them until the next
-/// failure.
+/// Checks that after recovery every replica is in sync again. Kafka's operators monitor this as
+/// *under-replicated partitions*, because clients notice nothing until the next failure.
 fn fully_replicated() -> Invariant<Probe> {
     Invariant::once_recovered(
         "fully-replicated",
@@ -468,7 +474,8 @@ fn same_state() -> Invariant<Probe> {
     )
 }
 
-/// Does not hold without idempotence. See the control `duplicates-without-idempotence`.
+/// A plausible invariant that the correct system violates if idempotence is off. The control
+/// `duplicates-without-idempotence` uses it to confirm that a run had a duplicate.
 pub(super) fn one_copy() -> Invariant<Probe> {
     let mut copies: BTreeMap<(PartitionId, Origin), Offset> = BTreeMap::new();
     Invariant::new("one-copy", "a partition has each record of a producer once", move |_, _, probe| {
@@ -481,7 +488,8 @@ pub(super) fn one_copy() -> Invariant<Probe> {
     })
 }
 
-/// A fault that ends lets the replica catch up, and so hides a leader that would have waited for ever.
+/// Checks that a leader proposes to drop a replica that makes no progress. A check after recovery would miss
+/// a leader that waits for ever, because the replica catches up once the fault ends.
 fn laggards_leave() -> Invariant<Probe> {
     // For how many heartbeats each leader has waited for each replica, with nothing changed.
     let mut waits = BTreeMap::<_, BTreeMap<_, u64>>::new();
@@ -527,7 +535,8 @@ fn coordinator_answers() -> Invariant<Probe> {
     )
 }
 
-/// A member that is removed subscribes again, so clients hardly notice.
+/// Checks that only silent members are removed from the consumer group. A member that is removed subscribes
+/// again, so clients hardly notice.
 fn live_members_stay() -> Invariant<Probe> {
     let mut last_contact: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
     Invariant::new(
