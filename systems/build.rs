@@ -1,4 +1,4 @@
-//! Embeds the files below `programs`, so that a new one needs no line of Rust.
+//! Embeds the files below `programs` in the binary, so that adding a file needs no change to Rust code.
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -19,7 +19,7 @@ fn main() -> io::Result<()> {
             }
         }
     }
-    // Without its extension, `etcd.toml` comes before `etcd-lock.toml`.
+    // Sort without the extension, so that `etcd.toml` comes before `etcd-lock.toml`.
     files.sort_by_key(|(path, _)| (path.with_extension(""), path.clone()));
     let out = env::var_os("OUT_DIR").expect("Cargo sets it");
     fs::write(Path::new(&out).join("files.rs"), format!("&{files:?}"))

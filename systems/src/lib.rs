@@ -1,8 +1,9 @@
-//! The reference systems: one chapter each, written as pure state machines.
+//! The reference systems, written as pure state machines. The folder of a system is called its *chapter*.
 //!
-//! A chapter follows its paper, lists what must hold, and can make mistakes that people made when they built
-//! such a system. Nothing here reads a clock, opens a socket or a file, starts a thread, or sees a history: a
-//! world carries out the effects of the nodes.
+//! A chapter follows its paper, lists what must hold, and has seeded bugs: mistakes of real implementations
+//! that `--bug` switches on. Nothing here reads a clock, opens a socket or a file, starts a thread, or sees a
+//! history: nodes only request effects, such as sending a message, and the simulator or the live harness
+//! carries them out.
 //!
 //! Each family of systems is a crate. This one joins them, and adds the [files](FILES) that describe external
 //! programs.

@@ -5,7 +5,8 @@ use std::fmt;
 use rashomon_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The epoch of a master, and a number in that epoch. So ids rise without a write for each.
+/// An id made of a master's epoch and a counter within that epoch. Each new master has a higher epoch, so ids
+/// keep increasing although the counter is never written to disk.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EpochId(pub u32, pub u32);
 
@@ -16,7 +17,7 @@ impl EpochId {
         *self
     }
 
-    /// A file name. Such names have the same order as their ids.
+    /// The id as a file name. These names sort in the same order as the ids.
     pub fn file_name(self) -> String {
         format!("{:016x}", u64::from(self.0) << 32 | u64::from(self.1))
     }
@@ -35,13 +36,13 @@ crate::debug_as_display!(EpochId);
 pub struct Attempt<T> {
     /// Its id, which is never used again.
     pub id: EpochId,
-    /// Where it runs.
+    /// The worker that runs the attempt.
     pub worker: NodeId,
-    /// The slot that it occupies there, from 0.
+    /// The slot that the attempt occupies on its worker, from 0.
     pub slot: usize,
-    /// The ticks since it began.
+    /// The number of ticks since it began.
     pub age: u32,
-    /// What it does.
+    /// The work that the attempt does.
     pub work: T,
 }
 
@@ -54,7 +55,7 @@ pub struct Attempts<T> {
 }
 
 impl<T> Attempts<T> {
-    /// The empty table of a new master. Each worker has so many slots.
+    /// Creates the empty table of a new master. Each worker can run `slots` attempts at a time.
     pub fn new(epoch: u32, slots: usize) -> Attempts<T> {
         Attempts { slots, last: EpochId(epoch, 0), running: Vec::new() }
     }
@@ -78,12 +79,12 @@ impl<T> Attempts<T> {
         &self.running[self.running.len() - 1]
     }
 
-    /// Removes these attempts, which frees their slots.
+    /// Removes and returns the attempts for which `which` is true. This frees their slots.
     pub fn end(&mut self, which: &dyn Fn(&Attempt<T>) -> bool) -> Vec<Attempt<T>> {
         self.running.extract_if(.., |attempt| which(attempt)).collect()
     }
 
-    /// Counts a tick.
+    /// Increases the age of every attempt by one tick.
     pub fn tick(&mut self) {
         self.all_mut().for_each(|attempt| attempt.age += 1);
     }

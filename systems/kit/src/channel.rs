@@ -13,12 +13,13 @@ use serde::{Deserialize, Serialize};
 pub struct Frame<M> {
     /// The channel, a number that its opener chose.
     pub channel: u64,
-    /// A number that the other side chose; 0 as long as the opener does not know it. So copies of old
-    /// messages never open a channel and go on with it.
+    /// A random number chosen by the side that accepted the channel; 0 until the opener has learned it. A
+    /// stale duplicate of the first message may open the channel again, but with a new key, so stale
+    /// duplicates of later messages are rejected.
     pub key: u64,
-    /// Its place among the messages in its direction, from 1.
+    /// The sequence number of the message in its direction, from 1.
     pub number: u64,
-    /// All messages of the other direction up to this one have arrived.
+    /// The acknowledgement: the sender has received all messages up to this sequence number.
     pub received: u64,
     /// The message itself.
     pub content: M,
@@ -31,11 +32,11 @@ impl<M: fmt::Debug> fmt::Debug for Frame<M> {
     }
 }
 
-/// The most messages that arrive too early and are kept.
+/// Maximum number of out-of-order messages that are buffered.
 const WINDOW: u64 = 4096;
-/// The most messages that are repeated at a time.
+/// Maximum number of messages that are repeated at a time.
 const REPEATED: usize = 64;
-/// A message is repeated if it is not confirmed after so many heartbeats.
+/// Number of heartbeat intervals after which an unconfirmed message is sent again.
 const TIMEOUT_ROUNDS: u8 = 2;
 
 /// One side of a channel.
@@ -44,10 +45,11 @@ pub struct Channel<M> {
     id: u64,
     key: u64,
     sent: u64,
-    /// The messages that the other side has not confirmed, with their numbers, and for how many heartbeats.
+    /// The messages that the other side has not confirmed, each with its sequence number and its age in
+    /// heartbeat intervals.
     unconfirmed: VecDeque<(u64, M, u8)>,
     received: u64,
-    /// Messages that arrived before those that precede them.
+    /// Messages that arrived out of order, by sequence number.
     early: BTreeMap<u64, M>,
 }
 
@@ -62,7 +64,7 @@ impl<M: Clone> Channel<M> {
         Channel { id, key, sent: 0, unconfirmed: VecDeque::new(), received: 0, early: BTreeMap::new() }
     }
 
-    /// What both sides call it.
+    /// The id of the channel, which is the same on both sides.
     pub fn id(&self) -> u64 {
         self.id
     }
@@ -86,7 +88,7 @@ impl<M: Clone> Channel<M> {
         self.frame(self.sent, content)
     }
 
-    /// Receives a message. Returns those that are next in order, if it completes them.
+    /// Receives a frame, and returns the messages that can now be delivered in order.
     pub fn receive(&mut self, frame: Frame<M>) -> Vec<M> {
         while self.unconfirmed.pop_front_if(|(number, ..)| *number <= frame.received).is_some() {}
         if frame.number > self.received && frame.number <= self.received + WINDOW {

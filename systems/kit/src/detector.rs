@@ -6,17 +6,17 @@ use rashomon_core::NodeId;
 
 /// The nodes that have sent a heartbeat recently.
 ///
-/// It counts ticks of a timer. So a jump of the wall clock, or a pause of the observer, does not make all
-/// nodes expire.
+/// The detector measures time in ticks of a timer instead of reading a clock. Otherwise a jump of the wall
+/// clock, or a pause of the observing node, would make all nodes expire at once.
 #[derive(Clone, Debug)]
 pub struct FailureDetector {
     timeout: u32,
-    /// The ticks since the last heartbeat of each live node.
+    /// The number of ticks since the last heartbeat of each live node.
     silence: BTreeMap<NodeId, u32>,
 }
 
 impl FailureDetector {
-    /// Knows no node yet. A node expires after more than `timeout` ticks without a heartbeat.
+    /// Creates an empty detector. A node expires after more than `timeout` ticks without a heartbeat.
     pub fn new(timeout: u32) -> FailureDetector {
         FailureDetector { timeout, silence: BTreeMap::new() }
     }

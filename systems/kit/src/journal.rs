@@ -9,10 +9,11 @@ pub trait Journaled: Default {
     /// One change.
     type Record;
 
-    /// Makes a change, when it is new and again after each restart.
+    /// Applies a change. Called when the record is appended, and again when the log is replayed after a
+    /// restart.
     fn apply(&mut self, record: &Self::Record);
 
-    /// Records that lead from the default state to this one.
+    /// The records that rebuild this state from the default state. A checkpoint replaces the log with them.
     fn snapshot(&self) -> Vec<Self::Record>;
 }
 
@@ -20,14 +21,14 @@ pub trait Journaled: Default {
 #[derive(Debug, Default)]
 pub struct Journal<S> {
     state: S,
-    /// The records in the log.
+    /// The number of records in the log.
     length: usize,
-    /// How many of them the last checkpoint wrote.
+    /// The number of records that the last checkpoint wrote.
     checkpointed: usize,
 }
 
 impl<S: Journaled> Journal<S> {
-    /// The state after these records.
+    /// Rebuilds the state by replaying the records of the log.
     pub fn restore(records: impl IntoIterator<Item = S::Record>) -> Journal<S> {
         let mut journal = Journal::<S>::default();
         for record in records {

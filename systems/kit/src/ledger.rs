@@ -10,9 +10,9 @@ use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{Context, NodeId, Protocol, Ticket};
 use serde::{Deserialize, Serialize};
 
-/// The most entries in one reply.
+/// Maximum number of entries in one reply.
 const PAGE: usize = 500;
-/// The most steps of a call.
+/// Maximum number of steps of a call.
 const MAX_STEPS: usize = 16;
 
 /// Whether an entry is a step or its compensation.
@@ -41,7 +41,7 @@ pub struct Entry {
 /// A call of a client.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Call {
-    /// The number that the client has chosen for it.
+    /// The id that the client has chosen for the call.
     pub id: u64,
     /// Whether it may run more than once.
     #[serde(default)]
@@ -53,8 +53,8 @@ pub struct Call {
 }
 
 impl Call {
-    /// The steps, each with the position of its service among `services`. The error is the answer to a bad
-    /// call.
+    /// Returns the steps, with each service name replaced by its index in `services`. If the call is
+    /// malformed, returns the error to send to the client.
     pub fn resolve(&self, services: &[String]) -> Result<Vec<(usize, i32)>, RpcError> {
         if !(1..=MAX_STEPS).contains(&self.steps.len()) {
             return Err(malformed(format!("{} steps; a call has 1 to {MAX_STEPS}", self.steps.len())));
@@ -94,7 +94,7 @@ pub enum Request {
 #[serde(tag = "type", rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Reply {
-    /// This backend has applied the call. Without a backend, a saga has begun.
+    /// The call was applied by `backend`. If `backend` is `None`, the call has started a saga instead.
     CallOk { id: u64, backend: Option<NodeId> },
     /// The state of the saga.
     OutcomeOk { state: &'static str },
@@ -109,7 +109,7 @@ pub enum Reply {
 pub struct Ledger(Vec<Entry>);
 
 impl Ledger {
-    /// Sets the timer that stands for the work on one step.
+    /// Simulates the work on one step: `timer` fires when the work is done.
     pub fn work<P: Protocol>(timer: P::Timer, cx: &mut Context<'_, P>) {
         let usually = Duration::from_millis(cx.rng().random_range(2..=15));
         cx.work(timer, usually);

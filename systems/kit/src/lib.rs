@@ -1,5 +1,5 @@
-//! What several chapters share: reliable channels, the timing of elections, a key-value store, and small
-//! tools for types, invariants and tests.
+//! Building blocks that several reference systems share: reliable channels, the timing of elections, a
+//! key-value store, and small tools for types, invariants and tests.
 
 mod attempts;
 mod channel;
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use rashomon_core::{NodeId, Time};
 
-/// Displays a newtype as what it contains.
+/// Implements `Display` for newtypes by displaying the inner value.
 #[macro_export]
 macro_rules! display_inner {
     ($($type:ty),*) => {
@@ -34,7 +34,7 @@ macro_rules! display_inner {
     };
 }
 
-/// Prints numbers and names as they are, which keeps messages readable in traces: `ballot: 2.n1`.
+/// Implements `Debug` through `Display`, which keeps messages readable in traces: `ballot: 2.n1`.
 #[macro_export]
 macro_rules! debug_as_display {
     ($($type:ty),*) => {
@@ -46,10 +46,12 @@ macro_rules! debug_as_display {
     };
 }
 
-/// The most entries that an invariant remembers: far more than can matter at one time.
+/// Maximum number of entries in a map of an invariant. It bounds memory in long runs, and is far more than
+/// can matter at one time.
 const REMEMBERED: usize = 1 << 17;
 
-/// The entry for `key`, with `value` if it is new. A full map forgets its first entry.
+/// Returns the entry for `key`, and inserts `value()` if there is none. A full map first drops its lowest
+/// key, which bounds the memory of an invariant.
 pub fn remember<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: impl FnOnce() -> V) -> &mut V {
     if map.len() >= REMEMBERED {
         map.pop_first();
@@ -60,7 +62,7 @@ pub fn remember<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: impl FnOnce(
 /// How many equal parts of a ring the report shows.
 pub const RING_PARTS: u32 = 180;
 
-/// Nodes in a sentence: `n1 n4`.
+/// Formats a list of nodes for a message: `n1 n4`.
 pub fn names<'n>(nodes: impl IntoIterator<Item = &'n NodeId>) -> String {
     let names: Vec<String> = nodes.into_iter().map(NodeId::to_string).collect();
     names.join(" ")
@@ -78,13 +80,16 @@ pub fn all_equal<T: PartialEq + std::fmt::Debug>(
     }
 }
 
-/// What nodes count about others, such as "n2 has this entry", until a later probe of the other node shows
-/// whether it was true.
+/// Claims that one node makes about another, such as a leader's "n2 has this entry on disk". An invariant
+/// stores each claim here until it can compare the claim with n2's own probes.
 ///
-/// A node reports what it has on disk before it sends an acknowledgement. So when a claim is made, the node
-/// has emitted the probe that confirms it. That probe may arrive later, but before any other one that the
-/// node emits after the claim. Only a process that dies can lose it; then the next probe is that of its
-/// start.
+/// The comparison must wait, because probes of different nodes reach the harness in any order. n2 emits the
+/// probe that confirms the claim before it sends its acknowledgement, and the probes of one node stay in
+/// order. So once any probe of n2 arrives that is newer than the claim, the confirming probe must have
+/// arrived too.
+///
+/// The exception is a process that dies, which can lose its last probes. The next probe of that node then
+/// reports its restart.
 #[derive(Debug)]
 pub struct Claims<C>(BTreeMap<NodeId, Vec<(Time, C)>>);
 
@@ -100,7 +105,8 @@ impl<C> Claims<C> {
         self.0.entry(about).or_default().push((at, claim));
     }
 
-    /// Removes the claims about a node that were made before `at`, the time of a probe of that node.
+    /// Removes and returns the claims about `node` that can now be checked: those made before `at`, the time
+    /// of the node's latest probe.
     pub fn due(&mut self, node: NodeId, at: Time) -> Vec<C> {
         let Some(claims) = self.0.get_mut(&node).filter(|claims| !claims.is_empty()) else {
             return Vec::new();

@@ -44,7 +44,8 @@ pub struct Timing {
 impl Timing {
     /// The timing that the options give.
     pub fn new(setup: &Setup) -> Result<Timing, BootError> {
-        // Section 9.3 of the Raft paper measures with times far below the usual ones.
+        // Allow times far below the usual range, because section 9.3 of the Raft paper measures elections
+        // with such times.
         let time = |option: &OptionInfo, least| {
             setup.milliseconds_in(option, least..=option.range.1 * OptionInfo::MAX_FACTOR)
         };
@@ -68,7 +69,8 @@ impl Timing {
     pub fn election_timeout(&self, factor: u64, rng: &mut Rng) -> Duration {
         let shortest = self.election_min.as_nanos() as u64;
         let longest = (self.election_max.as_nanos() as u64).saturating_mul(factor);
-        // With equal timeouts, candidates split the vote again and again (Ongaro and Ousterhout, 9.3).
+        // Keep some spread: with equal timeouts, candidates split the vote again and again (Ongaro and
+        // Ousterhout, 9.3).
         let longest = longest.max(shortest.saturating_add(shortest / 4));
         Duration::from_nanos(rng.random_range(shortest..=longest))
     }

@@ -25,7 +25,7 @@ pub enum FileMessage {
     Missing(CallId),
     /// Makes all changes if all guards hold.
     Transact(CallId, Vec<Guard>, Vec<Change>),
-    /// The position of the guard that failed, if one did.
+    /// The answer to a transaction: the index of the guard that failed, or `None` if it succeeded.
     Transacted(CallId, Option<usize>),
 }
 
@@ -59,7 +59,7 @@ enum Operation {
 struct Call<T> {
     node: NodeId,
     number: u64,
-    /// The ticks without an answer.
+    /// The number of ticks without an answer.
     age: u32,
     operation: Operation,
     tag: T,
@@ -71,13 +71,13 @@ pub struct Files<T> {
     disk: Journal<Disk>,
     session: Option<u64>,
     last_number: u64,
-    /// In the order of their numbers.
+    /// The calls in flight, ordered by their numbers.
     calls: Vec<Call<T>>,
     answers: VecDeque<(T, Answer)>,
 }
 
 impl<T> Files<T> {
-    /// The files after these records.
+    /// Rebuilds the files by replaying the records of the node's log.
     pub fn restore(records: Vec<FileRecord>) -> Files<T> {
         let disk = Journal::restore(records);
         Files { disk, session: None, last_number: 0, calls: Vec::new(), answers: VecDeque::new() }
@@ -143,7 +143,7 @@ impl<T> Files<T> {
         self.answers.retain(|(tag, _)| !which(tag));
     }
 
-    /// Counts a tick, and repeats the calls that have waited for two.
+    /// Counts a tick. An unanswered call is sent again every second tick.
     pub fn tick(&mut self, cx: &mut Context<'_, impl UsesFiles>) {
         for position in 0..self.calls.len() {
             self.calls[position].age += 1;
@@ -220,7 +220,8 @@ impl<T> Files<T> {
 }
 
 impl Operation {
-    /// Takes the answer to its last message. Returns `None` if it needs another one.
+    /// Handles the answer to the operation's last message. Returns `None` if the operation needs another
+    /// round trip.
     fn advance(&mut self, message: FileMessage) -> Option<Answer> {
         match (self, message) {
             (Operation::Read { text, checksum, .. }, FileMessage::Chunk(_, part, length, current)) => {

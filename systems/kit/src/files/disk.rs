@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Journaled;
 
-/// The most bytes of text in one message, after escaping for JSON.
+/// Maximum number of bytes of text in one message, after escaping for JSON.
 pub(super) const CHUNK: usize = 6000;
 
 /// One change of a transaction. It does nothing if its source does not exist.
@@ -33,12 +33,13 @@ pub enum Change {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Guard(pub String, pub Option<String>);
 
-/// Identifies a transaction over all its copies.
+/// Identifies a call. A repeated message has the same id, so the receiver can detect duplicates.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct CallId {
     pub(super) session: u64,
     pub(super) number: u64,
-    /// The session waits for no call with a lower number.
+    /// The lowest number of a call for which the session still waits. The results of older calls can be
+    /// forgotten.
     pub(super) oldest: u64,
 }
 
@@ -124,7 +125,7 @@ impl Journaled for Disk {
     }
 }
 
-/// The most bytes that a byte takes in a JSON string.
+/// Maximum number of bytes that a byte takes in a JSON string.
 pub(super) fn escaped(byte: u8) -> usize {
     match byte {
         b'"' | b'\\' | b'\n' => 2,

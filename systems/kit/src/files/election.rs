@@ -5,29 +5,29 @@ use rashomon_core::{Context, NodeId};
 use super::{Answer, Change, Files, Guard, UsesFiles};
 
 const FOLDER: &str = "master/";
-/// The epoch and its master: `3 n1`.
+/// The file with the current epoch and its master, such as `3 n1`.
 const EPOCH: &str = "master/epoch";
-/// A number that the master changes in each tick.
+/// The file with a counter that the master increases in each tick, to show that it is alive.
 const RENEWAL: &str = "master/renewal";
 
 /// The tag of a call of a [`Candidate`].
 #[derive(Clone, Copy, Debug)]
 pub enum ElectionCall {
-    /// A standby looks for a renewal.
+    /// A standby reads the master's files to see whether the master is still alive.
     Watch,
     /// A node begins or renews this epoch.
     Claim(u32),
 }
 
-/// A candidate for master. Two may believe that they lead, but only the [fence](Candidate::fence) of the
-/// later one holds.
+/// A candidate for master. Two candidates may both believe that they lead, but the store accepts only the
+/// [fence](Candidate::fence) of the one with the later epoch.
 #[derive(Debug)]
 pub struct Candidate<T> {
     /// Its calls to the store.
     pub files: Files<T>,
     store: NodeId,
     timeout: u32,
-    /// Its epoch, and the text of the file for it.
+    /// The epoch that this node leads, and the text that it wrote to the epoch file.
     held: Option<(u32, String)>,
     is_waiting: bool,
     renewals: u64,
@@ -69,7 +69,7 @@ impl<T: From<ElectionCall>> Candidate<T> {
         self.transact(vec![self.fence()], changes, tag, cx);
     }
 
-    /// Changes the store under these guards alone.
+    /// Changes the store if `guards` hold. Unlike `write`, this does not add the fence.
     pub fn transact(
         &mut self,
         guards: Vec<Guard>,
@@ -114,7 +114,8 @@ impl<T: From<ElectionCall>> Candidate<T> {
         let text = answer.text();
         self.seen = (text.to_owned(), if self.seen.0 == text { self.seen.1 + 1 } else { 0 });
         let epoch = text.split(' ').next().and_then(|epoch| epoch.parse().ok()).unwrap_or(0);
-        // A master that has restarted need not wait for itself.
+        // Take over if there is no master yet, or if the master has stopped renewing. A master that has
+        // restarted finds its own name, and need not wait for the timeout.
         if epoch == 0 || text.starts_with(&claim(epoch)) || self.seen.1 >= self.timeout {
             self.is_waiting = true;
             let unchanged = Guard(FOLDER.to_owned(), (epoch > 0).then(|| text.to_owned()));

@@ -4,9 +4,10 @@
 //! the shared store of a cluster, and the local disk from which a worker serves its output. A path that ends
 //! with `/` is a folder.
 //!
-//! A call is repeated until it is answered, and a transaction takes effect at most once. Calls in flight have
-//! no order among each other, and one may take effect after its caller has died. A [`Guard`] fences such
-//! calls. A [`Candidate`] for master relies on that.
+//! A call is repeated until it is answered, and a transaction takes effect at most once. Concurrent calls can
+//! take effect in any order, even after their caller has died. To make such a late transaction fail, give it
+//! a [`Guard`], a condition on the content of a file. A [`Candidate`] uses guards to keep a replaced master
+//! from writing.
 
 mod calls;
 mod disk;

@@ -33,7 +33,7 @@ impl Hasher {
         )
     }
 
-    /// Adds a text with its length, so that the border between two strings counts.
+    /// Adds a string and its length, so that `"ab", "c"` and `"a", "bc"` have different hashes.
     pub fn text(self, text: &str) -> Hasher {
         self.bytes(text.as_bytes()).number(text.len() as u64)
     }

@@ -40,9 +40,9 @@ impl Answer {
 /// What happened to a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// It ran, with this answer.
+    /// The proposal ran, with this answer.
     Ran(Answer),
-    /// It had run before, with this answer.
+    /// The proposal had run before, with this answer.
     Repeated(Answer),
     /// Its session has a later request. The client does not wait for this answer any more, and the machine
     /// has forgotten it.

@@ -1,17 +1,18 @@
-//! The replicated state machine that several chapters share: registers and sets, with sessions.
+//! The replicated state machine that several reference systems share: registers and sets, with sessions.
 //!
-//! A chapter orders [`Proposal`]s and gives each to [`Machine::apply`] on every node. The machine is
-//! deterministic, so all nodes have the same state. Reads are [`Query`]s, which a chapter answers from the
+//! A system orders [`Proposal`]s and gives each to [`Machine::apply`] on every node. The machine is
+//! deterministic, so all nodes have the same state. Reads are [`Query`]s, which the system answers from the
 //! machine when its own rules allow it.
 //!
 //! *Sessions.* A client repeats a request with the same session and sequence until it gets an answer. For
 //! each session, the machine remembers the last sequence and its answer, so a repeated request is answered
 //! from memory and does not run twice. The session table is replicated state like any other: it is in every
-//! snapshot and in the digest. It has one small entry for each client process and is never trimmed, so the
-//! plan bounds it.
+//! snapshot and in the digest. It has one small entry for each client process and is never trimmed. That is
+//! acceptable because a test run has a limited number of client processes.
 //!
-//! *Digest.* Each item of the state has a hash, and the digest of the state is their sum. So a change of one
-//! item updates it, and nodes can compare it at equal positions of the log.
+//! *Digest.* Each item of the state has a hash, and the digest of the state is their sum. When one item
+//! changes, the digest can therefore be updated without hashing the rest. Invariants compare the digests of
+//! different nodes at the same position of the log.
 
 mod digest;
 mod machine;

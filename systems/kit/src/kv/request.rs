@@ -233,18 +233,18 @@ impl TryFrom<Map<String, Value>> for Request {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Reply {
-    /// To `read`.
+    /// The reply to `read`.
     ReadOk {
         /// The value; `None` if the register was never written.
         value: Option<i64>,
     },
-    /// To `write`.
+    /// The reply to `write`.
     WriteOk,
-    /// To `cas`, if the register had the expected value.
+    /// The reply to `cas`, if the register had the expected value.
     CasOk,
-    /// To `add`.
+    /// The reply to `add`.
     AddOk,
-    /// To `read_set`.
+    /// The reply to `read_set`.
     ReadSetOk {
         /// The elements, in ascending order.
         value: Vec<i64>,

@@ -38,10 +38,11 @@ pub enum Item {
 /// Items that fit into one message.
 pub type Chunk = Vec<Item>;
 
-/// The most bytes of JSON that a chunk has.
+/// Maximum number of bytes of JSON that a chunk has.
 const CHUNK_BYTES: usize = 5 << 10;
 
-/// The most elements of one item. With the longest numbers and the longest key, it still fits into a chunk.
+/// Maximum number of elements of one item. With the longest numbers and the longest key, it still fits into a
+/// chunk.
 const ELEMENTS: usize = 128;
 
 /// Why a state cannot be restored.

@@ -1,8 +1,8 @@
 //! The transfer of a state from one node to another, in chunks that each fit into a message.
 //!
 //! Both halves work over a network that loses, repeats and reorders messages. The receiver says after each
-//! chunk how many it has, and the sender continues there. A chapter decides which messages carry that, and
-//! when to repeat them.
+//! chunk how many it has, and the sender continues there. The system decides which of its messages carry
+//! chunks and confirmations, and when to repeat them.
 
 use std::sync::Arc;
 
@@ -89,8 +89,8 @@ impl<Id: Clone, C: Clone> SnapshotSender<Id, C> {
     /// Continues after the chunks that the receiver says it has. Returns whether to send the next one at
     /// once.
     ///
-    /// Only progress is worth a chunk at once, so a repeated answer does not lead to repeated chunks. What
-    /// the receiver has lost is sent when the sender repeats itself.
+    /// The next chunk is sent at once only if the receiver has made progress. Otherwise each duplicate answer
+    /// would cause a duplicate chunk. Lost chunks are covered by the sender's periodic retransmission.
     pub fn confirm(&mut self, received: usize) -> bool {
         if received >= self.snapshot.chunks.len() {
             return false;
@@ -113,14 +113,15 @@ impl<Id, C> Default for SnapshotReceiver<Id, C> {
     }
 }
 
-/// What a chunk led to.
+/// The result of receiving a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received<Id, C = Chunk> {
-    /// It was the last one, and this is the snapshot.
+    /// The chunk was the last one, and completes this snapshot.
     Complete(Snapshot<Id, C>),
-    /// It was the next one; now so many have arrived.
+    /// The chunk was added. Contains the number of chunks received so far.
     Added(usize),
-    /// It was repeated or came too early. Of its snapshot, so many have arrived.
+    /// The chunk was a duplicate or out of order. Contains the number of chunks of its snapshot received so
+    /// far.
     Ignored(usize),
 }
 

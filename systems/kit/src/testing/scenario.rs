@@ -67,7 +67,7 @@ impl<S: System> Scenario<S> {
             network: Vec::new(),
             delayed: Vec::new(),
             timers: Vec::new(),
-            // Timers fire by hand here, at any time.
+            // A test fires timers by hand at any time, so skip the invariants that assume punctual timers.
             invariants: S::invariants()
                 .into_iter()
                 .filter(|invariant| !invariant.needs_timely_nodes)

@@ -1,8 +1,8 @@
 //! A machine that runs instances for a cluster scheduler, and answers `inspect`.
 //!
-//! It stands for a container runtime, and knows nothing of the control plane. So its answers show what really
-//! ran. Runs die with the process of their node. The list of all runs is on disk and is never trimmed, so the
-//! plan bounds it.
+//! The worker models a container runtime. It knows nothing of the scheduler, so its answers show what really
+//! ran. A *run* is one start of an instance, and dies with the process of its node. The list of all runs is
+//! on disk and is never trimmed, which is acceptable for the length of a test.
 
 mod run;
 
@@ -17,7 +17,7 @@ pub use run::{Inspected, Instance, Kind, Resources, Run, State};
 
 /// How long a task works.
 const TASK: Duration = Duration::from_millis(650);
-/// How long another instance needs to shut down.
+/// How long an instance needs to shut down after it is asked to stop.
 const SHUTDOWN: Duration = Duration::from_millis(250);
 
 /// The protocol of a node that contains a worker. Each start and end of a run is a probe.
@@ -32,7 +32,7 @@ pub struct Exit(pub usize);
 /// What a node must remember of its control plane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// The id that a master has given it.
+    /// The id that a master has given this node.
     pub id: Option<u64>,
     /// The latest connection that it has accepted.
     pub connection: u64,
@@ -104,12 +104,12 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// A worker with the state of its records.
+    /// Rebuilds a worker from its records.
     pub fn restore(capacity: Resources, records: Vec<Record>) -> Worker {
         Worker { capacity, runs: Journal::restore(records), stopping: Vec::new() }
     }
 
-    /// Records that the runs of the last process have died with it.
+    /// After a restart, marks all runs of the previous process as failed, since they died with it.
     pub fn on_start<P: Host>(&mut self, cx: &mut Context<'_, P>) {
         while let Some(number) = self.runs.running.first() {
             self.record(Run { state: State::Failed, ..self.runs.all[*number] }, cx);

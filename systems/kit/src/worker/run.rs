@@ -36,7 +36,7 @@ impl Add for Resources {
     }
 }
 
-/// What is left, which is never less than nothing.
+/// Subtracts each resource, saturating at zero.
 impl Sub for Resources {
     type Output = Resources;
 
@@ -61,13 +61,14 @@ impl fmt::Display for Resources {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It runs until it is stopped. A replica too many does no harm.
+    /// The instance runs until it is stopped. A replica too many does no harm.
     Service,
-    /// It runs until it is stopped, and never beside another with the same ordinal.
+    /// The instance runs until it is stopped. Two instances of an app with the same ordinal must never run at
+    /// the same time.
     Stateful,
-    /// It runs once, and ends by itself.
+    /// The instance runs once, and ends by itself.
     Task,
-    /// It manages the other instances of its app.
+    /// The instance manages the other instances of its app.
     Master,
 }
 
@@ -75,21 +76,21 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// It is not known to have started.
+    /// The instance is not known to have started.
     Pending,
-    /// It has started and not ended.
+    /// The instance has started and not ended.
     Running,
-    /// It was asked to stop, and may still run.
+    /// The instance was asked to stop, and may still run.
     Terminating,
     /// Its worker does not answer. It may still run.
     Unreachable,
-    /// It has done its work.
+    /// The instance has done its work.
     Finished,
-    /// It was stopped.
+    /// The instance was stopped.
     Killed,
-    /// It died with its worker.
+    /// The instance died with its worker.
     Failed,
-    /// It never started, and never will.
+    /// The instance never started, and never will.
     Lost,
     /// The worker had no room for it.
     Rejected,
