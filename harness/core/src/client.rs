@@ -1,4 +1,4 @@
-//! The outcome rules: how the attempts of an op decide what its outcome is.
+//! The rules that decide the outcome of a client operation (an *op*) from the results of its attempts.
 //!
 //! An op has a deadline. Until then it makes attempts on one node after the other, all with the same session
 //! and sequence.
@@ -133,8 +133,8 @@ pub enum Attempt {
     Indeterminate(String),
     /// A complete reply that claims success and cannot be right. The text says why.
     Malformed(String),
-    /// An error that says more about the node's health than its code does, as status 429 or 500. The inner
-    /// attempt says whether the request may have had an effect.
+    /// A failed attempt for which the adapter knows more than the error code says. For example, HTTP status
+    /// 429 means that the node throttles. The inner attempt says whether the request may have had an effect.
     Classified(ReasonKind, Box<Attempt>),
 }
 
@@ -328,8 +328,9 @@ impl Attempts {
         }
     }
 
-    /// The error that the outcome hides, if the op needed more attempts than it has nodes. Fewer may be
-    /// referrals to a leader.
+    /// The error of an earlier attempt, which a later success would hide. It is returned only if the op
+    /// needed more attempts than there are nodes, because a healthy cluster also refuses attempts while the
+    /// client looks for the leader.
     pub fn hidden_error(&self) -> Option<Reason> {
         if self.finished.is_none() || self.count <= self.nodes.len() {
             return None;

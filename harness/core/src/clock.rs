@@ -189,8 +189,9 @@ impl WallClock {
 /// The clock that shows how much time has passed.
 #[derive(Clone, Copy, Debug)]
 pub struct MonotonicClock {
-    /// An instant of the run, and what the clock showed then.
+    /// The time of the run at which the rate last changed.
     since: Time,
+    /// What the clock showed at the time `since`.
     reading: Time,
     /// The rate in parts per million.
     rate: u32,

@@ -1,4 +1,4 @@
-//! How messages quote a log.
+//! Formats lines of a log for use in an error message.
 
 /// Lines of a log under a heading, after a line break. Empty if there are none.
 pub fn excerpt(heading: &str, lines: &[String]) -> String {

@@ -27,7 +27,8 @@ pub struct ProcessExit {
     pub has_damage: bool,
     /// The fault that had requested a stop, and the signal sent.
     pub stop_request: Option<(FaultId, i32)>,
-    /// The last moment between a `leave` of the node and the next `join`.
+    /// The latest time at which the node was not a member of the cluster, because a `membership` fault had
+    /// removed it.
     pub last_outside: Option<Time>,
     /// Whether `restart` in the system file starts the process again.
     pub restarts: bool,

@@ -104,7 +104,7 @@ pub trait FaultActions: World {
     fn clock_uses(&self, node: NodeId) -> u64;
 }
 
-/// The result of killing a process.
+/// The effects of killing a node's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Killed {
     /// Whether there was a process to kill.
@@ -128,7 +128,8 @@ struct ActiveFault {
     lost_bytes: u64,
 }
 
-/// A node that a fault affects. Its count shows whether the fault took effect.
+/// A node that a fault affects, with readings of a counter such as its missed requests. If the counter grew
+/// during the fault, the fault took effect.
 #[derive(Debug)]
 struct AffectedNode {
     node: NodeId,

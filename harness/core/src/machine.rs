@@ -77,7 +77,8 @@ impl FromStr for DiskKind {
     }
 }
 
-/// A sign that a node keeps data where no power failure can lose it.
+/// Evidence that a node stores its data outside the disk that Rashomon controls. A power failure then tests
+/// nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DataOutside {
     /// The node wrote to no file on its disk. It may also have no data at all.

@@ -17,7 +17,8 @@ pub struct NodeNames(BTreeMap<NodeId, String>);
 type Parser = Box<dyn Fn(&str) -> Result<NodeId, ParseError>>;
 
 thread_local! {
-    /// Serde cannot pass a context to the fields of a document.
+    /// The function that parses node names during [`NodeNames::with_parser`]. It is thread-local because
+    /// serde cannot pass a context to the fields of a document.
     static PARSER: RefCell<Option<Parser>> = const { RefCell::new(None) };
 }
 
@@ -90,7 +91,8 @@ impl NodeNames {
 }
 
 impl NodeId {
-    /// Calls `deserialize`, during which `parser` reads every node of a document.
+    /// Calls `deserialize`. During the call, every [`NodeId`] in the document is parsed by `parser`, so a
+    /// document can use names such as `db`.
     pub fn with_parser<T>(
         parser: impl Fn(&str) -> Result<NodeId, ParseError> + 'static,
         deserialize: impl FnOnce() -> T,

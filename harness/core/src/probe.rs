@@ -90,8 +90,8 @@ impl<P: Probe> ErasedProbe for P {
 #[derive(Debug)]
 struct Event {
     record: ProbeRecord,
-    /// Set if the harness has found a new leader. A program may have an event `leader` too, with terms of its
-    /// own.
+    /// The number of the leader, if the harness has detected a new leader. It is kept apart from the record,
+    /// because a program may report its own event `leader` with other terms.
     term: Option<u64>,
 }
 

@@ -1,6 +1,6 @@
 //! A node as a pure state machine: inputs in, effects out.
 //!
-//! # The law of effects
+//! # Persist before send
 //!
 //! A node's effects happen in the order in which it emits them. A [`persist`](Context::persist) or
 //! [`checkpoint`](Context::checkpoint) holds back every message, reply and probe emitted after it, in that
@@ -36,7 +36,7 @@ pub trait Protocol: Sized + 'static {
     type Probe: Probe;
 }
 
-/// A client's request that waits for its reply, in one incarnation of a node.
+/// Identifies a client's request until the node replies to it. A ticket is not valid after the node restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -82,7 +82,7 @@ impl<'a, P: Protocol> Context<'a, P> {
         Context { me, now, bugs, small_limits: false, slowdown: 1, rng, effects }
     }
 
-    /// Sets whether each [`limit`](Context::limit) is small.
+    /// Makes [`Context::limit`] return its small value, so that queues and batches fill up in a short run.
     #[must_use]
     pub fn with_small_limits(self, small_limits: bool) -> Self {
         Context { small_limits, ..self }
@@ -128,8 +128,8 @@ impl<'a, P: Protocol> Context<'a, P> {
         effects
     }
 
-    /// A step that never ends crashes its node. Otherwise it would fill the memory, and a simulation would
-    /// have no verdict.
+    /// Appends an effect. Panics if one step emits too many, because an endless loop in a node would
+    /// otherwise fill the memory and leave the simulation without a verdict.
     fn emit(&mut self, effect: Effect<P>) {
         const MAX_EFFECTS: usize = 1_000_000;
         assert!(self.effects.len() < MAX_EFFECTS, "an endless loop: {MAX_EFFECTS} effects in one step");

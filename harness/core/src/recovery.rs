@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{FaultId, NodeId, ReasonKind, Time};
 
-/// Equal results in a row are stored as one sample if they end within this time.
+/// Consecutive equal results are stored as one sample if they end within this time, which keeps timelines
+/// small.
 const RESOLUTION: Duration = Duration::from_millis(100);
 
 /// Something that must work again after a fault. If several signals fail, the first in this order is
@@ -28,19 +29,20 @@ pub enum Signal {
     Writes,
     /// This node executes the operation itself.
     OperationAt(Cow<'static, str>, NodeId),
-    /// All requests of the workload together, for the share of errors.
+    /// All requests of the workload together. Their share of errors must return to what it was before the
+    /// first fault.
     Requests,
     /// The node passes its own health check.
     Health(NodeId),
-    /// The final reads through this node.
+    /// The reads at the end of the run succeed through this node.
     FinalReads(NodeId),
     /// A round of a scenario's requests meets the expectations of that scenario.
     Scenario,
-    /// Some node shows the work that was acknowledged.
+    /// Acknowledged work, such as a queued job or a write, has become visible at some node.
     Backlog,
-    /// This node shows a write that another node has shown.
+    /// A write that is visible at another node has also become visible at this node.
     BacklogAt(NodeId),
-    /// The command `verify` passes.
+    /// The user's own test command, `verify` in the system file, passes.
     Verify,
 }
 
@@ -78,7 +80,7 @@ impl fmt::Display for Signal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SampleResult {
-    /// It worked.
+    /// The request or check succeeded.
     Ok,
     /// A write was answered, but had no effect. That neither ends an outage nor begins one.
     Declined,
@@ -105,7 +107,8 @@ impl SampleResult {
     }
 }
 
-/// Equal results in a row, with the times of the first. In JSON: `[start_ns, end_ns, result, count]`.
+/// One result of a request or check, or several consecutive equal results with the times of the first. In
+/// JSON: `[start_ns, end_ns, result, count]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredSample", into = "StoredSample")]
 pub struct Sample {
@@ -177,12 +180,14 @@ pub struct Limits {
     /// The extra time for acknowledged work to become visible.
     #[serde(with = "humantime_serde")]
     pub settle: Duration,
-    /// How long a signal must have failed to be a violation. A brief hiccup after the timeout is none.
+    /// How long a signal must have failed to be a violation, so that one brief failure after the timeout is
+    /// not reported.
     #[serde(with = "humantime_serde")]
     pub min_failure: Duration,
-    /// The number of requests that show the share of errors.
+    /// The minimum number of requests from which the share of errors is computed.
     pub window: u64,
-    /// How long a recovery waits for a full window, and for operations that the workload rarely sends.
+    /// How long the check waits to collect `window` requests, and for operations that the workload rarely
+    /// sends.
     #[serde(with = "humantime_serde")]
     pub sampling_time: Duration,
 }
@@ -208,16 +213,17 @@ impl Limits {
 pub struct Timeline {
     /// The faults. Empty for a check at the start or at the end of a run.
     pub faults: Vec<FaultId>,
-    /// When the first of them began.
+    /// When the first of the faults began.
     #[serde(rename = "from_ns")]
     pub from: Time,
-    /// When the last of them ended, and the timeout began. [`Time::MAX`] while one is active.
+    /// When the last of the faults was healed, which starts the recovery timeout. [`Time::MAX`] while a fault
+    /// is active.
     #[serde(rename = "healed_ns")]
     pub healed: Time,
     /// The end of the observation so far.
     #[serde(rename = "until_ns")]
     pub until: Time,
-    /// Since when the run has waited for a decision, if it has.
+    /// When the run began to wait for the result of the recovery check. `None` if it has not waited.
     #[serde(rename = "awaited_ns")]
     pub awaited: Option<Time>,
     /// Whether no more samples will come.
@@ -310,7 +316,7 @@ pub struct Outage {
     pub results: Tally,
 }
 
-/// Why an outage is no violation.
+/// Why an outage beyond the timeout cannot be reported as a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Doubt {

@@ -221,8 +221,8 @@ impl Roles {
 
     /// The nodes among which a random fault chooses the next one to lose data.
     ///
-    /// The first node may be a fixed primary. So these are the last nodes of a role, unless it promises to
-    /// survive the loss of [any](Wipes::Of).
+    /// Normally these are the last nodes of each role, because the first node may be a fixed primary. With
+    /// [`Wipes::Of`], the role survives the loss of any of its nodes, so all of them are candidates.
     pub fn wipeable(&self) -> Vec<NodeId> {
         let mut wipeable = self.lost.clone();
         for (role, nodes) in self.iter() {

@@ -16,16 +16,18 @@ pub struct Recovery {
     /// Whether `timeout` is only a default, which grows if the first start is slow.
     #[serde(skip)]
     pub is_adaptive: bool,
-    /// How often each key is read through each node. If nodes differ, one pass can be explained by a write of
-    /// unknown outcome that takes effect between two reads.
+    /// How often each key is read through each node. One pass cannot prove that replicas differ, because a
+    /// write with unknown outcome may take effect between two reads.
     pub passes: usize,
 }
 
 impl Recovery {
-    /// For a system in Rust, whose invariants compare its nodes.
+    /// The settings for a system written in Rust. One pass is enough, because its invariants compare the
+    /// replicas.
     pub const DEFAULT: Recovery =
         Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1 };
-    /// For a black box. A system file has a longer default timeout.
+    /// The settings for a program that is only observed from outside. A system file has a longer default
+    /// timeout.
     pub const PROGRAM: Recovery =
         Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2 };
 }
@@ -52,9 +54,10 @@ pub enum Scenario {
     Liveness,
     /// For a system in which nodes other than the leader also serve clients.
     EveryNodeServes,
-    /// Holds the message delay that the system tolerates with its default options.
+    /// The system must keep working when every message is delayed by this much. The delay assumes its default
+    /// options.
     SlowNetwork(Duration),
-    /// Holds the sync time that the system tolerates with its default options.
+    /// The system must keep working when every sync takes this long. The time assumes its default options.
     SlowDisks(Duration),
     /// For every system that tolerates a failure and supports membership changes.
     Decommission,
@@ -75,7 +78,8 @@ pub struct CustomScenario {
     pub name: &'static str,
     /// The faults and the expectation, in one line.
     pub summary: &'static str,
-    /// Draws its steps for a cluster of these nodes. All faults are healed after the last one.
+    /// Returns the steps for a cluster of these nodes, with random choices. All faults are healed after the
+    /// last step.
     pub steps: fn(&[NodeId], &mut Rng) -> Vec<ScenarioStep>,
 }
 

@@ -10,8 +10,8 @@ pub type Rng = rand_chacha::ChaCha8Rng;
 
 /// The number from which all random numbers of a run descend.
 ///
-/// Each component has a seed of its own, which is split off by name. So an additional draw in one component
-/// never changes the draws of another.
+/// Each component has its own seed, which is derived from its name. So a component can use more random
+/// numbers without changing those of any other component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed(pub u64);
 
@@ -69,7 +69,8 @@ mod tests {
         );
     }
 
-    /// A new version of `rand` may keep the numbers, and derive other values from them.
+    /// Guards against a new version of `rand` that generates the same raw numbers, but derives other ranges
+    /// or shuffles from them.
     #[test]
     fn a_seed_always_gives_the_same_choices() {
         let (mut rng, mut items) = (Seed(42).rng(), [1_u64, 2, 3, 4, 5, 6, 7]);

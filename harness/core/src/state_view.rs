@@ -103,7 +103,7 @@ impl Lane {
         Lane { subject, changes: Vec::new(), left_out: 0, grain: Duration::ZERO }
     }
 
-    /// The last change: whether the subject still exists, and since when.
+    /// Whether the subject still exists after its last change, and the time of that change.
     fn last(&self) -> Option<(bool, Time)> {
         self.changes.last().map(|(at, state)| (state.is_some(), *at))
     }

@@ -81,17 +81,17 @@ pub struct OptionInfo {
     pub unit: Unit,
     /// The default value.
     pub default: u64,
-    /// The lowest and the highest value that a sweep draws. The system works with any combination of such
-    /// values. A few seeds draw a count above this range, if the nodes accept it. A plan may set a time above
-    /// it, and the deadlines of the run then grow by the same factor.
+    /// The lowest and the highest value that a sweep chooses. The system must work with any combination of
+    /// such values. A few seeds choose a count above this range, if the nodes accept it. A plan may set a
+    /// time above the range, and the deadlines of the run then grow by the same factor.
     pub range: (u64, u64),
 }
 
 impl OptionInfo {
-    /// A time may be so many times the highest value of its range.
+    /// A plan may set a time option to at most this multiple of the highest value of its range.
     pub const MAX_FACTOR: u64 = 100;
 
-    /// An option whose value is one of these names. The first is the default, and a sweep draws no other.
+    /// An option whose value is one of these names. The first name is the default, and sweeps always use it.
     pub const fn choice(
         name: &'static str,
         summary: &'static str,
@@ -158,14 +158,14 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
-/// What a cluster cannot be tested with, because of its options.
+/// A fault, workload or scenario that must not be used with the chosen options of a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuledOut {
-    /// A kind of fault that it does not survive.
+    /// A kind of fault that the system does not survive with these options.
     Fault(FaultKind),
-    /// A workload whose promises it does not make.
+    /// A workload that checks a guarantee which the system does not give with these options.
     Workload(&'static str),
-    /// The scenarios in which it must keep up with its clients.
+    /// The scenarios that require the system to keep up with its clients.
     Load,
 }
 
@@ -213,10 +213,11 @@ pub struct SystemInfo {
     /// Whether the system accepts a [`MembershipChange`](crate::MembershipChange). Otherwise its nodes are
     /// fixed.
     pub membership: bool,
-    /// Faults such as `slow-node` and `wipe` that are among its default faults, and that its sweeps draw.
+    /// Faults that other systems get only on request, such as `slow-node` and `wipe`, and that this system
+    /// gets by default and in sweeps.
     pub extra_faults: &'static [FaultKind],
-    /// The faults and workloads that some options rule out. A run does not draw them, and refuses a plan that
-    /// names one.
+    /// The faults and workloads that some options rule out. A run never chooses them randomly, and refuses a
+    /// plan that names one.
     #[serde(skip)]
     pub rules_out: RulesOut,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads
@@ -316,7 +317,7 @@ impl Setup {
         self.roles.of(self.me).map_or("", |role| &role.name)
     }
 
-    /// Whether this mutant is active.
+    /// Whether this seeded bug is enabled.
     pub fn has(&self, bug: BugInfo) -> bool {
         self.bugs.iter().any(|name| name == bug.name)
     }

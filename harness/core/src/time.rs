@@ -75,8 +75,9 @@ impl DurationRange {
 
     /// The duration that belongs to `key`: uniform over the range, and always the same for the same key.
     ///
-    /// A key instead of a stream of draws keeps all other durations unchanged when one message is left out.
-    /// The seed is already well mixed, and the bias of the remainder is below one in a billion.
+    /// The duration depends on a key and not on a stream of random numbers, so leaving out one message
+    /// changes no other duration. The key is already well mixed, and taking a remainder biases the result by
+    /// less than one in a billion.
     pub fn draw(self, key: Seed) -> Duration {
         let least = Time::from(self.at_least).0;
         let width = Time::from(self.at_most).0.saturating_sub(least).saturating_add(1);

@@ -79,7 +79,7 @@ pub struct TestFailure {
 /// The start of a sync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncBegins {
-    /// The kinds of records: a bit for each.
+    /// The kinds of record that are being synced, as a set with one bit per kind.
     pub records: u64,
     /// Whether the step sent a message or reply before it wrote these records, and so did not wait for the
     /// sync.
@@ -144,7 +144,7 @@ pub enum Event {
         /// The assertion, with its location.
         report: String,
     },
-    /// A node that has no system file ended although no fault killed it. It stays down.
+    /// A reference node or a Maelstrom program ended although no fault killed it. It stays down.
     Crash {
         /// The node.
         node: NodeId,

@@ -41,7 +41,7 @@ pub struct Environment<'a> {
     pub now: Time,
     /// The enabled seeded bugs.
     pub bugs: &'a [String],
-    /// Whether each [`limit`](Context::limit) is small.
+    /// Whether [`Context::limit`] returns its small value, so that queues and batches fill up in a short run.
     pub small_limits: bool,
     /// The factor by which [work](Context::work) is slowed.
     pub slowdown: u8,

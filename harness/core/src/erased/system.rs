@@ -1,4 +1,4 @@
-//! A system as a value.
+//! [`AnySystem`] describes a system without type parameters, so that one registry can hold all systems.
 
 use super::node::TypedNode;
 use super::{AnyNode, AnyValue, Codec};

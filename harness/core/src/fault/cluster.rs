@@ -1,4 +1,4 @@
-//! The state of a cluster, by which targets are resolved.
+//! The current state of a cluster, which turns a target such as `leader` into concrete nodes.
 
 use rand::seq::IndexedRandom;
 
@@ -20,7 +20,7 @@ pub struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// Another running node of the role of the leader.
+    /// Chooses a running node that has the same role as the leader, and is not the leader.
     pub(super) fn follower(&self, rng: &mut Rng) -> Option<NodeId> {
         let leader = self.leader?;
         let role = |node| self.roles.of(node).map(|role| &role.name);

@@ -38,7 +38,7 @@ pub enum Counter {
     FailedSyncs,
     /// Commands of a custom fault that succeeded, or that another fault interrupted.
     Commands,
-    /// Nodes at which the `heal` of a custom fault has failed, after a `start` that took effect.
+    /// Nodes at which a custom fault took effect, and whose `heal` command then failed.
     FailedHeals,
     /// Membership changes that the system acknowledged.
     Changes,
@@ -97,7 +97,8 @@ impl Counts {
 /// The effects of one fault while it was active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Impact {
-    /// Whether one of the counters in the [`evidence`](super::FaultSpec::evidence) of its kind is above zero.
+    /// Whether the fault affected the system. That is so if a counter that its kind lists as
+    /// [`evidence`](super::FaultSpec::evidence) is above zero.
     pub took_effect: bool,
     /// The counters.
     #[serde(flatten)]

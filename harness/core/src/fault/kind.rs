@@ -77,9 +77,9 @@ fault_kinds! {
     KillChild,
     /// Both ends of one TCP connection get a reset instead of a message.
     Reset,
-    /// One TCP connection is queued until healed, while all others go on.
+    /// The data of one TCP connection is held back until the fault is healed. Other connections keep working.
     Stall,
-    /// One TCP connection is silent for good. New ones work.
+    /// One TCP connection drops all packets from now on, and neither end is notified. New connections work.
     Blackhole,
 }
 
@@ -94,7 +94,8 @@ impl FaultKind {
         BUILTIN.iter().map(FaultKind::name)
     }
 
-    /// The built-in kinds that `all` stands for: those that are not operational.
+    /// The kinds that `--nemesis all` selects: all built-in kinds except the
+    /// [operational](Self::is_operational) kinds.
     pub fn general() -> impl Iterator<Item = FaultKind> {
         FaultKind::builtin().filter(|kind| !kind.is_operational())
     }
@@ -174,7 +175,8 @@ impl Serialize for FaultKind {
     }
 }
 
-/// Any other name is custom. Whether the system has such a fault is checked with the plan.
+/// A name that is not built in is parsed as a custom fault. The validation of the plan checks later that the
+/// system defines this fault.
 impl<'de> Deserialize<'de> for FaultKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FaultKind, D::Error> {
         let name = FaultName::deserialize(deserializer)?;

@@ -40,7 +40,7 @@ pub enum Target {
     All,
     /// The running node that reported the highest term as leader; one at random if there is none.
     Leader,
-    /// One other running node of the role of the leader.
+    /// A running node that has the same role as the leader, and is not the leader.
     Follower,
     /// The node whose probe triggered the fault.
     Source,
@@ -71,7 +71,7 @@ pub enum Shape {
     Bridge,
     /// Separates the leader from the others.
     Leader,
-    /// One follower apart from the others.
+    /// Separates one follower from the other nodes.
     Follower,
     /// One node receives and cannot send, or sends and cannot receive.
     OneWay,

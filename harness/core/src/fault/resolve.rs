@@ -174,7 +174,8 @@ impl Fault {
 }
 
 impl Reconfiguration {
-    /// If only some roles can leave, the nodes of all others are part of every membership.
+    /// The sequence of memberships for this cluster. Nodes whose role cannot leave are part of every
+    /// membership.
     fn steps_in(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Vec<NodeId>> {
         let mobile = cluster.roles.supporting(FaultKind::Membership);
         if mobile.is_empty() {
@@ -240,7 +241,7 @@ impl Target {
         self.pick_of(&cluster.roles.fault_targets(), cluster, from, rng)
     }
 
-    /// Like `pick`, but draws and counts only `targets`.
+    /// Like `pick`, but chooses only among `targets`, and computes minority and majority from their number.
     fn pick_of(
         &self,
         targets: &[NodeId],
@@ -275,7 +276,7 @@ impl Target {
 }
 
 impl Shape {
-    /// The links that this shape cuts. Nodes that faults spare stay together, on the larger side.
+    /// The links that this shape cuts. Nodes that faults must not target stay together, on the larger side.
     fn cut(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> {
         let nodes = &cluster.roles.fault_targets()[..];
         let mut shuffled = nodes.to_vec();

@@ -21,9 +21,11 @@ pub struct FaultSpec {
     pub needs: Need,
     /// The smallest cluster in which the fault can reveal a bug.
     pub min_nodes: u16,
-    /// Whether the fault is operational. Only programs support operational faults, and `all` excludes them.
+    /// Whether the fault exists only for external programs, as `stop`, `bit-flip` and `reset` do. `--nemesis
+    /// all` leaves these *operational* faults out.
     pub is_operational: bool,
-    /// The group from which a search draws the fault. `None` if a search uses it only on request.
+    /// The group of similar faults from which a search may choose this kind. `None` if a search uses the kind
+    /// only when the user asks for it.
     pub group: Option<SearchGroup>,
     /// The fault took effect if one of these counters is above zero.
     pub evidence: &'static [Counter],
@@ -95,7 +97,7 @@ pub enum Need {
     Clocks,
 }
 
-/// Similar faults. Each run of a search draws at most one fault of each group.
+/// A group of similar faults. Each run of a search chooses at most one kind from each group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SearchGroup {
     /// `partition`.
@@ -387,7 +389,8 @@ impl FaultKind {
         self.spec().is_operational
     }
 
-    /// Whether the fault is work of an operator that the system itself defines.
+    /// Whether the fault is an operator's action that the system defines: a custom fault, a change of
+    /// membership or an upgrade.
     pub fn is_action(self) -> bool {
         matches!(self, FaultKind::Custom(_) | FaultKind::Membership | FaultKind::RollingUpgrade)
     }

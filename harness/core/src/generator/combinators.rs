@@ -27,7 +27,8 @@ impl<G, A> Stagger<G, A> {
         (self.mean, self.due, self.catches_up) = (mean, None, false);
     }
 
-    /// Catches up on all actions that became due while all threads were busy, until the mean changes.
+    /// From now on, actions that became due while all threads were busy are performed late instead of
+    /// dropped. Changing the mean interval switches this off again.
     pub fn catch_up(&mut self) {
         self.catches_up = !self.mean.is_zero();
     }

@@ -28,7 +28,7 @@ pub struct Keys {
     created: u64,
     /// All keys so far, in order. In long runs, only the latest keys and a sample of older keys.
     all: Vec<String>,
-    /// Whether `all` has keys that a person chose.
+    /// Whether `all` contains keys that the user has typed in `rashomon shell`.
     has_adopted: bool,
 }
 
@@ -129,8 +129,8 @@ impl Keys {
         }
     }
 
-    /// Adds a key that a person has chosen to [all](Keys::all) keys. The first replaces the keys so far,
-    /// which such a run has not used.
+    /// Adds a key that the user has typed in `rashomon shell` to [`Keys::all`]. The first such key replaces
+    /// the generated keys, which a shell session never uses.
     pub fn adopt(&mut self, key: &str) {
         if !std::mem::replace(&mut self.has_adopted, true) {
             self.all.clear();

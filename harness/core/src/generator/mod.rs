@@ -23,7 +23,7 @@ pub use keys::{KeySizes, Keys};
 pub enum Next<A> {
     /// This thread performs this action now.
     Do(usize, A),
-    /// There is no action before this time; with `None`, there is none before the next op is invoked or
+    /// No action is due before this time. With `None`, the generator waits until an op is invoked or
     /// completed.
     Wait(Option<Time>),
     /// There will be no more actions.

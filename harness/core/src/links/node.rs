@@ -50,7 +50,8 @@ impl<P: Protocol> ConnectedNode<P> {
         ConnectedNode { inner, connections, is_tick_set: false }
     }
 
-    /// Gives an input to the inner node. Its effects keep their order, so the law of effects holds.
+    /// Passes an input to the inner node. Its effects keep their order, so a message still waits for the
+    /// records that were persisted before it.
     fn step(&mut self, cx: &mut Cx<'_, P>, input: impl FnOnce(&mut dyn Node<P>, &mut Context<'_, P>)) {
         for effect in cx.inner(|cx| input(self.inner.as_mut(), cx)) {
             match effect {

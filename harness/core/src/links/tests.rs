@@ -12,13 +12,13 @@ type Message = (u32, u32, String);
 struct End {
     connection: Connection<Message>,
     incarnation: u32,
-    /// False from a restart until the next notice.
+    /// False from a restart until the end reports its next connection.
     has_connected: bool,
     generation: u32,
     sent: u32,
     /// The generation and the number of the last message that was received.
     last: Option<(u32, u32)>,
-    /// Whether a notice has come since that message.
+    /// Whether the end has reported a reconnection since it received the `last` message.
     has_notice: bool,
     /// Every packet that this end has ever sent.
     packets: Vec<Packet<Message>>,

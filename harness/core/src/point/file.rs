@@ -20,11 +20,13 @@ pub enum NodePhase {
     Serving,
 }
 
-/// A class of file operations.
+/// A kind of file operation before which a node can be crashed, such as the rename of a snapshot during
+/// recovery.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CrashPoint {
-    /// The operation and its file, with digits folded, such as `rename snapshot.new`.
+    /// The operation and its file, such as `rename snapshot.new`. Numbers in the name are replaced by a
+    /// placeholder, so that numbered files match alike.
     pub operation: String,
     /// Up to two operations that come right before it, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -32,13 +34,14 @@ pub struct CrashPoint {
     /// The phase of the node.
     #[serde(default, skip_serializing_if = "crate::fault::is_default")]
     pub during: NodePhase,
-    /// How many operations of the class pass before the crash.
+    /// How many matching operations are let through before the node is crashed.
     #[serde(default, skip_serializing_if = "crate::fault::is_default")]
     pub skip: u32,
 }
 
 impl CrashPoint {
-    /// Whether an operation of the class `seen` is at this point, which may name fewer earlier operations.
+    /// Whether the observed operation `seen` matches this point. The point may list fewer preceding
+    /// operations than `seen` does.
     pub fn matches(&self, seen: &CrashPoint) -> bool {
         self.during == seen.during && self.operation == seen.operation && seen.after.ends_with(&self.after)
     }

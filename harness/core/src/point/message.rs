@@ -1,4 +1,4 @@
-//! Message points: classes of the messages on TCP connections between nodes.
+//! Message points: kinds of message on TCP connections between nodes, at which a fault can begin.
 //!
 //! The *caller* of a connection has opened it, and the *listener* has accepted it.
 
@@ -10,21 +10,21 @@ use crate::{FaultId, FaultKind, Link, NodeId, Time};
 /// The part that a message plays on its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MessageRole {
-    /// Any message of the caller.
+    /// A message from the node that opened the connection.
     Request,
-    /// The listener's answer. It has the name of its request.
+    /// The answer to a request. It is identified by the name of that request.
     Reply,
-    /// Any other message of the listener.
+    /// A message from the node that accepted the connection, which answers no request.
     Push,
 }
 
-/// A class of messages. A field that is `None` matches anything.
+/// A pattern for the messages at which a fault begins. A field that is `None` matches anything.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]
 pub struct MessagePoint {
-    /// The role of the caller.
+    /// The role of the node that opened the connection.
     pub from: Option<String>,
-    /// The role of the listener.
+    /// The role of the node that accepted the connection.
     pub to: Option<String>,
     /// The port of the listener.
     pub port: Option<u16>,
@@ -32,7 +32,7 @@ pub struct MessagePoint {
     pub name: String,
     /// Whether it is a request, a reply or a push.
     pub role: MessageRole,
-    /// How many messages of the class pass before the fault.
+    /// How many matching messages are let through before the fault begins.
     pub skip: u32,
 }
 
@@ -40,7 +40,7 @@ impl MessagePoint {
     /// The keys that only a message point has.
     pub const KEYS: [&str; 6] = ["from", "to", "port", "request", "reply-to", "push"];
 
-    /// Whether a message of the class `seen` is at this point.
+    /// Whether the observed message `seen` matches this pattern.
     pub fn matches(&self, seen: &MessagePoint) -> bool {
         self.role == seen.role
             && self
@@ -117,23 +117,24 @@ impl From<MessagePoint> for Written {
 /// A connection that a fault has broken without notice, and that one end still keeps open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SilentConnection {
-    /// From the caller to the listener.
+    /// The link from the node that opened the connection to the node that accepted it.
     pub link: Link,
     /// The port of the listener.
     pub port: u16,
-    /// The end that keeps it open; the caller if both do.
+    /// The node that still keeps the connection open. If both do, this is the node that opened it.
     pub open_at: NodeId,
-    /// Whether that end is the caller, and expects a reply or a push.
+    /// Whether the node `open_at` opened the connection, and is waiting for a message on it.
     pub is_awaited: bool,
-    /// Whether that end has sent data that TCP still repeats.
+    /// Whether the node `open_at` has sent data that TCP is still retransmitting.
     pub is_repeating: bool,
-    /// `blackhole` or `power-off`.
+    /// The fault that broke the connection: `blackhole` or `power-off`.
     pub cause: FaultKind,
-    /// When it fell silent.
+    /// When the connection broke.
     pub since: Time,
 }
 
-/// The calls of one node around a fault at one of its messages.
+/// The messages that a node exchanged shortly before and after a fault hit one of them. The report draws
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCalls {
     /// The fault.
@@ -142,10 +143,10 @@ pub struct FaultCalls {
     pub calls: Vec<ObservedCall>,
 }
 
-/// Something that one end of a connection has sent.
+/// A message, or another event, that the harness observed on a TCP connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedCall {
-    /// When the switch saw it.
+    /// When the harness observed the event.
     pub time: Time,
     /// From the sender to the receiver.
     pub link: Link,
@@ -165,7 +166,7 @@ pub enum CallEvent {
     Sent,
     /// The fault hit this message.
     Hit,
-    /// The stalled message went on.
+    /// A message that a `stall` had held back was delivered.
     Released,
     /// The caller closed the stalled or silent connection.
     Closed,

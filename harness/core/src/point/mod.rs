@@ -1,4 +1,4 @@
-//! Points: classes of moments in a program at which a fault can begin.
+//! Points: the file operations and messages of a program at which a fault can begin.
 //!
 //! The world holds a file operation or a message at a [`Breakpoint`], and an ordinary fault follows.
 
@@ -13,7 +13,7 @@ use crate::{FaultKind, Map, NodeId, Value};
 pub use file::{CrashPoint, NodePhase};
 pub use message::{CallEvent, FaultCalls, MessagePoint, MessageRole, ObservedCall, SilentConnection};
 
-/// A class of file operations or of messages.
+/// A kind of file operation or message at which a fault can begin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged, try_from = "Map<String, Value>")]
 pub enum Point {
@@ -34,13 +34,13 @@ impl Point {
         if let Point::Message(point) = self { Some(point) } else { None }
     }
 
-    /// How many operations or messages of the class pass before the fault.
+    /// How many matching operations or messages are let through before the fault begins.
     pub fn skip(&self) -> u32 {
         let (Point::File(CrashPoint { skip, .. }) | Point::Message(MessagePoint { skip, .. })) = self;
         *skip
     }
 
-    /// The same class with another skip.
+    /// A copy of this point that lets `skip` matching operations or messages through first.
     pub fn skipping(&self, skip: u32) -> Point {
         match self.clone() {
             Point::File(point) => Point::File(CrashPoint { skip, ..point }),
@@ -93,18 +93,19 @@ impl fmt::Display for Point {
     }
 }
 
-/// A request to stop each of some nodes at the first of some points.
+/// Asks the world to hold a node when it reaches one of these points, so that a fault can be injected at
+/// exactly that moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breakpoint {
-    /// The nodes. A message belongs to the caller of its connection if that is listed, and else to the
-    /// listener.
+    /// The nodes to hold. If both ends of a connection are listed, a message holds the node that opened the
+    /// connection.
     pub nodes: Vec<NodeId>,
     /// The points.
     pub points: Vec<Point>,
 }
 
 impl Breakpoint {
-    /// The point that stops this node at an operation or message of the class `seen`.
+    /// The point of this breakpoint that matches the operation or message `seen` of `node`, if there is one.
     pub fn matching(&self, node: NodeId, seen: &Point) -> Option<&Point> {
         let points = self.points.iter().filter(|point| self.nodes.contains(&node) && point.matches(seen));
         points.min_by_key(|point| point.skip())
