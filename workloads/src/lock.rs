@@ -34,7 +34,7 @@ impl Lock {
                 paused. So this workload checks the resource that the lock protects, which must be part of \
                 the system. `work` takes the lock, reads a counter, and increments it one or more times. \
                 `read` returns every access that the resource has accepted, as `[work, token, kind, \
-                value]`. To test a lock service alone, use [`mutex`](#mutex).",
+                value]`. To test a lock service alone, use `mutex`.",
         ops: &["work", "read"],
         requests: &[
             RequestExample {

@@ -78,7 +78,7 @@ impl Transactions {
     pub const RW_REGISTER: WorkloadInfo = WorkloadInfo {
         name: "rw-register",
         summary: "write unique values to registers and read them, several in one transaction",
-        notes: "Transactions have the same form as in [`append`](#append), but the step `w` replaces the \
+        notes: "Transactions have the same form as in `append`, but the step `w` replaces the \
                 value of a key. A register that was never written reads as `null`.",
         requests: &[RequestExample {
             request: r#"{"type":"txn","txn":[["r",3,null],["w",3,2]]}"#,

@@ -49,7 +49,7 @@ impl Batch {
     pub const DAG: WorkloadInfo = WorkloadInfo {
         name: "batch-dag",
         summary: "submit jobs with several stages, which cache rows and join earlier results",
-        notes: "This workload adds three steps to [`batch`](#batch). `[\"repartition\", n]` distributes the \
+        notes: "This workload adds three steps to `batch`. `[\"repartition\", n]` distributes the \
                 rows over n partitions, and `[\"cache\"]` keeps them in memory. Neither changes the rows. \
                 `[\"join\", job]` joins the rows with the output of an earlier successful job. The result \
                 has one row for each key that both sides have, with the ids of both.",
@@ -65,7 +65,7 @@ impl Batch {
                 the run. Clients upload the text in parts, and each part is one input split of the job. \
                 Words are separated by ASCII white space. The step `[\"sum\", n]` adds up the counts of \
                 each word, using n partitions, and `counter` is the total number of words. Jobs otherwise \
-                work as in [`batch`](#batch).",
+                work as in `batch`.",
         ops: &["upload", "submit", "status", "counts"],
         requests: &[
             RequestExample {

@@ -125,7 +125,7 @@ impl Effects {
     pub const SAGAS: WorkloadInfo = WorkloadInfo {
         name: "saga-effects",
         summary: "begin sagas, poll their outcomes, and read the ledgers of the services",
-        notes: "This workload extends [`effects`](#effects) to sagas: calls with several steps, which must \
+        notes: "This workload extends `effects` to sagas: calls with several steps, which must \
                 all be applied or else be compensated. Each step names a node and an amount. The steps go \
                 to the nodes with a ledger in turn. A service may refuse a positive amount, and records a \
                 compensation as a ledger entry with `\"undo\"`.\n\n\

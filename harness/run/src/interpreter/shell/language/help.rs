@@ -28,8 +28,10 @@ fn table(head: [&str; 2], rows: impl Iterator<Item = [String; 2]>, width: usize)
     table.render(width)
 }
 
+/// Wraps text to this width. It keeps existing line breaks, since the notes of a workload may have lists.
 fn paragraph(text: &str, width: usize) -> String {
-    wrap(text, width).join("\n")
+    let lines: Vec<String> = text.lines().map(|line| wrap(line, width).join("\n")).collect();
+    lines.join("\n")
 }
 
 impl Language {
