@@ -10,7 +10,7 @@ use crate::commands::{
 };
 use crate::output::help;
 
-/// Published binaries name their commit as well: see `deploy/dist.sh`.
+/// The text of `--version`. For published binaries, `deploy/dist.sh` sets a version that includes the commit.
 const VERSION: &str = match option_env!("RASHOMON_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
@@ -32,7 +32,8 @@ pub(crate) struct Arguments {
     pub(crate) verbose: bool,
 }
 
-/// Whether a command cannot use one of the fields of a plan. It then hides and refuses the flag.
+/// Whether `flag`, one of the flags that all commands with a plan share, has no meaning for `command`. Such a
+/// flag is hidden in the help of that command, and using it is an error.
 fn is_unusable(command: &str, flag: &clap::Arg) -> bool {
     const OF_SHELL: [&str; 14] = [
         "nodes",

@@ -10,7 +10,8 @@ use crate::commands::maelstrom::flags::MaelstromCommand;
 use crate::exit::{CommandError, Exit, fail};
 use crate::{Extensions, commands, output};
 
-/// The whole program, with these systems, workloads and checkers besides its own.
+/// Runs the `rashomon` command line, with the systems, workloads and checkers of `extensions` added to the
+/// built-in ones.
 ///
 /// It must be the first thing that `main` does: a run starts the same binary again for each node.
 pub fn main_with(extensions: Extensions) -> ExitCode {
@@ -47,7 +48,7 @@ pub(crate) fn with_builtin(extensions: Extensions) -> Extensions {
     extensions.systems(rashomon_systems::systems()).files(rashomon_systems::FILES)
 }
 
-/// Whether the speed of the binary decides how long a command takes, or what it measures.
+/// Whether the duration or the measurements of a command depend on how well this binary is optimised.
 fn is_cpu_bound(command: &Command) -> bool {
     const LARGE_FILE_BYTES: u64 = 1 << 20;
     match command {

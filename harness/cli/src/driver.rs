@@ -106,7 +106,7 @@ impl Driver {
         version.unwrap_or_else(|| self.shared.system_version.clone())
     }
 
-    /// The settings of the run that `command` repeats.
+    /// The settings for one run of `plan`. `command` is recorded as the command that repeats the run.
     pub(crate) fn settings(&self, plan: &Plan, command: &str) -> Settings {
         Settings {
             command: self.repeating(plan, command),
@@ -115,7 +115,8 @@ impl Driver {
         }
     }
 
-    /// Adds `--no-known` to a command if these runs ignore entries that the command would use.
+    /// Appends `--no-known` to `command` if these runs ignore the `[[known]]` entries of the system file.
+    /// Without the flag, repeating a run could give another verdict.
     fn repeating(&self, plan: &Plan, command: &str) -> String {
         let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
         let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
@@ -166,7 +167,7 @@ impl Driver {
     }
 }
 
-/// The result of a `collect` function that starts no further run if `condition` holds.
+/// For the `collect` callback of [`Driver::for_each`]: stops further runs from starting if `condition` holds.
 pub(crate) fn stop_if(condition: bool) -> ControlFlow<()> {
     if condition { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }

@@ -25,7 +25,8 @@ pub trait Jobs {
     fn flink<J: FlinkJob>(self) -> Self;
 }
 
-/// The workload and the checker of a batch job. Both are made by function pointers, which capture nothing.
+/// Registers the workload and the checker of a batch job. This is a macro because both are created through
+/// function pointers, which cannot capture variables.
 macro_rules! with_batch_job {
     ($extensions:expr, $job:ty, $pipeline:path) => {
         $extensions

@@ -13,7 +13,8 @@ use crate::output::progress;
 
 /// Write a recorded history in another format.
 ///
-/// The operations keep their meaning. What the other format cannot express is named on standard error.
+/// The operations keep their meaning. Anything that the new format cannot express is reported on standard
+/// error.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -34,7 +35,7 @@ pub(crate) struct ConvertArguments {
     pub(crate) format: Option<Format>,
 }
 
-/// A format that can be written.
+/// Parses the value of `--to`, and rejects formats that Rashomon can only read.
 fn written_format(name: &str) -> Result<Format, String> {
     let written = || Format::ALL.into_iter().filter(|format| format.can_write());
     written().find(|format| format.name() == name).ok_or_else(|| {

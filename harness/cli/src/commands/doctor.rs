@@ -121,7 +121,8 @@ fn self_exec() -> Finding {
     }
 }
 
-/// Nodes have addresses of their own in 127.0.0.0/8.
+/// Checks that TCP and UDP sockets can bind to an arbitrary address in 127.0.0.0/8. Each node needs its own
+/// address in that range.
 fn loopback() -> Finding {
     let bound = TcpListener::bind("127.77.88.99:0").and_then(|_| UdpSocket::bind("127.77.88.99:0"));
     Finding {
@@ -182,7 +183,8 @@ fn cores() -> Finding {
     }
 }
 
-/// The time of an fsync determines how much unsynced data a correct node has.
+/// Measures the median duration of an fsync in the current folder. That duration determines how much unsynced
+/// data a correct node has.
 fn disk() -> Finding {
     let path = Path::new(".rashomon-doctor");
     let timed = || -> std::io::Result<u128> {
@@ -212,7 +214,7 @@ fn disk() -> Finding {
     }
 }
 
-/// Tries the fabric for programs that run unchanged.
+/// Checks whether `--fabric tun` works here. Network faults of unmodified programs need it.
 fn tun() -> Finding {
     let result = try_tun();
     Finding {

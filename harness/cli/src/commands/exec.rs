@@ -1,4 +1,4 @@
-//! `rashomon exec`: runs a command beside a node of a running test.
+//! `rashomon exec`: runs a command in the network of a node of a running test.
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;

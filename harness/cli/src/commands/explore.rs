@@ -1,4 +1,4 @@
-//! `rashomon explore`: a sweep of real processes, for as long as a budget lasts.
+//! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
@@ -25,10 +25,11 @@ use crate::output::results::{Highlights, conclude_suite, print, print_paragraph}
 /// How often a search asks whether the machine has room for another cluster.
 const POLL: Duration = Duration::from_millis(50);
 
-/// Search for bugs in real processes: each seed draws its workload, load and faults.
+/// Search for bugs in real processes, with random workloads, loads and faults.
 ///
-/// Faults target the leader, and last until the system has reacted. Flags, and the `[defaults]` of a system
-/// file, fix what they name. `rashomon shrink RUN` then makes a small plan of a failed run.
+/// Each seed makes its own random choices, except for the values that you set with flags or in the
+/// `[defaults]` of a system file. Faults target the leader, and last until the system has reacted. If a run
+/// fails, `rashomon shrink RUN` reduces it to a small plan.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -39,7 +40,7 @@ Examples:
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// How long the command may take. Trials that do not fit are left out, and checks never are.
+    /// How long the command may take. To end in time, it skips trials, but never checks.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
     /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
@@ -51,7 +52,7 @@ pub(crate) struct ExploreArguments {
     /// Ignore the `[[known]]` entries of the system file.
     #[arg(long)]
     pub(crate) no_known: bool,
-    /// Clusters at a time [default: as many as the CPUs and the memory allow].
+    /// How many clusters run at once [default: as many as the CPUs and the memory allow].
     #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     /// Run one of N equal parts of the seeds, such as 2/4.
@@ -66,7 +67,7 @@ struct Exploration<'a> {
     driver: Driver,
     bar: ProgressBar,
     experience: Experience,
-    /// `None` if the number of clusters is fixed.
+    /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
     capacity: Option<Mutex<Capacity>>,
     /// Whether the search has its result, and has interrupted its other runs.
     is_over: AtomicBool,
@@ -78,7 +79,8 @@ struct Results {
     highlights: Highlights,
     /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
-    /// `None` without the adaptive nemesis, which counts them.
+    /// The number of failovers in all runs. Only the adaptive nemesis counts them, so this is `None` without
+    /// it.
     failovers: Option<u64>,
     restarts: u64,
     /// The kinds of fault that have taken effect.
@@ -141,14 +143,15 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     Ok(search.conclude(results, space(&request, &first), &first, &budget))
 }
 
-/// Whether several clusters of this plan may run at once without `--jobs`. Limits on time need a quiet
-/// machine, and a test suite on the host usually writes files of its project.
+/// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if
+/// the plan measures times, which needs a quiet machine. Nor may they if a test suite runs on the host,
+/// because it usually writes files in its project folder.
 fn can_overlap(plan: &Plan) -> bool {
     let tests = plan.system.kind.program().and_then(|program| program.tests.as_ref());
     plan.measure.is_none() && tests.is_none_or(|suite| suite.role.is_some())
 }
 
-/// The workloads and faults that a long search would draw.
+/// Estimates which workloads and faults a long search would use, by sampling the plans of several seeds.
 fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
     const SAMPLES: u64 = 64;
     let mut space = SearchSpace { system: first.system.name.clone(), ..SearchSpace::default() };
@@ -250,7 +253,8 @@ impl Exploration<'_> {
         self.bar.inc(1);
     }
 
-    /// Whether a run has no result only because the search has run others beside it.
+    /// Whether to omit a run from the results, because only the other runs of the search kept it from
+    /// finishing. For example, it was interrupted when another run found a violation.
     fn is_left_out(
         &self,
         plan: &Plan,

@@ -30,20 +30,21 @@ pub(crate) struct GenerateArguments {
     /// The number of operations, or of transactions.
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub(crate) ops: u64,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) concurrency: u64,
-    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. Removals always
-    /// return where no fast algorithm could check an open one, as in a stack.
+    /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. In some objects,
+    /// such as a stack, removals always return, because no fast algorithm could check the history otherwise.
     #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
     pub(crate) info: u64,
     /// The number that all random choices are derived from.
     #[arg(long, short = 's', default_value_t = 1)]
     pub(crate) seed: u64,
-    /// The violation that one operation, at 95% of the length, shows; see `rashomon list generators`.
+    /// Insert this violation into one operation, at 95% of the history; see `rashomon list generators`.
     #[arg(long, value_name = "VIOLATION")]
     pub(crate) violation: Option<Violation>,
-    /// How many operations show the violation, spread over the length. Only stale reads can be more than one.
+    /// How many violations to insert, spread over the history. More than one is possible only for stale
+    /// reads.
     #[arg(long, value_name = "N", default_value_t = 1, requires = "violation", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) violations: u64,
     /// The file to write [default: standard output].
@@ -54,7 +55,7 @@ pub(crate) struct GenerateArguments {
     pub(crate) format: EventFormat,
 }
 
-/// A share in tenths of a percent.
+/// Parses a share such as `1%` or `0.01` into tenths of a percent.
 fn per_mille(text: &str) -> Result<u64, String> {
     let (number, whole) = match text.strip_suffix('%') {
         Some(percent) => (percent, 10.0),

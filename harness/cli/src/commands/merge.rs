@@ -22,7 +22,7 @@ Examples:
   rashomon merge shard-1/runs shard-2/runs
   rashomon merge artifacts/* --out merged --summary \"$GITHUB_STEP_SUMMARY\"")]
 pub(crate) struct MergeArguments {
-    /// Folders of runs, as each shard leaves one, or folders of single runs.
+    /// The output folders of the shards, or folders of single runs.
     #[arg(required = true, value_name = "RUN")]
     pub(crate) runs: Vec<PathBuf>,
     /// The folder to make.

@@ -48,8 +48,8 @@ pub(crate) struct TestArguments {
     /// Run the remaining trials after a failure, each time with a fresh cluster.
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// Write every packet to `packets.pcapng` in the run's folder, with its fate as a comment, for Wireshark.
-    /// Needs `--fabric tun`.
+    /// Write every packet to `packets.pcapng` in the run's folder, for Wireshark. A comment says what the
+    /// network did to the packet. Needs `--fabric tun`.
     #[arg(long)]
     pub(crate) pcap: bool,
     /// Keep the data of the nodes, also after a valid run.
@@ -61,7 +61,7 @@ pub(crate) struct TestArguments {
     /// Run this many different seeds, from --seed on, or else from 0.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
-    /// Run the one seed this many times.
+    /// Run the same seed this many times.
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) times: u64,
     /// Continue each run until its time limit, also after a violation.
@@ -70,7 +70,7 @@ pub(crate) struct TestArguments {
     /// Ignore the `[[known]]` entries of the system file.
     #[arg(long)]
     pub(crate) no_known: bool,
-    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    /// How many runs execute at once. Each has its own processes, and they compete for the cores.
     #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,
     #[command(flatten)]
@@ -203,13 +203,14 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     Ok(Work { runs, command: format!("{}{} --seeds {seeds}", command(&plan), trial_flags(arguments)), plan })
 }
 
-/// The flags that select trials, for the command of a suite. A run adds those of its own trials itself.
+/// Formats `--only` and `--keep-going` for the command that repeats all runs. The command of a single run
+/// does not need this, because each run adds the flags for its own trials.
 fn trial_flags(arguments: &TestArguments) -> String {
     let only = arguments.only.iter().map(|name| format!(" --only {}", plan::quoted(name)));
     only.chain(arguments.keep_going.then(|| " --keep-going".to_owned())).collect()
 }
 
-/// The same run as often as the arguments say.
+/// Plans `--times` runs of the same plan and seed.
 fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work {
     let times = arguments.times;
     let run = |number| Run {
@@ -221,7 +222,8 @@ fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work {
     Work { runs: (1..=times).map(run).collect(), command: all, plan }
 }
 
-/// The plan that injects the faults of a schedule.
+/// Converts a shrunk simulation into a plan for real processes, which injects the same faults at the recorded
+/// times. Prints which parts of the simulation cannot be repeated.
 fn scheduled(schedule: &Schedule) -> Plan {
     errln!("Injecting {} at the recorded times.", counted(schedule.faults().len() as u64, "fault", "faults"));
     errln!(

@@ -22,9 +22,9 @@ pub(crate) struct PlanArguments {
     pub(crate) set: Vec<String>,
     /// The faults, such as partition,kill or all,-clock; see `rashomon list faults`.
     ///
-    /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: those of
-    /// partition,kill,pause,power-off that fit into the time limit. Each run of `explore` draws some of the
-    /// list.
+    /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: as many of
+    /// partition,kill,pause,power-off as fit into the time limit. Each run of `explore` randomly chooses some
+    /// faults from the list.
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     pub(crate) nemesis: Option<String>,
     /// The mean time between faults, such as `500ms`.
@@ -55,7 +55,7 @@ impl PlanArguments {
         PlanArguments::augment_args(Command::new("plan"))
     }
 
-    /// The words of a command line with these flags. The system is not among them.
+    /// Converts these flags back into command-line arguments, without the name of the system.
     pub(crate) fn words(&self) -> Vec<String> {
         let fields = json!(self);
         let mut words = Vec::new();

@@ -59,7 +59,7 @@ impl InputFailure {
         InputFailure { exit: Exit::Harness, line: None, reason: format!("cannot write {path}: {error}") }
     }
 
-    /// File, line and reason.
+    /// Formats the error as `file:line: reason`, or without the line if it is unknown.
     pub(crate) fn message(&self, source: &Source) -> String {
         match self.line {
             Some(line) => format!("{source}:{line}: {}", self.reason),
@@ -95,14 +95,15 @@ impl From<io::Error> for InputFailure {
     }
 }
 
-/// A larger file is checked while it is read, if the format and the checker allow it.
+/// The size in bytes from which a file is checked while it is read, instead of being loaded into memory
+/// first. The format and the checker must support that.
 const LARGE: u64 = 8 << 20;
 
 /// The streaming threshold for transaction histories when a report is requested. It is higher because only an
 /// in-memory history gets charts.
 const LARGE_FOR_REPORT: u64 = 64 << 20;
 
-/// The part of a file that is read to choose format and checker.
+/// How many bytes at the start of a file are read first, to detect its format and choose a checker.
 const PREVIEW: usize = 1 << 17;
 
 /// The content of a history, which can be read more than once.

@@ -19,7 +19,7 @@ pub(crate) struct PlanRequest {
     program: Option<Arc<System>>,
     /// The seed in the `[defaults]` of a system file.
     default_seed: Option<u64>,
-    /// The workload that takes the place of a drawn one.
+    /// The workload to use where the seed would otherwise choose one randomly.
     preferred_workload: Option<String>,
 }
 
@@ -76,7 +76,8 @@ impl PlanRequest {
         Ok(PlanRequest { flags, file, faults, program: system, default_seed, preferred_workload: None })
     }
 
-    /// The same request with this nemesis, whatever flags and file say.
+    /// Returns this request with the faults of `nemesis`, which override those of the flags and the plan
+    /// file.
     pub(crate) fn under(self, nemesis: plan::Nemesis) -> PlanRequest {
         let faults = plan::Faults { kinds: None, interval: None, ..self.faults };
         PlanRequest { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
@@ -96,8 +97,8 @@ impl PlanRequest {
         Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)
     }
 
-    /// The plan of a seed in a sweep: its profile fills in the fields that the flags and the file leave
-    /// unset.
+    /// Builds the plan for one seed of a search. Fields that the flags and the plan file leave unset are
+    /// chosen randomly from the seed.
     pub(crate) fn drawn(&self, seed: u64) -> Result<Plan, PlanError> {
         let program = self.program.iter().filter_map(|system| system.kind.program());
         let settings: Vec<_> =
@@ -112,7 +113,8 @@ impl PlanRequest {
         self.with_profile(seed)
     }
 
-    /// Like [`PlanRequest::drawn`], but draws no settings, and so does not read the system file again.
+    /// Like [`PlanRequest::drawn`], but does not vary the `[settings]` of a system file, and so need not read
+    /// that file again.
     pub(crate) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
         let mut drawn = rashomon_run::search::sweep::draw_for(
             &self.plan(None, seed)?,
@@ -127,7 +129,7 @@ impl PlanRequest {
         self.plan(Some(drawn), seed)
     }
 
-    /// Like [`PlanRequest::drawn`], but with this workload if the seed would draw one.
+    /// Like [`PlanRequest::drawn`], but uses `workload` where the seed would choose a workload randomly.
     pub(crate) fn drawn_with_workload(&self, seed: u64, workload: &str) -> Result<Plan, PlanError> {
         PlanRequest { preferred_workload: Some(workload.to_owned()), ..self.clone() }.drawn(seed)
     }
@@ -143,7 +145,8 @@ impl PlanRequest {
     }
 }
 
-/// The program that the flags or the plan file name, if the system is one.
+/// Loads the system that the flags or the plan file name, if it is an external program. Returns `None`
+/// otherwise.
 fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc<System>>, PlanError> {
     let name = flags.system.as_ref().or_else(|| file?.system.as_ref());
     let Some(name) = name.filter(|name| registry::is_program(name)) else { return Ok(None) };

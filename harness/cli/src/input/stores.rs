@@ -14,14 +14,15 @@ const COMPLETE: [&str; 4] = ["history.jsonl", "history.edn", "history.edn.gz", "
 /// Fallback files of an old or interrupted Jepsen test, in order of preference.
 const FALLBACKS: [&str; 4] = ["history.txt", "jepsen.log", "test.jepsen", "test.fressian"];
 
-/// How deep runs are searched. Jepsen has them in `store/NAME/TIME`, and a name may contain slashes.
+/// How many levels of folders are searched for runs. Jepsen stores runs in `store/NAME/TIME`, and a name may
+/// contain slashes.
 const MAX_DEPTH: usize = 4;
 
 /// The part of `jepsen.log` in which the options of the test are searched.
 const LOG_START: u64 = 1 << 18;
 
-/// The histories of a path: the file itself, the history of a run, the logs of one history, or every file of
-/// a folder and every run below it.
+/// Finds the histories to which a path refers. A file is one history, and so is the folder of a run or a
+/// folder of Cobra's logs. Any other folder stands for every file in it and every run below it.
 pub(crate) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     if path.as_os_str() == "-" {
         return Ok(vec![Source::StandardInput]);
@@ -60,7 +61,8 @@ pub(crate) fn test_options(source: &Source) -> Option<TestOptions> {
     Some(TestOptions::of_log(&String::from_utf8_lossy(&start)))
 }
 
-/// The files and the folders in a folder, sorted. Links to folders, such as `latest`, would repeat a run.
+/// Lists the files and the subfolders of a folder, sorted. Skips hidden entries, and links to folders such as
+/// `latest`, through which a run would be checked twice.
 fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), InputFailure> {
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(folder)? {

@@ -13,7 +13,8 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Get information", &["list", "docs", "doctor", "completions"]),
 ];
 
-/// The headings of the flags that declare none. Several commands define these flags in their own structs.
+/// The help headings, each with the flags that appear under it unless they declare a heading themselves. They
+/// are assigned here because several commands define these flags separately.
 const HEADINGS: [(&str, &[&str]); 4] = [
     ("Comparison", &["target", "steady-time", "fault-time", "vary", "sim"]),
     ("Repeating a run", &["plan", "replay"]),

@@ -83,7 +83,7 @@ fn target() -> ProgressDrawTarget {
 #[derive(Default)]
 struct Status {
     limit: Duration,
-    /// Whether each trial has a line, in place of each fault and each violation.
+    /// Whether to print one line per trial, instead of one per fault and per violation.
     has_trials: bool,
     phase: Option<Phase>,
     /// When the phase began.
@@ -145,7 +145,7 @@ impl Status {
     }
 }
 
-/// One line that changes.
+/// Shows progress on a terminal, as one status line that is updated in place.
 struct Line {
     status: Status,
     bar: ProgressBar,
@@ -176,7 +176,7 @@ impl Drop for Line {
     }
 }
 
-/// A line for each event that matters.
+/// Shows progress without a status line, by printing a line for each important event.
 struct Log {
     status: Status,
     last: Time,
@@ -215,7 +215,7 @@ impl Observer for Log {
     }
 }
 
-/// Only the lines of the trials, for one of many runs.
+/// Prints only the result of each trial. Commands with many runs use this instead of the full progress.
 pub(crate) struct TrialLines<'a> {
     bar: &'a ProgressBar,
     run: Box<dyn Fn() -> Option<String> + 'a>,
@@ -224,7 +224,8 @@ pub(crate) struct TrialLines<'a> {
 }
 
 impl<'a> TrialLines<'a> {
-    /// `run` names the run in each line, if others print at the same time.
+    /// Creates the observer. While several runs print at once, `run` returns the name that marks this run's
+    /// lines.
     pub(crate) fn new(bar: &'a ProgressBar, run: impl Fn() -> Option<String> + 'a) -> TrialLines<'a> {
         TrialLines { bar, run: Box::new(run), previous: String::new() }
     }
@@ -250,7 +251,7 @@ impl Observer for TrialLines<'_> {
     }
 }
 
-/// Progress bars need a terminal, and would overwrite the lines of `--verbose`.
+/// Whether to show progress bars. They need a terminal, and would overwrite the log lines of `--verbose`.
 fn shows_bars() -> bool {
     is_terminal(&std::io::stderr()) && !rashomon_live::logging::is_verbose()
 }

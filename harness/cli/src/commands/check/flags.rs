@@ -20,7 +20,7 @@ pub(crate) enum Nil {
     Wildcard,
 }
 
-/// What gives the order of events.
+/// How the order of the events in a history file is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum EventOrder {
     /// Their order in the file.
@@ -31,8 +31,8 @@ pub(crate) enum EventOrder {
 
 /// Check histories that Rashomon, Jepsen or another tool has recorded.
 ///
-/// Several files have a line each, and the worst decides the exit code: a file that cannot be read, then
-/// invalid, then unknown.
+/// With several files, each gets one line of output, and the worst result decides the exit code. An
+/// unreadable file is the worst result, followed by invalid and unknown.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -42,8 +42,8 @@ Examples:
   rashomon check etcd_*.log
   zcat history.edn.gz | rashomon check - --json")]
 pub(crate) struct CheckArguments {
-    /// The histories; `-` is standard input. The folder of a run means its history, any other folder every
-    /// file in it and every run below it.
+    /// The history files; `-` is standard input. For the folder of a run, its history is checked. For any
+    /// other folder, every file in it and every run below it is checked.
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default:
@@ -61,8 +61,8 @@ pub(crate) struct CheckArguments {
     /// recorded [default: `wildcard` in Jepsen's formats, `value` in all others].
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<Nil>,
-    /// What gives the order of events if lines and times disagree [default: both are tried, and different
-    /// verdicts are `unknown`].
+    /// Whether events are ordered by their lines or by their times, if the two disagree [default: both are
+    /// tried, and different verdicts are `unknown`].
     #[arg(long)]
     pub(crate) order: Option<EventOrder>,
     /// The isolation level that the database promises, such as serializable,
@@ -72,8 +72,8 @@ pub(crate) struct CheckArguments {
     /// Print which isolation levels hold, are violated, or are unknown.
     #[arg(long)]
     pub(crate) levels: bool,
-    /// Check linearizability by search alone, without the monitors of registers, queues, stacks and sets.
-    /// This is for comparing the two, or either with another checker.
+    /// Check linearizability only with the general search, without the faster algorithms for registers,
+    /// queues, stacks and sets. Use this to compare the algorithms with each other, or with another tool.
     #[arg(long)]
     pub(crate) by_search: bool,
     /// The format of the files; see `rashomon list formats` [default: detected from their content].
@@ -83,8 +83,8 @@ pub(crate) struct CheckArguments {
     /// little time is left, the report shows only the operations around anomalies.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
-    /// The most memory for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A bare
-    /// number counts megabytes.
+    /// The memory limit for checking, such as `512MB` or `4GB`; beyond it the verdict is `unknown`. A number
+    /// without a unit means megabytes.
     #[arg(long, value_name = "SIZE", default_value = "2GB", value_parser = size)]
     pub(crate) budget_memory: usize,
     /// Write a report, with a drawing of the violation, to this HTML file. For several histories: a page
@@ -102,7 +102,7 @@ pub(crate) struct CheckArguments {
     pub(crate) results: FileArguments,
 }
 
-/// A size in bytes.
+/// Parses a size such as `512MB` into bytes. A number without a unit means megabytes.
 fn size(text: &str) -> Result<usize, String> {
     let digits = text.trim_end_matches(|next: char| next.is_ascii_alphabetic());
     let unit = text[digits.len()..].to_ascii_uppercase();
@@ -118,7 +118,7 @@ fn size(text: &str) -> Result<usize, String> {
     number.checked_mul(1 << shift).ok_or_else(|| format!("`{text}` is more memory than there can be"))
 }
 
-/// The name of a checker.
+/// Parses the value of `--model`, which must name a registered checker.
 fn checker(name: &str) -> Result<String, String> {
     match registry::find(name) {
         Some(entry) => Ok(entry.name.to_owned()),

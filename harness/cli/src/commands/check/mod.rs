@@ -122,7 +122,8 @@ fn recorded_verdict(source: &Source) -> Option<RunVerdict> {
     RunFolder::open(path.parent()?).ok()?.verdict().ok()?
 }
 
-/// The checker of a run in which power failures may lose writes. The operations alone suggest a stricter one.
+/// If the run that recorded this history allowed power failures to lose writes, returns the name of the
+/// checker that it used. Choosing a checker from the operations alone would give one that is too strict.
 fn process_crash_checker(source: &Source) -> Option<String> {
     let mut names = recorded_verdict(source)?.checkers.into_iter().map(|verdict| verdict.checker);
     names.find(|name| [ProcessCrash::Single, ProcessCrash::Replicated].iter().any(|one| one.name() == name))
@@ -168,8 +169,8 @@ fn question(arguments: &CheckArguments) -> Result<Question, String> {
     })
 }
 
-/// Fills in `question` from the options of the test that recorded the history. Also returns a note if that
-/// changes the level.
+/// Completes `question` with the options of the Jepsen test that recorded the history, if its log is there.
+/// Also returns a note for the user if these options change the isolation level.
 fn with_test_options(mut question: Question, source: &Source) -> (Question, Option<String>) {
     let options = stores::test_options(source).unwrap_or_default();
     let levels: Option<Vec<Level>> =

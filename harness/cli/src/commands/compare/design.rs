@@ -13,14 +13,14 @@ use super::wrong;
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 
-/// The runs of one seed. There is at least one.
+/// The planned runs of a comparison, which are repeated for each seed. There is at least one run.
 pub(super) struct Design {
     pub(super) runs: Vec<Planned>,
     /// A description of the settings that all runs share.
     pub(super) setup: String,
 }
 
-/// A run with the first seed.
+/// One planned run of a comparison. Its plan has the first seed.
 pub(super) struct Planned {
     pub(super) condition: Condition,
     pub(super) plan: Plan,
@@ -69,11 +69,11 @@ fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanReque
     PlanRequest::read(&flags, None, environment(arguments))
 }
 
-/// Gives all systems the load of the first, one fabric, and if possible one size. Returns the plans that
-/// `test` would then run.
+/// Makes the systems comparable: all get the load of the first system, the same kind of network, and if
+/// possible the same number of nodes. Returns the plan that `rashomon test` would run for each system.
 ///
-/// A program keeps its size: five copies of a single server are not a cluster, and would contradict each
-/// other.
+/// An external program keeps its own number of nodes. Five copies of a single server are not a cluster, and
+/// would contradict each other.
 fn equalize(
     variant: &mut Variant,
     systems: &[&String],

@@ -1,4 +1,4 @@
-//! The faults of the runs, and their times.
+//! Chooses the faults for each run of a comparison, and when they begin and end.
 
 use std::time::Duration;
 
@@ -23,12 +23,13 @@ pub(super) struct Treatment {
     pub(super) steady: Option<Duration>,
     pub(super) fault_time: Option<Duration>,
     pub(super) time_limit: Duration,
-    /// The flags that select only this treatment: the value of `--nemesis`, and others.
+    /// The value of `--nemesis` in a command that repeats only the runs with these faults.
     pub(super) kinds: Option<String>,
     pub(super) flags: Vec<String>,
 }
 
-/// The treatments that a request asks for. `plans` are those that `test` would run for each system.
+/// Lists the fault configurations under which the systems are compared. `plans` has the plan that `rashomon
+/// test` would run for each system.
 pub(super) fn treatments(
     variant: &Variant,
     request: &PlanRequest,

@@ -25,8 +25,8 @@ pub(crate) struct CompareArguments {
     pub(crate) plan: PlanArguments,
     /// The other systems.
     pub(crate) others: Vec<String>,
-    /// What faults target, each in runs of its own [default: leader if every system reports one, or else
-    /// one].
+    /// The targets of faults; each gets separate runs [default: `leader` if every system reports its leader,
+    /// or else `one`].
     #[arg(long, value_name = "TARGETS", value_delimiter = ',', value_parser = ["leader", "follower", "one", "minority", "majority", "all"])]
     pub(crate) target: Vec<String>,
     /// How long the steady state before a fault lasts [default: 2s, or a fifth of a short time limit].
@@ -36,14 +36,15 @@ pub(crate) struct CompareArguments {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub(crate) fault_time: Option<Duration>,
     /// Repeat the runs for each of these values of an option, a setting, `nodes`, `rate`, `concurrency`,
-    /// `fault-time`, or a parameter such as `fault.percent`. Several lists advance together.
+    /// `fault-time`, or a parameter such as `fault.percent`. With several lists, their first values are used
+    /// together, then their second values, and so on.
     #[arg(long, value_name = "NAME=A,B,C", value_parser = variable)]
     pub(crate) vary: Vec<(String, Vec<String>)>,
     /// Run reference systems in virtual time.
     #[arg(long, conflicts_with = "fabric")]
     pub(crate) sim: bool,
-    /// Repeat every run with this many seeds, from --seed on, or else from 0. Five can tell a difference
-    /// from noise.
+    /// Repeat every run with this many seeds, starting at --seed or 0. At least five are needed to tell a
+    /// difference from noise.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) seeds: u64,
     /// The folder for the runs and the comparison.

@@ -111,8 +111,8 @@ fn execute_all(
     exit
 }
 
-/// A simulated run has a folder only in the first round, or if it is invalid: any other can be repeated
-/// exactly.
+/// Executes one run of the comparison. A simulated run is written to a folder only for the first seed
+/// (`round` 0), or if it is invalid. The others need no files, because their seeds repeat them exactly.
 fn execute_one(
     plan: &Plan,
     command: &str,

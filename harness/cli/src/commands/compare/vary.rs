@@ -11,12 +11,12 @@ use super::flags::CompareArguments;
 use super::wrong;
 use crate::input::flags::PlanArguments;
 
-/// The arguments for one value of each list.
+/// The arguments of the comparison, with one value of each `--vary` list applied.
 pub(super) struct Variant {
-    /// The value of the first list.
+    /// The value that this variant takes from the first `--vary` list, if there is one.
     pub(super) value: Option<String>,
     pub(super) arguments: CompareArguments,
-    /// Fields of the fault.
+    /// The varied parameters of the fault, such as `percent` for `--vary fault.percent`.
     pub(super) parameters: Map<String, Value>,
     /// The number of nodes of each system, once it is chosen.
     pub(super) nodes: BTreeMap<String, u16>,

@@ -39,7 +39,7 @@ pub(crate) enum Listed {
     Bugs,
     /// The allowed behaviour of each system that looks like a bug and must not be reported.
     Controls,
-    /// What each system promises of its nodes, checked with their probes.
+    /// The rules that the nodes of each system must follow, checked against the events that they report.
     Invariants,
     /// What each system must do after the faults of a run, for --scenario.
     Scenarios,
@@ -85,7 +85,7 @@ pub(crate) fn run(arguments: &ListArguments) -> Exit {
     Exit::Valid
 }
 
-/// A list: each item with its cells and its JSON.
+/// Builds a listing of `items`. For each item, `show` returns its table row and its JSON value.
 fn list<T>(
     columns: &[&'static str],
     items: impl IntoIterator<Item = T>,

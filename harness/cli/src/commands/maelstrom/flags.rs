@@ -51,7 +51,7 @@ pub(crate) struct MaelstromTestArguments {
     /// How long clients send requests, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub(crate) time_limit: Duration,
-    /// Clients at a time: a number, or a multiple of the number of nodes such as `4n`.
+    /// The number of concurrent clients, or a multiple of the number of nodes such as `4n`.
     #[arg(long, default_value = "1n", value_parser = Concurrency::parse)]
     pub(crate) concurrency: Concurrency,
     /// The mean latency of messages between nodes, in milliseconds.
@@ -60,7 +60,7 @@ pub(crate) struct MaelstromTestArguments {
     /// How latencies are distributed.
     #[arg(long, value_name = "TYPE", default_value = "constant")]
     pub(crate) latency_dist: Distribution,
-    /// The faults to draw from, separated by commas: partition, kill, pause, restart, delay, jitter, loss,
+    /// The faults to choose from, separated by commas: partition, kill, pause, restart, delay, jitter, loss,
     /// duplicate, reorder, corrupt; or `packet` for all faults of single messages.
     #[arg(long, value_name = "FAULTS", default_value = "none", hide_default_value = true)]
     pub(crate) nemesis: String,
@@ -120,7 +120,7 @@ impl Concurrency {
         }
     }
 
-    /// The clients of this many nodes.
+    /// The total number of clients for a cluster of `nodes` nodes.
     pub(crate) fn clients(self, nodes: usize) -> usize {
         if self.per_node { self.number * nodes } else { self.number }
     }
@@ -155,14 +155,14 @@ pub(crate) enum Shape {
     Tree4,
 }
 
-/// A fraction, or `total` for 1.
+/// Parses a number from 0 to 1. The word `total` means 1.
 fn fraction(text: &str) -> Result<f64, String> {
     let fraction = if text == "total" { Some(1.0) } else { text.parse().ok() };
     let fraction = fraction.filter(|fraction| (0.0..=1.0).contains(fraction));
     fraction.ok_or_else(|| "it must be a number from 0 to 1, or `total`".to_owned())
 }
 
-/// A time in seconds.
+/// Parses a positive number of seconds, up to one day.
 fn seconds(text: &str) -> Result<Duration, String> {
     let seconds: f64 = text.parse().map_err(|_| "it must be a number of seconds".to_owned())?;
     match Duration::try_from_secs_f64(seconds) {

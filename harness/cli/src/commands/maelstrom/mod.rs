@@ -158,7 +158,8 @@ fn name(bin: &Path) -> String {
     bin.file_name().map_or_else(|| "program".into(), |name| name.to_string_lossy().into_owned())
 }
 
-/// The path of the program, which runs in another folder.
+/// Checks that the program exists, and returns its absolute path. Nodes run in another folder, where a
+/// relative path would be wrong.
 fn executable(bin: &Path) -> Result<String, String> {
     let wrong = |reason: &str| format!("--bin {}: {reason}", bin.display());
     let path = std::path::absolute(bin).map_err(|error| wrong(&error.to_string()))?;
@@ -207,7 +208,8 @@ fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Optio
     }
 }
 
-/// The faults to draw from. An error says why one of them is not possible.
+/// Parses the value of `--nemesis`. Fails with the reason if one of the faults cannot be injected in this
+/// test.
 fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
     let list = plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
     let mut kinds = list.kinds;

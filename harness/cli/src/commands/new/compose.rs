@@ -2,7 +2,8 @@
 
 use rashomon_system_file::{Project, Service};
 
-/// A protocol: its usual port, a word in the name of its images, its workload, and its table.
+/// A client protocol: its usual port, a word that identifies the container images of its servers, the
+/// workload to run, and the client's TOML table for the system file.
 type Protocol = (u16, &'static str, &'static str, &'static str);
 
 const HTTP: Protocol =
@@ -33,7 +34,8 @@ write = "insert into kv values ({key}, {value}) on conflict (key) do update set 
     ),
 ];
 
-/// The protocol of a service that is a known store.
+/// Recognizes a well-known data store by its port, or by its image if it declares no port. Returns its
+/// protocol.
 fn store(service: &Service) -> Option<Protocol> {
     let name = service.image.rsplit('/').next().and_then(|name| name.split(':').next()).unwrap_or_default();
     let by_port = STORES.into_iter().find(|(port, ..)| service.ports.contains(port));
@@ -41,7 +43,8 @@ fn store(service: &Service) -> Option<Protocol> {
         .or_else(|| STORES.into_iter().find(|(_, word, ..)| name.contains(word) && service.ports.is_empty()))
 }
 
-/// The roles that get requests, and their protocol. A published store comes first.
+/// Chooses the services to which clients send requests, and the protocol. Prefers well-known data stores, and
+/// then services with a published port.
 fn servers(services: &[Service]) -> (Vec<&str>, Protocol) {
     let all = || services.iter().filter(|service| !service.is_job());
     let best = all().rev().max_by_key(|service| (store(service).is_some(), service.is_published));
@@ -52,7 +55,7 @@ fn servers(services: &[Service]) -> (Vec<&str>, Protocol) {
     (members.map(|service| service.role.as_str()).collect(), best.and_then(store).unwrap_or(HTTP))
 }
 
-/// The text of the file.
+/// Generates the system file for a Compose project.
 pub(super) fn text(name: &str, compose: &[String], project: &Project) -> String {
     let (roles, (port, _, workload, client)) = servers(&project.services);
     project.file_head(name, compose, workload, &roles) + &client.replace("PORT", &port.to_string())

@@ -84,7 +84,8 @@ fn describe_project(name: &str, folder: &Path, files: &[PathBuf]) -> Result<(Str
     })
 }
 
-/// The name of the system in a file of this name.
+/// Derives the name of a system from the name of its file. Falls back to `my-system` if that name is
+/// unsuitable.
 fn name(path: &Path) -> &str {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     let stem = path.file_stem().and_then(|stem| stem.to_str());
@@ -105,7 +106,7 @@ mod tests {
 
     use super::*;
 
-    /// Reads a system file with this text, in which the command exists.
+    /// Loads `text` as a system file. Replaces the placeholder command by `sh`, so that the program exists.
     fn read(text: &str) -> Result<Vec<String>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new.toml");

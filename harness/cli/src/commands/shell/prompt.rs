@@ -20,7 +20,7 @@ pub(super) struct Prompt {
     lines: Receiver<String>,
     words: Words,
     printer: Printer,
-    /// The mode of the terminal, for a run that ends while the thread reads.
+    /// The saved terminal settings. They must be restored if the run ends while the thread is reading a line.
     mode: Termios,
 }
 
@@ -43,7 +43,7 @@ impl Printer {
         }
     }
 
-    /// Returns the previous value.
+    /// Records whether the prompt is waiting for a line, and returns the previous state.
     fn set_reading(&self, is_reading: bool) -> bool {
         std::mem::replace(&mut self.0.borrow_mut().is_reading, is_reading)
     }
@@ -121,7 +121,7 @@ impl Drop for Prompt {
     }
 }
 
-/// What Tab completes.
+/// The words that the Tab key can complete.
 #[derive(Clone, Default)]
 struct Words {
     commands: Vec<String>,

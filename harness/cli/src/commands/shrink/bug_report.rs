@@ -14,7 +14,7 @@ use rashomon_run::{Plan, registry};
 use super::{Summary, repeat_command};
 use crate::input::plan::quoted;
 
-/// Stands for the folder of the run, whose path means nothing to the reader.
+/// Replaces the path of the run's folder in a bug report, since the real path means nothing to its readers.
 const RUN: &str = "/tmp/run";
 
 /// Describes a failed run of the shrunk plan, or the `original` run if there is none.

@@ -34,16 +34,16 @@ pub(crate) struct ShrinkArguments {
     /// The folder of an invalid run.
     #[arg(default_value = "runs/latest")]
     pub(crate) run: PathBuf,
-    /// The time for search and measurement. Runs in progress may end later.
+    /// The time for shrinking, and for measuring how often the result fails. Runs in progress may end later.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
     pub(crate) budget: Duration,
-    /// Runs at a time. Each has processes of its own, and they compete for the cores.
+    /// How many runs execute at once. Each has its own processes, and they compete for the cores.
     #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,
     /// Reject a set of faults after this many runs without the failure. A rare failure needs more.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) max_misses: u16,
-    /// Measure the result on this many fresh runs.
+    /// Run the shrunk plan this many times, to measure how often it fails.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) times: u16,
     /// The folder for `shrunk-plan.json` and one failed run of it [default: RUN/shrunk].
@@ -103,7 +103,8 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     }
 }
 
-/// The command that shows the failure again, even if it is a known one.
+/// The command that runs the shrunk plan in `file`. It has `--no-known` if a `[[known]]` entry could
+/// otherwise accept the failure.
 fn repeat_command(original: &Original, file: &Path) -> String {
     format!("{} --times 10{}", command(file), if original.use_known { "" } else { " --no-known" })
 }

@@ -1,4 +1,5 @@
-//! Runs candidates against real processes, shows progress, and deletes their folders.
+//! Runs the smaller plans that shrinking proposes against real processes, shows progress, and deletes the
+//! folders of these runs.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,7 +37,7 @@ pub(super) struct LiveRunner<'a> {
     failed_starts: usize,
     /// The text of the best plan.
     best: String,
-    /// A failed run of that plan.
+    /// A failed run of the best plan, which is kept as an example.
     example: Option<RunFolder>,
     error: Option<String>,
 }
@@ -70,7 +71,8 @@ impl<'a> LiveRunner<'a> {
         (self.example.map(|run| run.path().to_owned()), self.error)
     }
 
-    /// Classifies a run, and deletes it unless it is the example or explains an error.
+    /// Decides whether a run has repeated the failure. Deletes its folder, unless it is kept as the example
+    /// of the failure or is needed to explain an error.
     fn conclude(&mut self, plan: &Plan, outcome: Result<RunSummary, RunError>) -> (Trial, String) {
         let outcome = match outcome {
             Ok(outcome) => outcome,

@@ -23,9 +23,9 @@ use crate::output::results::{conclude, conclude_suite, print};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
-/// Each seed draws its own mix of faults, rates, sizes and latencies, and flags fix what they name. The first
-/// invalid run is shrunk to the fewest faults, operations and lost messages that fail in the same way, and
-/// drawn in its report.
+/// Each seed randomly chooses its own faults, rates, sizes and latencies, except for the values that you set
+/// with flags. The first invalid run is shrunk to the fewest faults, operations and lost messages that fail
+/// in the same way. Its report shows them in a diagram.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -37,11 +37,11 @@ Examples:
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// Run this many different seeds, from --seed on, or else from 0 [default: the one seed of --seed, with
-    /// all its files].
+    /// Run this many different seeds, starting at --seed or 0 [default: run one seed, and keep all its
+    /// files].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
-    /// Seeds at a time [default: one per core].
+    /// How many seeds run at once [default: one per core].
     #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    /// Let a sweep be valid although two runs of one seed differ.
+    /// Allow a valid verdict even if two runs of the same seed differ.
     #[arg(long)]
     pub(crate) allow_nondeterminism: bool,
     #[command(flatten)]
@@ -86,7 +86,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     })
 }
 
-/// Runs one seed, with all its files.
+/// Runs a single seed, and writes the complete folder of the run.
 fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     errln!("seed {}: {}", plan.seed.0, describe(plan));
     let command = plan::command("sim", plan, &arguments.plan);
@@ -111,7 +111,7 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
     exit
 }
 
-/// The share of `--budget` for seeds once a seed has failed. The rest is for shrinking.
+/// Once a seed has failed, further seeds may use only this share of `--budget`. The rest is for shrinking.
 const SHARE_OF_SEEDS: f64 = 0.75;
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
@@ -185,7 +185,8 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     exit
 }
 
-/// Shrinks the invalid run of a single seed, if it repeats. Returns the run to show, and the text after it.
+/// Shrinks the invalid run of a single seed, unless running it again gives a different result. Returns the
+/// run whose verdict is printed, and the text to print below that verdict.
 fn keep_one(
     arguments: &SimArguments,
     plan: &Plan,

@@ -45,13 +45,15 @@ pub(crate) struct ZooArguments {
     /// The maximum number of seeds of a search against real processes; 0 disables these searches.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) live_seeds: u64,
-    /// Seeds, or runs against real processes, at a time [default: one seed per core, and one run].
+    /// How many simulations, or runs of real processes, execute at once [default: one simulation per core,
+    /// and one real run].
     #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     /// Do one of N equal parts of the bugs, such as 2/4.
     #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
-    /// Search as `explore` does in a foreign program: without probes, invariants and the plans of bugs.
+    /// Search as `explore` does in an external program: without probes, invariants, or plans written for a
+    /// bug.
     #[arg(long, conflicts_with = "markdown")]
     pub(crate) black_box: bool,
     /// Print a page in Markdown.
@@ -61,7 +63,7 @@ pub(crate) struct ZooArguments {
     pub(crate) output: OutputArguments,
 }
 
-/// The results of a subject so far.
+/// The results so far for one subject of the zoo, such as a seeded bug or a correct system.
 struct Progress {
     subject: Subject,
     sim: Option<SearchResult>,
@@ -144,7 +146,7 @@ fn examine(
     result
 }
 
-/// The flags that ask for this effort.
+/// Formats the limits of the searches as flags of `rashomon zoo`.
 fn flags(Effort { seeds, correct_seeds, searches, live, jobs: _ }: &Effort) -> String {
     format!("--seeds {seeds} --correct-seeds {correct_seeds} --times {searches} --live-seeds {live}")
 }

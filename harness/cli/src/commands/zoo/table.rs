@@ -114,7 +114,7 @@ pub(super) fn for_page(examinations: &[Examination]) -> String {
     lines.join("\n")
 }
 
-/// The cells of an examination, one for each column.
+/// Formats the results for one bug or system as a table row.
 fn cells(examination: &Examination) -> [String; 7] {
     let dash = || "-".to_owned();
     let result = |search: &SearchResult| match examination.variant {
