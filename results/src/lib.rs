@@ -5,7 +5,7 @@
 //! [`Suite`], which is written for CI systems ([`junit`], [`markdown`]), and [`index`] lists all runs of a
 //! folder.
 //!
-//! Nothing here checks a history. Verdicts come from the checkers, and are only combined, shown and stored.
+//! This crate checks no histories. It only combines, shows and stores the verdicts of the checkers.
 
 mod model;
 pub mod store;

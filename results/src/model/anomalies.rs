@@ -55,7 +55,7 @@ pub(crate) fn rest(verdict: &Verdict, shown: usize) -> Option<String> {
     (more > 0).then(|| format!("and {} more of {checker}; in all {}", describe::count(more), all.join(", ")))
 }
 
-/// When an anomaly showed, if that is known.
+/// When an anomaly became visible, if that is known.
 pub(crate) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
     anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
         let mut core = describe::core(history, anomaly);

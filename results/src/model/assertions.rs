@@ -1,4 +1,4 @@
-//! The assertions of programs that never held.
+//! Lists the assertions in a tested program that should have been true at least once, but never were.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ pub const CHECK: &str = "assertions";
 /// Maximum number of assertions in a list.
 const MAX_LISTED: usize = 20;
 
-/// The assertions that held in no case of their system.
+/// Combines the assertions of all runs of each system, and returns those that should have held in some run
+/// but never did.
 pub(crate) fn never_held(cases: &[Case]) -> Vec<Assertion> {
     let mut systems: BTreeMap<_, Vec<&Assertion>> = BTreeMap::new();
     for case in cases {

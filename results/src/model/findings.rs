@@ -1,4 +1,5 @@
-//! Findings: groups of failures with one signature. A user reads, accepts, shrinks and reports these.
+//! Findings. A finding is a group of failures with the same symptom, so that a user can read, accept, shrink
+//! or report a problem once, however often it occurred.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,18 +12,20 @@ use crate::model::assertions;
 use crate::text::describe;
 use crate::{Case, RunVerdict};
 
-/// A verdict that takes `[[known]]` entries into account. It decides the exit code, and the worst wins.
+/// A verdict after applying the `[[known]]` entries, with which a system file accepts known failures. It
+/// decides the exit code. The variants go from best to worst, and several runs have the worst status among
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// There is no violation.
     #[default]
     Valid,
-    /// Every violation matches an entry.
+    /// There are violations, but a `[[known]]` entry accepts each of them.
     Known,
-    /// The test fell short.
+    /// The test could not decide whether the system is correct.
     Unknown,
-    /// A violation matches no entry.
+    /// There is a violation that no `[[known]]` entry accepts.
     Invalid,
 }
 
@@ -45,9 +48,9 @@ impl fmt::Display for Status {
 /// A `[[known]]` entry, as results show it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntryInfo {
-    /// The file and the line.
+    /// The file and the line where the entry is defined.
     pub place: String,
-    /// The conditions in words.
+    /// A description of the failures that the entry matches.
     pub signature: String,
     /// Why the finding is accepted.
     pub reason: String,
@@ -59,7 +62,7 @@ impl EntryInfo {
         describe::clean(&format!("[[known]] at {} matched nothing ({})", self.place, self.signature), 600)
     }
 
-    /// The reason, and the place of the entry.
+    /// Formats why the finding is accepted, followed by the file and line of the entry.
     pub fn reason_line(&self) -> String {
         describe::clean(&format!("{} ({})", self.reason, self.place), 600)
     }
@@ -72,28 +75,31 @@ pub struct RunFinding {
     pub signature: String,
     /// The title without a fault. Runs with the same symptom have the same finding.
     pub symptom: String,
-    /// The first failure in one sentence, after the faults that may have caused it.
+    /// One sentence that names the faults that may have caused the first failure, and then that failure.
     pub sentence: String,
-    /// The same failure without the faults, for the line of its trial. It is not stored.
+    /// The first failure without the faults before it, for the result line of its trial. It is not
+    /// serialized.
     #[serde(skip)]
     pub effect: String,
-    /// The folder with the evidence, if another cluster of the test has shown the finding.
+    /// The folder of the run with the evidence, if the test started several clusters and another one had the
+    /// failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
     /// The fault that the sentence names, if it names only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<FaultId>,
-    /// The lines that nodes have logged only under or after faults, each with its node and count.
+    /// The log lines that appeared only during or after faults, each with its node and count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub new_lines: Vec<String>,
     /// The checkers that reported the failures. Empty for a problem of the test itself.
     pub checkers: BTreeSet<String>,
     /// The length of the history up to the first failure. Fewer events mean a simpler run.
     pub events: u64,
-    /// The entry that accepts the finding.
+    /// The `[[known]]` entry that accepts the finding, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known: Option<EntryInfo>,
-    /// An entry that would accept a new finding of a program, as TOML.
+    /// For a new finding in an external program: the `[[known]]` entry that a user could add to accept it, as
+    /// TOML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<String>,
 }
@@ -117,12 +123,15 @@ impl RunFinding {
         }
     }
 
-    /// The sentence and the new lines of the logs.
+    /// Describes the finding: its sentence, followed by the log lines that appeared only during or after
+    /// faults.
     pub(crate) fn story(&self) -> String {
         self.new_lines.iter().fold(self.sentence.clone(), |text, line| text + "\n  " + line)
     }
 
-    /// The findings of a case. Only the verdicts on programs list their own.
+    /// The findings of a run. The verdict on an external program already lists them; otherwise the first
+    /// anomaly becomes a finding. If the verdict is unknown, a problem of the test itself can be a finding
+    /// too.
     pub(crate) fn of(verdict: &RunVerdict) -> Vec<RunFinding> {
         let mut findings = verdict.findings.clone();
         if findings.is_empty() {
@@ -171,7 +180,7 @@ fn pattern(text: &str) -> String {
     format!("\"{}\"", words.join(" "))
 }
 
-/// One finding in all cases of a system.
+/// One finding, with all the runs of a system in which it occurred.
 #[derive(Clone, Debug)]
 pub struct FindingGroup<'a> {
     /// The title. It names a fault only if all cases agree on it.
@@ -215,7 +224,7 @@ impl<'a> FindingGroup<'a> {
     }
 }
 
-/// The entries that matched nothing in any of the cases.
+/// The `[[known]]` entries that matched no failure in any of the cases.
 pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
     // The place differs between machines, and after an edit of the file.
     let mut unused = BTreeMap::new();

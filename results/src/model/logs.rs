@@ -1,7 +1,8 @@
 //! The logs of a run, reduced to the lines near its anomalies and faults.
 //!
-//! Each file has its own share of the budget, so a verbose node cannot push out the lines of another.
-//! Distance is measured in lines, so the last output before an anomaly is kept even if it is old.
+//! The report has a limited size for logs. Each file gets its own share, so a verbose node cannot push out
+//! the lines of another. Nearness is measured in lines and not in time, so the last output before an anomaly
+//! is kept even if it is old.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
@@ -86,7 +87,7 @@ pub(crate) struct Focus {
     pub(crate) faults: Vec<Time>,
 }
 
-/// The line that [`split`] reads as this time and text, with its line break.
+/// Formats a log line with its timestamp and a line break. This is the inverse of [`split`].
 pub(crate) fn stamped(time: Time, text: &str) -> String {
     let elapsed = time.since(Time::ZERO);
     format!("[{:4}.{:06}] {text}\n", elapsed.as_secs(), elapsed.subsec_micros())

@@ -1,4 +1,5 @@
-//! The crash points and message points that runs have seen, and how often they tried each.
+//! Counts the points at which faults can begin, and how often runs have injected a fault at each. A *crash
+//! point* is a kind of file operation, and a *message point* is a kind of message.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::counted;
 
-/// Maximum number of crash points, since random file names have no end. Message points get as much room
-/// again.
+/// Maximum number of recorded crash points, since a program with random file names produces new ones forever.
+/// Message points are recorded until the total is twice this number.
 const MAX_POINTS: usize = 2000;
 
-/// The faults at one point.
+/// How many faults of each kind were injected at one crash point or message point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tries {
@@ -25,18 +26,18 @@ pub struct Tries {
     pub stalls: u32,
     /// Blackholes at the point.
     pub blackholes: u32,
-    /// Waits for the point that timed out.
+    /// How often the harness waited for a node to reach the point, and timed out.
     pub misses: u32,
 }
 
 impl Tries {
-    /// One wait that timed out.
+    /// The counts for a single timeout while waiting for a node to reach the point.
     pub const MISS: Tries = Tries { kills: 0, power_offs: 0, resets: 0, stalls: 0, blackholes: 0, misses: 1 };
     /// The kinds of fault that can begin at a point.
     pub const KINDS: [FaultKind; 5] =
         [FaultKind::Kill, FaultKind::PowerOff, FaultKind::Reset, FaultKind::Stall, FaultKind::Blackhole];
 
-    /// One fault of this kind.
+    /// The counts for a single injected fault of this kind.
     pub fn one(kind: FaultKind) -> Tries {
         Tries::new(Tries::KINDS.map(|own| (own == kind).into()), 0)
     }
@@ -45,30 +46,32 @@ impl Tries {
         Tries { kills, power_offs, resets, stalls, blackholes, misses }
     }
 
-    /// The faults of one kind.
+    /// The number of injected faults of this kind.
     pub fn of(self, kind: FaultKind) -> u32 {
         let counts = [self.kills, self.power_offs, self.resets, self.stalls, self.blackholes];
         Tries::KINDS.iter().position(|own| *own == kind).map_or(0, |position| counts[position])
     }
 
-    /// The faults of all kinds.
+    /// The total number of injected faults.
     pub fn faults(self) -> u64 {
         Tries::KINDS.into_iter().map(|kind| u64::from(self.of(kind))).sum()
     }
 
-    /// The rank of the point in a search with this kind; the lowest comes first.
+    /// The priority of the point for the next fault of this kind; a search tries the lowest score first. The
+    /// score grows with each such fault, and faster with each timeout while waiting for the point.
     pub fn score(self, kind: FaultKind) -> u64 {
         u64::from(self.of(kind)) + u64::from(self.misses).pow(2)
     }
 }
 
-/// The points of one or more runs.
+/// The crash points and message points that one or more runs have seen, with the faults injected at each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Listing", into = "Listing")]
 pub struct PointCoverage(BTreeMap<Point, Tries>);
 
 impl PointCoverage {
-    /// Adds attempts at the class of a point. Without any, the point was only seen.
+    /// Adds `more` to the counts of a point. All occurrences of the same point share their counts. Adding
+    /// zero counts records only that the point was seen.
     pub fn record(&mut self, point: &Point, more: Tries) {
         let class = point.skipping(0);
         if let Some(tries) = self.0.get_mut(&class) {
@@ -108,7 +111,8 @@ impl PointCoverage {
         [files, messages].map(PointCoverage)
     }
 
-    /// The counts, in one line for each sort of point that was seen.
+    /// Formats one summary line for crash points and one for message points. Omits a line if there are no
+    /// such points.
     pub fn summaries(&self) -> impl Iterator<Item = String> + use<> {
         let words = [("crash", "crash", "crashes"), ("message", "fault", "faults")];
         self.split().into_iter().zip(words).filter(|(own, _)| !own.is_empty()).map(
@@ -128,7 +132,7 @@ impl<'a> FromIterator<&'a PointCoverage> for PointCoverage {
     }
 }
 
-/// The form in JSON. A reader derives the counts from the points.
+/// The JSON form of the coverage. Deserializing ignores its totals, which follow from the list of points.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Listing {

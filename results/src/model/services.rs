@@ -15,37 +15,40 @@ pub const LEGEND: &str = "the outage that clients saw / the time to recover afte
 /// A table of services against faults. A service is a role of the system file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceTable {
-    /// The rows.
+    /// The names of the services, which are the rows of the table.
     pub services: Vec<String>,
-    /// The columns.
+    /// The kinds of fault, which are the columns of the table.
     pub faults: BTreeSet<FaultKind>,
-    /// The pairs that were tried.
+    /// The results for each combination of service and fault that was tried.
     pub cells: Vec<ServiceCell>,
-    /// What notices the absence of each service that keeps running. Empty if there is only one.
+    /// For each long-running service, how the test notices that it is down. Empty if there is only one such
+    /// service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub observed: BTreeMap<String, Observed>,
     /// The TCP connections that were observed.
     pub connections: BTreeSet<Connection>,
 }
 
-/// What notices the absence of a service. A recovery check shows only that much about it.
+/// How a test notices that a service is down. This limits what a passed recovery check proves about the
+/// service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Observed {
-    /// Nothing has noticed it.
+    /// No request, health check or test has noticed that the service was down.
     No,
-    /// The service is known to come back, but not that others can use it again.
+    /// Only the service's own health check notices. It shows that the service is back, but not that others
+    /// can use it.
     ByOwnHealthCheck,
-    /// A request, a test or the health check of another service depends on it.
+    /// A request, a test or the health check of another service depends on this service.
     ByOthers,
 }
 
 /// The worst results of one kind of fault at one service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceCell {
-    /// The row.
+    /// The service that the fault targeted.
     pub service: String,
-    /// The column.
+    /// The kind of fault.
     pub fault: FaultKind,
     /// How often the fault hit this service alone.
     pub tries: u64,
@@ -124,7 +127,7 @@ impl ServiceTable {
         all
     }
 
-    /// What has observed a service. `None` if no fault has hit it alone.
+    /// How the test noticed the faults of a service. `None` if no fault has targeted only this service.
     fn observer(&self, service: &str) -> Option<Observed> {
         let cells = self.cells.iter().filter(|cell| cell.service == service);
         match cells.map(|cell| cell.status).max()? {
@@ -138,8 +141,8 @@ impl ServiceTable {
         self.observer(service) == Some(Observed::No)
     }
 
-    /// How many services had a fault that something could notice: `2 of 7 services checked`. `None` if there
-    /// is only one service, or no such kind of fault.
+    /// Formats how many services had a fault that took effect and that the test could notice: `2 of 7
+    /// services checked`. `None` if there is only one service, or the table has no faults.
     pub(crate) fn headline(&self) -> Option<String> {
         let is_checked = |name: &&String| {
             self.observer(name) > Some(Observed::No)
@@ -150,7 +153,7 @@ impl ServiceTable {
         (!self.observed.is_empty() && !self.faults.is_empty()).then_some(text)
     }
 
-    /// A label and a text for the services about which the table says little or nothing.
+    /// Warnings about services whose faults no request or test has noticed, each as a label and a text.
     pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
         let mut gaps = Vec::new();
         for (observer, label, reason) in [

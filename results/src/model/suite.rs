@@ -1,4 +1,5 @@
-//! The results of several cases together: the seeds of a system, the bugs of the zoo, or recorded histories.
+//! The combined results of a command with several *cases*. A case is one seed of a system, one seeded bug, or
+//! one recorded history.
 //!
 //! A command that runs several cases leaves a [`Suite`] beside its runs. Suites from several machines are
 //! joined by [`Suite::merge`], which also notices a shard that is missing.
@@ -94,7 +95,8 @@ impl From<Shard> for String {
     }
 }
 
-/// The workloads and faults from which a search draws. Those that no case has are its gaps.
+/// The workloads and faults from which a search chooses randomly. Results use it to show which were never
+/// tested.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchSpace {
     /// The name of the system.
@@ -112,7 +114,7 @@ pub struct Case {
     pub name: String,
     /// The verdict.
     pub valid: Validity,
-    /// The verdict after `[[known]]` entries.
+    /// The verdict after applying the `[[known]]` entries of the system file, which accept known failures.
     pub status: Status,
     /// The verdict in one line.
     pub summary: String,
@@ -150,7 +152,7 @@ pub struct Case {
 }
 
 impl Case {
-    /// The case of a run.
+    /// Creates a case from the verdict of a run.
     pub fn new(name: impl Into<String>, verdict: &RunVerdict) -> Case {
         Case {
             status: verdict.status,
@@ -165,7 +167,7 @@ impl Case {
         }
     }
 
-    /// A case that has only a result.
+    /// Creates a case with a verdict, but without findings, faults or other details.
     pub fn plain(name: String, valid: Validity, summary: String, info: RunInfo) -> Case {
         Case { name, valid, status: valid.into(), summary, info, ..Case::default() }
     }
@@ -180,7 +182,7 @@ pub struct Suite {
     pub name: String,
     /// The worst verdict of the cases, and no better than `unknown` if there are problems.
     pub valid: Validity,
-    /// The same after `[[known]]` entries.
+    /// The verdict after applying the `[[known]]` entries of the system file, which accept known failures.
     pub status: Status,
     /// A one-line summary.
     pub summary: String,
@@ -194,7 +196,8 @@ pub struct Suite {
     pub expected: u64,
     /// Why the results are incomplete.
     pub problems: Vec<String>,
-    /// The problems that do not follow from the cases. A merge keeps these, and derives the others again.
+    /// The subset of `problems` that cannot be computed from the cases. Merging suites keeps these, and
+    /// computes the other problems again.
     pub errors: Vec<String>,
     /// The kinds of fault that were not possible, or took effect in no case.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -208,7 +211,7 @@ pub struct Suite {
     /// The `[[known]]` entries that matched nothing in any case.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_known: Vec<EntryInfo>,
-    /// What the searches could have drawn.
+    /// The workloads and faults from which each search could choose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spaces: Vec<SearchSpace>,
     /// The notes of the runs that a reader of the summary needs, and those about the budget.
@@ -218,7 +221,7 @@ pub struct Suite {
     pub cases: Vec<Case>,
 }
 
-/// Returns a problem if most cases are vacuous, overall or for one workload.
+/// Returns a problem if most cases tested too little to prove anything, overall or for one workload.
 fn too_many_vacuous(cases: &[Case]) -> Option<String> {
     let (vacuous, all) = (cases.iter().filter(|case| case.vacuous).count(), cases.len());
     if vacuous * 2 <= all {
@@ -230,7 +233,7 @@ fn too_many_vacuous(cases: &[Case]) -> Option<String> {
 
 /// Names a workload whose cases are nearly all vacuous, as when one of its operations never succeeds.
 fn untested_workload(cases: &[Case]) -> Option<String> {
-    /// Fewer cases may all be vacuous by chance.
+    /// Minimum number of cases of a workload. With fewer, all of them might have tested too little by chance.
     const ENOUGH: usize = 20;
     let mut workloads: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
     for case in cases {
@@ -305,7 +308,8 @@ impl Suite {
         }
     }
 
-    /// Adds what the searches could have drawn, and lists the faults that they had no time for.
+    /// Records the workloads and faults from which the searches could choose, and updates the list of
+    /// untested faults.
     pub fn with_spaces(self, spaces: Vec<SearchSpace>) -> Suite {
         Suite { untested_faults: untested::of_cases(&self.cases, &spaces), spaces, ..self }
     }

@@ -1,4 +1,5 @@
-//! The results of trials. A trial is one fault or pattern with its recovery check, and reads like a test.
+//! The results of trials. A trial is one named step of a test, such as `kill db`: it injects faults, heals
+//! them, and checks that the system recovers. Each trial passes or fails like a unit test.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,7 +23,7 @@ pub struct TrialResult {
     /// How long it took, with its recovery check.
     #[serde(rename = "duration_ns")]
     pub duration: Time,
-    /// The command that runs only this trial, if it has failed and has one.
+    /// The command that runs only this trial, if the trial has failed and can run alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
     /// The folder of its run, if the test had several clusters.
@@ -38,13 +39,13 @@ pub enum TrialStatus {
     Passed,
     /// The trial shows nothing: its faults had no effect, or its check came to no result.
     Skipped,
-    /// The system recovered, but nothing had noticed that the service was away.
+    /// The system recovered, but no request, health check or test had noticed that the service was down.
     Unobserved,
-    /// A failure or the time limit came first.
+    /// The test ended before this trial, because of a failure or the time limit.
     NotRun,
-    /// It has a finding that a `[[known]]` entry accepts.
+    /// The trial failed, but a `[[known]]` entry of the system file accepts the failure.
     Known,
-    /// It has a new finding.
+    /// The trial failed, and no `[[known]]` entry accepts the failure.
     Failed,
 }
 

@@ -13,7 +13,8 @@ use crate::{Case, Coverage, Ended, RunVerdict, SearchSpace, Status};
 pub struct UntestedFault {
     /// The kind.
     pub kind: FaultKind,
-    /// Whether the machine, the user and the fabric allowed the fault.
+    /// Whether the fault can be injected on this machine, with this user's permissions and this kind of
+    /// network.
     pub possible: bool,
     /// Whether the fault was injected, but could not affect all data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -78,8 +79,9 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
     one_per_kind(known.iter().cloned().chain(missing).collect())
 }
 
-/// The faults that were requested for a system but took effect in none of its cases, or only partly in one.
-/// A search that has found nothing also lists the faults of its space that no case has drawn.
+/// Lists the faults that were requested for a system but took effect in none of its cases, or could not
+/// affect all data in some case. If a search found nothing, this includes the faults that it could have
+/// chosen but never did.
 pub(crate) fn of_cases(cases: &[Case], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
     let effective: BTreeSet<_> = cases
         .iter()

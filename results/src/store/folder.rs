@@ -218,12 +218,13 @@ impl RunFolder {
         ScheduleWriter::create(&self.schedule_file())
     }
 
-    /// Records that a fresh cluster has taken over from this run. Its findings then count in that run alone.
+    /// Records that the test continued with a fresh cluster after this run. The findings of this run then
+    /// count only in the later run, so that they are not counted twice.
     pub fn mark_continued(&self) -> Result<(), StoreError> {
         document::write_whole(&self.path().join("continued"), b"")
     }
 
-    /// Whether a fresh cluster has taken over from this run.
+    /// Whether the test continued with a fresh cluster after this run.
     pub fn is_continued(&self) -> bool {
         self.path().join("continued").exists()
     }

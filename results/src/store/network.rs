@@ -17,14 +17,15 @@ pub struct Network {
     pub links: Vec<LinkReport>,
     /// Each node, in order.
     pub nodes: Vec<NodeReport>,
-    /// Messages that are not in the journal because it was full.
+    /// The number of messages that were not recorded in the message journal, because it had reached its size
+    /// limit.
     #[serde(default)]
     pub unjournaled: u64,
     /// Packets of each sender that the kernel dropped because the harness did not read them in time. They
     /// count for no link.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unsent: BTreeMap<NodeId, u64>,
-    /// The calls around each fault that has hit a message.
+    /// The calls between services around each fault that began at a specific message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<FaultCalls>,
 }

@@ -1,4 +1,5 @@
-//! `recovery.jsonl`: the samples of each recovery, with their judgement.
+//! `recovery.jsonl`: the observations of each recovery check, and whether they show that the system
+//! recovered.
 
 use std::fs::File;
 
@@ -15,12 +16,12 @@ const LONGEST_LINE: u64 = 256 << 20;
 /// Maximum number of failed recoveries that are read for a report.
 const MAX_FAILED: usize = 3;
 
-/// One line of the file.
+/// The observations and the result of one recovery check: one line of `recovery.jsonl`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JudgedTimeline {
-    /// What the run has concluded.
+    /// Whether the system recovered, as decided during the run.
     pub judgement: Judgement,
-    /// The samples.
+    /// The observations on which the judgement is based.
     pub timeline: Timeline,
 }
 
@@ -44,7 +45,8 @@ impl RunFolder {
         Journal::create(&self.path().join(FILE), HEADER).map(|journal| RecoveryWriter { journal })
     }
 
-    /// The first few recoveries that were missed or stayed undecided; `None` if the file does not exist.
+    /// Reads the first few recovery checks that failed or came to no result; `None` if the file does not
+    /// exist.
     pub fn failed_recoveries(&self) -> Result<Option<Vec<JudgedTimeline>>, StoreError> {
         let file = self.path().join(FILE);
         let Some(source) = folder::open(&file)? else { return Ok(None) };

@@ -1,6 +1,6 @@
-//! The redactor through which every file of results passes.
+//! Removes secrets from every result file before it is written.
 //!
-//! This crate knows no secret, so the program installs the function that replaces them.
+//! This crate does not know which strings are secret, so the binary installs a function that replaces them.
 
 use std::borrow::Cow;
 use std::fs::{self, File};

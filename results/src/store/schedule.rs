@@ -48,10 +48,10 @@ pub struct ScheduleEntry {
     /// The nodes and links that the fault resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disruption: Option<Disruption>,
-    /// The leader at the time of an intent, if it is known and runs.
+    /// In an `Intent` entry: the current leader, if it is known and running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// The point at which an intent has stopped a node.
+    /// In an `Intent` entry: the file operation or message at which the fault begins, if it waited for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<Point>,
     /// How long the fault waited for that point after the previous entry, in nanoseconds.

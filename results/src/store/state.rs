@@ -1,4 +1,4 @@
-//! The state of the system over time, as its views show it.
+//! `state.json`: how the internal state of the system changed during a run.
 
 use rashomon_core::RecordedView;
 use serde::{Deserialize, Serialize};

@@ -27,7 +27,8 @@ pub struct SystemCopy {
 }
 
 impl SystemCopy {
-    /// The path of the copied system file. It is deep enough in `system/` for names that begin with `..`.
+    /// The path of the copied system file. It is nested deeply enough that the files which it names with `..`
+    /// also stay inside `system/`.
     pub fn file(&self, run: &RunFolder) -> PathBuf {
         let ups = |path: &PathBuf| path.components().filter(|part| *part == Component::ParentDir).count();
         let depth = self.files.keys().chain(self.omitted.keys()).map(ups).max().unwrap_or(0);

@@ -180,9 +180,9 @@ pub(crate) fn core<'a>(history: &'a History, anomaly: &Anomaly) -> Vec<Pair<'a>>
 
 /// The invocations of the operations in `core` whose results are impossible, given the other operations.
 ///
-/// A checker may name one or several as `illegal` in the details of its anomaly. Otherwise it is the last
-/// operation of the core that ended `ok`: a core is minimal, so without this operation the others would be
-/// consistent. In a cycle no operation is worse than the others, and none is named.
+/// A checker may name these operations as `illegal` in the details of its anomaly. Otherwise this returns the
+/// last operation of `core` that ended `ok`: `core` is a minimal contradiction, so the others would be
+/// consistent without it. For a cycle it returns none, because no operation is more at fault than the others.
 pub(crate) fn impossible(anomaly: &Anomaly, core: &[Pair<'_>]) -> Vec<u64> {
     let named: Vec<u64> = match anomaly.details.get("illegal") {
         Some(Value::Array(items)) => items.iter().filter_map(Value::as_u64).collect(),
@@ -214,7 +214,8 @@ pub(crate) fn short_summary(verdict: &Verdict, noun: &str) -> String {
 /// The word for a key, unless the workload has its own.
 pub(crate) const KEY: &str = "key";
 
-/// What an anomaly or operation concerns, after its name: ` on job 19`.
+/// Formats the phrase that follows the name of an anomaly or operation, such as ` on job 19`. Empty without a
+/// key.
 pub(crate) fn on_key(noun: &str, key: Option<&String>) -> String {
     key.map(|key| format!(" on {noun} {}", clean(key, 40))).unwrap_or_default()
 }

@@ -9,7 +9,8 @@ use crate::text::describe;
 /// Words with which runtimes and loggers report the error that ends a program, in lower case.
 const FATAL: [&str; 7] =
     ["panic", "fatal", "sigsegv: ", "sanitizer: ", "exception in thread", "assertion", "what():"];
-/// Words of other errors. A program may survive those, so they count only in its last lines.
+/// Words that indicate an error which need not be fatal. A program may survive such an error, so these words
+/// count only in the last lines of its log.
 const ERRORS: [&str; 15] = [
     "error",
     "exception",
@@ -29,7 +30,7 @@ const ERRORS: [&str; 15] = [
 ];
 const LAST_LINES: usize = 3;
 
-/// The anomaly of a `verify` command that does not pass again.
+/// The name of the anomaly that is reported when the user's `verify` command no longer passes.
 pub const VERIFY_FAILED: &str = "verify-failed";
 
 /// The beginning of a line in which pytest, unittest or Go names a failed test, up to the end of that name.
@@ -66,7 +67,8 @@ pub fn cause(anomaly: &Anomaly) -> Option<String> {
     }
 }
 
-/// Whether a sentence already has this line of a log, although it may have shortened the line.
+/// Whether `sentence` already quotes this log line. Compares only the start of the line, since quotes may be
+/// shortened.
 pub fn quotes(sentence: &str, line: &str) -> bool {
     const ENOUGH: usize = 150;
     sentence.contains(&format!("{:.ENOUGH$}", line.trim()))
@@ -87,7 +89,8 @@ pub(crate) fn of_checker(verdict: &Verdict, noun: &str) -> String {
     }
 }
 
-/// The program's own messages in a log, which evidence indents by two spaces.
+/// Extracts the program's own log messages from the evidence of an anomaly, in which log lines are indented
+/// by two spaces. Skips stack frames and quoted source code.
 fn messages(evidence: &[String]) -> Vec<&str> {
     let mut messages = Vec::new();
     let mut lines = evidence.iter().filter_map(|line| line.strip_prefix("  ")).peekable();
@@ -102,7 +105,7 @@ fn messages(evidence: &[String]) -> Vec<&str> {
     messages
 }
 
-/// Finds the error at the end of a log. The result continues a sentence.
+/// Finds the error at the end of a log, and formats it for appending to a sentence, as in `: message`.
 fn last_error(evidence: &[String]) -> Option<String> {
     let lines = messages(evidence);
     if let Some([_, message]) =

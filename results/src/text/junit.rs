@@ -112,7 +112,8 @@ fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
     (status != valid.into()).then(|| ("status", status.to_string()))
 }
 
-/// Begins a failure with the story of a program's finding.
+/// For a new finding in an external program, puts its description and log lines at the start of the failure
+/// text.
 fn with_story(problem: Problem, finding: Option<&RunFinding>) -> Problem {
     let Some(finding) = finding.filter(|finding| finding.entry.is_some()) else { return problem };
     let text = format!("{}\n\n{}", finding.story(), problem.text);

@@ -76,7 +76,7 @@ impl Chart {
         html! { path class=(class) d=(steps.collect::<String>()) {} }
     }
 
-    /// A band over the whole height.
+    /// Draws a rectangle between two values of the horizontal axis, over the whole height of the plot.
     pub(super) fn band(&self, class: &str, (from, to): (f64, f64), tip: Option<String>) -> Markup {
         let width = rounded(self.x(to) - self.x(from)).max(0.5);
         html! { rect class=(class) x=(self.x(from)) y=(TOP) width=(width) height=(self.height - TOP - BOTTOM) data-tip=[tip] {} }

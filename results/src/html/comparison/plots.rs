@@ -8,8 +8,9 @@ use crate::model::comparison::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Bucket, Metric, Reading};
 use crate::text::describe;
 
-/// Maximum number of runs of a condition drawn as dots, and as curves.
+/// Maximum number of runs with the same configuration that are drawn as dots.
 const MAX_DOTS: usize = 100;
+/// Maximum number of runs with the same configuration that are drawn as curves.
 const MAX_CURVES: usize = 10;
 /// The number of colours in the style sheet.
 const COLOURS: usize = 6;

@@ -1,4 +1,4 @@
-//! The first section of the page: each finding once.
+//! The first section of the index page, which lists each distinct failure once, with links to its runs.
 
 use maud::{Markup, html};
 

@@ -60,7 +60,8 @@ pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
 struct Contents {
     /// The rows, newest first.
     rows: Vec<Row>,
-    /// Each run once, with the name of its folder if it has a report.
+    /// The result of each run, without duplicates. A result has the name of the run's folder if there is a
+    /// report.
     cases: Vec<Case>,
     spaces: Vec<SearchSpace>,
 }
@@ -122,8 +123,9 @@ fn of_run(run: &RunFolder) -> Row {
     Row { name: run.id(), has_report: run.report_file().exists(), ..row }
 }
 
-/// A suite gets a row if some assertions never held, or if some case has no folder and thus no row of its
-/// own.
+/// The table row for the combined results of a command, or `None` if the rows of its runs already say
+/// everything. The row is needed if an assertion never held, or if some run has no folder and thus no row of
+/// its own.
 fn of_suite(suite: &Suite) -> Option<Row> {
     let has_own_row = suite.cases.iter().all(|case| case.info.run.is_some());
     (!has_own_row || !suite.never_held.is_empty()).then(|| Row {

@@ -50,7 +50,8 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
     }
 }
 
-/// The first anomaly of a group, and a list of the others. `number` is the index of the group on the page.
+/// Renders a group of anomalies with the same name: the first in full, and the others as a list. `number` is
+/// the index of the group on the page.
 fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize) -> Markup {
     let (checker, anomaly) = (group.checker, group.first);
     let id = format!("why-{}", number + 1);

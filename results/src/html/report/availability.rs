@@ -22,7 +22,7 @@ const MAX: usize = 250;
 struct Period {
     /// Number of `ok`, `fail` and `info` outcomes.
     counts: [u64; 3],
-    /// In nanoseconds.
+    /// The length of the period in nanoseconds.
     length: u64,
     outage: Option<Reading>,
     recovery: Option<Reading>,
@@ -46,7 +46,7 @@ impl Period {
     }
 }
 
-/// Counts the operations of any period.
+/// An index of the history, for counting the outcomes of the operations that started in a given period.
 #[derive(Debug)]
 struct Availability {
     /// Sorted start times of operations, each with the outcome counts of all earlier operations.
@@ -118,7 +118,7 @@ impl Availability {
     }
 }
 
-/// An operation of a history as a measured request. `writes` has the names of the operations that can write.
+/// Converts an operation into a request for measuring outages. `writes` names the operations that can write.
 fn request(invoke: &Op, completion: Option<&Op>, writes: &[String]) -> Request {
     let only_reads = invoke.value.as_array().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"));
     let is_mismatch = completion.is_some_and(|op| match &op.error {

@@ -1,4 +1,4 @@
-//! Sequence diagrams of the calls around the faults that have hit a message.
+//! Sequence diagrams of the calls between services, around each fault that began at a specific message.
 
 use maud::{Markup, html};
 use rashomon_core::{CallEvent, FaultCalls, FaultKind, NodeId, ObservedCall, Time};

@@ -37,7 +37,8 @@ fn title(crash: &Crash) -> String {
     )
 }
 
-/// The fate, call, path and arguments of the operations that are shown.
+/// The table rows for the last file operations before a crash. Each has the outcome (such as `lost`), the
+/// system call, the path and the arguments.
 fn rows(crash: &Crash) -> Vec<[String; 4]> {
     let synced = crash.operations.iter().take_while(|operation| operation.fate == "synced").count();
     let first = synced.saturating_sub(CONTEXT).max(crash.operations.len().saturating_sub(MAX_OPERATIONS));

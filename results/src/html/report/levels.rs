@@ -28,7 +28,7 @@ const TABLES: usize = 30;
 /// Maximum number of allowed anomalies listed by name.
 const NAMES: usize = 20;
 
-/// Whether a checker determined levels.
+/// Whether the report has this section: some checker must have determined which isolation levels hold.
 pub(crate) fn is_available(parts: &Parts<'_>) -> bool {
     tables(parts).next().is_some()
 }

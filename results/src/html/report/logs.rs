@@ -35,8 +35,8 @@ pub(super) fn drawn<'a>(parts: &Parts<'a>) -> Vec<&'a Anomaly> {
     parts.groups().iter().take(ANOMALIES).map(|group| group.first).collect()
 }
 
-/// The faults that were injected. Each begins with its intent, because nodes react before the injection is
-/// complete.
+/// The faults that were injected. Each starts at the time when the harness began to inject it, because nodes
+/// react before the injection is complete.
 pub(super) fn injected(parts: &Parts<'_>) -> Vec<FaultSpan> {
     let entries = &parts.schedule.entries;
     let intents = entries.iter().filter(|entry| entry.event == ScheduleEvent::Intent);
@@ -57,7 +57,9 @@ pub(super) fn link(parts: &Parts<'_>, anomaly: &Anomaly, number: usize) -> Marku
     }
 }
 
-/// The operations count as well: a final read shows that a write is lost, but the cause is near the write.
+/// Chooses the times around which log lines are kept: those of anomalies, of their operations, and of faults.
+/// The operations matter because the cause of a lost write is near the write, not near the read that reveals
+/// it.
 pub(super) fn focus(history: &History, anomalies: &[&Anomaly], spans: &[FaultSpan]) -> Focus {
     let times = |rows: Vec<Row>| rows.iter().rev().map(|(_, line)| line.time).collect::<Vec<_>>();
     let anomalies = times(anomaly_rows(history, anomalies));
@@ -108,7 +110,8 @@ fn event_rows(parts: &Parts<'_>) -> Vec<Row> {
     rows
 }
 
-/// Keeps the rows that are nearest to these moments, and counts the others.
+/// If there are too many rows, keeps those nearest to `moments`, and adds a row that says how many were
+/// omitted.
 fn nearest(mut rows: Vec<Row>, moments: &[Time], file: &str) -> Vec<Row> {
     if rows.len() > MAX_ROWS {
         rows.sort_by_cached_key(|(_, line)| moments.iter().map(|time| time.0.abs_diff(line.time.0)).min());

@@ -27,7 +27,8 @@ pub(crate) fn section(parts: &Parts<'_>) -> Markup {
     }
 }
 
-/// The fates of messages: count, name, and whether the message was lost.
+/// What the network did to the messages of a link. Each entry has a count, a label, and whether such messages
+/// are lost.
 fn fates(counts: &LinkCounts) -> [(u64, &'static str, bool); 8] {
     [
         (counts.cut, "cut", true),

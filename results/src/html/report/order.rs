@@ -9,7 +9,7 @@ use crate::text::describe;
 /// Maximum number of steps listed. Earlier steps are omitted.
 const LISTED: usize = 30;
 
-/// The order, with the states that it leads to.
+/// The longest legal sequential order of operations that the checker found, with the state after each step.
 #[derive(Debug)]
 pub(crate) struct LongestOrder {
     initial: Option<String>,
@@ -29,8 +29,9 @@ pub(crate) struct Step {
 }
 
 impl LongestOrder {
-    /// The order that the checker attempted. `None` if it stops at another operation than the one that is
-    /// shown as impossible: the explanation would contradict the drawing.
+    /// Reads the order from the details of an anomaly. Returns `None` if the checker got stuck at an
+    /// operation that is not among those marked `impossible`, since the explanation would then contradict the
+    /// drawing.
     pub(crate) fn of(anomaly: &Anomaly, impossible: &[u64]) -> Option<LongestOrder> {
         let details = &anomaly.details;
         let stuck =

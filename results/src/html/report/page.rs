@@ -170,7 +170,7 @@ fn contents(parts: &Parts<'_>) -> Markup {
     html! { nav aria-label="Sections" { @for (id, name) in first.into_iter().chain(recovery).chain(calls).chain(services).chain(crashes).chain(levels).chain(story).chain(rest) { a href={ "#" (id) } { (name) } } } }
 }
 
-/// The search field, which a script shows.
+/// Renders the search field. It stays hidden until the page's script shows it.
 fn search(noun: &str) -> Markup {
     html! {
         form.search role="search" hidden {
@@ -256,7 +256,7 @@ fn seeded_bugs(info: &RunInfo) -> Markup {
     }
 }
 
-/// A text whose code is in backquotes.
+/// Renders text as HTML, with the parts between backquotes as code.
 pub(super) fn with_code(text: &str) -> Markup {
     html! {
         @for (position, part) in describe::clean(text, 1000).split('`').enumerate() {
@@ -265,7 +265,8 @@ pub(super) fn with_code(text: &str) -> Markup {
     }
 }
 
-/// Allowed behaviour stands far from the verdict, so that it is not taken for the reason of a violation.
+/// Renders the section on allowed behaviour that looks like a bug. It is far from the verdict on the page, so
+/// that readers do not mistake it for the cause of a violation.
 fn controls(parts: &Parts<'_>) -> Markup {
     html! {
         @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
@@ -294,7 +295,7 @@ fn findings(verdict: &RunVerdict) -> Markup {
     }
 }
 
-/// What was measured, and what was not tested.
+/// Renders the measured outage, recovery time and latency, and lists what the run did not test.
 fn limits(verdict: &RunVerdict) -> Markup {
     let show = |metric: Metric| {
         let reading = verdict.measurement.as_ref()?.readings.get(&metric)?;
@@ -312,7 +313,7 @@ fn limits(verdict: &RunVerdict) -> Markup {
     }
 }
 
-/// The counts of the trials, which open into their list.
+/// Renders how many trials passed and failed, as a line that expands into a table of all trials.
 fn trial_list(all: &[TrialResult]) -> Markup {
     html! {
         @if let Some(tally) = trials::tally(all) {

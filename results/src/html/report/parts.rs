@@ -40,7 +40,7 @@ pub struct Parts<'a> {
     pub logs: &'a [NodeLog],
     /// What kills and power failures did to the disks of programs, in order of time.
     pub crashes: &'a [Crash],
-    /// The recoveries that were missed or stayed undecided.
+    /// The recovery checks in which the system did not recover in time, or that came to no result.
     pub failed_recoveries: &'a [JudgedTimeline],
     /// The names of files beside the page, for links.
     pub files: &'a [String],
@@ -57,7 +57,8 @@ impl<'a> Parts<'a> {
         self.verdict.iter().flat_map(|verdict| &verdict.checkers).flat_map(groups).collect()
     }
 
-    /// The word for a key.
+    /// The word by which the report calls the key of an operation: `key`, or the workload's own word, such as
+    /// `job`.
     pub(crate) fn noun(&self) -> String {
         self.verdict.map_or(describe::KEY.to_owned(), RunVerdict::noun)
     }
@@ -66,7 +67,8 @@ impl<'a> Parts<'a> {
         self.verdict.map(|verdict| verdict.names.clone()).unwrap_or_default()
     }
 
-    /// The faults of the schedule. `known` are nodes that it may not mention.
+    /// The faults of the run, each with its start and end. `known` adds nodes of the cluster that no fault
+    /// mentions.
     pub(crate) fn spans(&self, known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
         let (spans, names) = (faults::spans(&self.schedule.entries, known), self.names());
         spans.into_iter().map(|span| FaultSpan { resolved: names.apply(&span.resolved), ..span }).collect()

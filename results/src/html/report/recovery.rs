@@ -1,4 +1,5 @@
-//! The timeline of a failed recovery: one row for each fault, and one for each signal.
+//! Draws a recovery check that did not pass. The timeline has a row for each fault, and one for each signal
+//! that was sampled to decide whether the system works.
 
 use std::collections::BTreeMap;
 

@@ -71,7 +71,8 @@ fn row(table: &ServiceTable, service: &str) -> Markup {
     }
 }
 
-/// The top left corner of each box. A service stands one column behind its nearest caller.
+/// Computes the top left corner of each service's box. A service is one column to the right of its nearest
+/// caller.
 fn layout<'a>(
     services: &[&'a str],
     calls: &BTreeSet<(&'a str, &'a str)>,

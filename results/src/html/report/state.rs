@@ -1,4 +1,5 @@
-//! The state of the system at the end of the run, and the rings that it had.
+//! Renders the internal state of the system at the end of the run, and how its hash ring changed, if it has
+//! one.
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;

@@ -21,7 +21,7 @@ pub struct Comparison {
     pub command: String,
     /// One sentence that describes the setup of all runs.
     pub setup: String,
-    /// The name of the varied parameter, if this is an experiment.
+    /// The name of the parameter that `--vary` changes between runs, if any.
     pub varied: Option<String>,
     /// How many runs were planned.
     pub planned: u64,

@@ -1,5 +1,5 @@
-//! Medians with confidence intervals. They come from ranks, so they assume no distribution and work with
-//! lower bounds.
+//! Medians with confidence intervals. The intervals are computed from the ranks of the values. So they assume
+//! no particular distribution, and also work if some values are only lower bounds.
 
 use crate::model::measurement::Reading;
 
@@ -10,7 +10,8 @@ const TAIL: f64 = 0.05;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Estimate {
     pub(crate) median: Reading,
-    /// An interval with a confidence of at least 90%. Fewer than five readings give only their range.
+    /// The lower end of an interval that contains the true median with a confidence of at least 90%. With
+    /// fewer than five readings, the interval is only their range.
     pub(crate) low: Reading,
     pub(crate) high: Reading,
     is_confident: bool,
@@ -59,8 +60,8 @@ impl Estimate {
     }
 }
 
-/// How many readings are beyond each end of the interval. The number of readings below the true median is
-/// binomial.
+/// How many of `count` sorted readings lie beyond each end of the confidence interval, or `None` if they are
+/// too few for one. The number of readings below the true median has a binomial distribution.
 fn outside(count: usize) -> Option<usize> {
     // `term` is a logarithm, since the first terms are too small for a float.
     let (mut term, mut sum) = (-(count as f64), 0.0);
@@ -76,7 +77,7 @@ fn outside(count: usize) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// A negative number stands for a lower bound.
+    /// Estimates the median of `values`, in which `-n` means "at least n".
     fn of(values: &[i32]) -> Estimate {
         Estimate::of(
             values.iter().map(|value| Reading { value: value.abs().into(), lower_bound: *value < 0 }),

@@ -18,7 +18,8 @@ const MAX_VERDICTS: usize = 10;
 pub(crate) struct Summary<'a> {
     pub(crate) title: String,
     pub(crate) columns: Vec<(String, Vec<&'a MeasuredRun>)>,
-    /// The steady state, and each fault.
+    /// The titles and rows of the table's sections: one for the time before the fault, and one for each
+    /// fault.
     pub(crate) sections: Vec<(&'a str, Vec<Row>)>,
 }
 
@@ -168,7 +169,8 @@ fn row(metric: Metric, columns: &[Vec<&MeasuredRun>]) -> Option<Row> {
     estimates.iter().any(Option::is_some).then(|| (metric, estimates.iter().enumerate().map(cell).collect()))
 }
 
-/// The resolution of a metric. Requests sample availability, and are at most twice their mean interval apart.
+/// The smallest difference in a metric that a run can measure, in milliseconds. Outages and recoveries are
+/// seen only through requests, which are up to twice their mean interval apart. For other metrics it is zero.
 fn resolution(metric: Metric, run: &MeasuredRun) -> f64 {
     match (metric, run.condition.rate) {
         (Metric::Outage | Metric::WriteOutage | Metric::Recovery, rate @ 1..) => 2e3 / f64::from(rate),

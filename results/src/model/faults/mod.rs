@@ -28,7 +28,7 @@ pub(crate) struct FaultSpan {
     /// When the fault was healed; `None` if the schedule ends first.
     pub(crate) to: Option<Time>,
     pub(crate) impact: Option<Impact>,
-    /// The last event on record.
+    /// The last stage that the schedule records for the fault, such as injected or healed.
     pub(crate) state: ScheduleEvent,
     pub(crate) notes: Vec<String>,
 }
@@ -76,7 +76,8 @@ impl FaultSpan {
 
 pub(crate) use recorded::recorded;
 
-/// The faults of a schedule, in order of time. `known` are nodes that the schedule may not mention.
+/// Combines the entries of a schedule into one span per fault, in order of time. `known` adds nodes of the
+/// cluster that the schedule may not mention.
 pub(crate) fn spans(entries: &[ScheduleEntry], known: impl IntoIterator<Item = NodeId>) -> Vec<FaultSpan> {
     let mentioned = all_nodes(entries);
     let nodes: BTreeSet<NodeId> = mentioned.iter().copied().chain(known).collect();

@@ -13,10 +13,10 @@ pub enum Metric {
     /// Successful operations per second in the steady state.
     #[serde(rename = "ok_per_second")]
     Throughput,
-    /// The median latency in the steady state, from when a request was due.
+    /// The median latency before the first fault, measured from when each request was scheduled to be sent.
     #[serde(rename = "steady_median_ms")]
     SteadyMedian,
-    /// The 99th percentile of latency in the steady state, from when a request was due.
+    /// The 99th percentile of latency before the first fault, measured from when each request was scheduled.
     #[serde(rename = "steady_p99_ms")]
     SteadyP99,
     /// Messages or packets between nodes for each successful operation of the steady state.
@@ -46,7 +46,8 @@ pub enum Metric {
     /// The longest time from the end of a fault until the system is as good as before.
     #[serde(rename = "recovery_ms")]
     Recovery,
-    /// The 99th percentile of the latency of all requests, from when they were due.
+    /// The 99th percentile of the latency of all requests, measured from when they were scheduled. It
+    /// includes the time that a request waited for a free client.
     #[serde(rename = "p99_ms")]
     P99,
     /// The 99th percentile of the latency of successful requests, from when they were sent.

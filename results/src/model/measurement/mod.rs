@@ -1,7 +1,8 @@
 //! How well a system serves its clients: outages, recoveries, latencies and costs.
 //!
-//! Reports, limits and comparisons all use these definitions. An outage is never cut at the border of a
-//! fault. A time whose end was not observed is a lower bound, and so is every statistic that depends on it.
+//! Reports, the limits in a plan and comparisons all use these definitions. An outage counts with its whole
+//! length, even if it extends beyond its fault. A duration whose end was not observed is a lower bound, and
+//! so is every statistic that depends on it.
 
 mod metric;
 mod observations;

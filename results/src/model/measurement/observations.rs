@@ -11,8 +11,8 @@ use super::{Metric, Reading, Recovery, Service, Uptime, min_outage};
 /// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
 const BUCKET: Duration = Duration::from_millis(100);
-/// Maximum number of requests that count as due and never sent. An impossible rate must not exhaust the
-/// memory.
+/// Maximum number of scheduled but unsent requests that are included in latencies. Without a limit, a rate
+/// far beyond what clients can send would exhaust the memory.
 const MAX_UNSENT: u32 = 1_000_000;
 
 /// A request that was sent.
@@ -26,7 +26,8 @@ pub struct Request {
     pub ended: Option<Time>,
     /// Whether the request succeeded.
     pub is_ok: bool,
-    /// Whether its precondition did not hold. Such a reply shows neither that writes work nor that they fail.
+    /// Whether the request failed because its precondition did not hold, as in a compare-and-set. Such a
+    /// reply shows neither that writes work nor that they fail.
     pub is_mismatch: bool,
     /// Whether the request can change state.
     pub is_write: bool,
@@ -51,7 +52,7 @@ pub struct Observations {
     pub recoveries: Vec<Recovery>,
     /// When new leaders reported themselves, if the first fault targeted the leader.
     pub leaders: Option<Vec<Time>>,
-    /// The end of the steady state, and the usage before and after it.
+    /// When the period before the first fault ended, and the resource usage at its start and at its end.
     pub steady: Option<(Time, Usage, Usage)>,
     /// The peak memory at the end.
     pub memory: Option<u64>,
@@ -95,7 +96,7 @@ impl Observations {
             .filter_map(|request| Some((request, request.ended?)))
     }
 
-    /// The writes or the reads, without mismatches.
+    /// The writes if `is_write`, or else the reads. Omits requests whose precondition did not hold.
     fn requests_of(&self, is_write: bool) -> impl DoubleEndedIterator<Item = &Request> {
         self.requests.iter().filter(move |request| request.is_write == is_write && !request.is_mismatch)
     }
@@ -132,8 +133,10 @@ impl Observations {
         periods
     }
 
-    /// The availability of reads and of writes. Each counts all successes outside its own unserved periods.
-    /// So reads do not hide a write outage, and rare writes do not look like an outage.
+    /// Computes the availability of reads and of writes separately. Any successful request counts as a sign
+    /// that writes are available, except while writes are waiting or failing; the same holds for reads. So
+    /// successful reads do not hide a write outage, and a workload with few writes does not look like an
+    /// outage.
     pub(crate) fn uptime(&self) -> Uptime {
         let mut ends: Vec<Time> = self.successes().map(|(_, end)| end).collect();
         ends.sort_unstable();

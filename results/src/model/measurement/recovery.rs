@@ -1,4 +1,5 @@
-//! The times of recovery. Limits, comparisons and the tables of a report all show these.
+//! How long the system took to recover from faults. The limits in a plan, comparisons and reports all use
+//! these times.
 
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use super::Reading;
 pub struct Recovery {
     /// The fault, and those that overlapped it.
     pub faults: Vec<FaultId>,
-    /// When the last of them ended.
+    /// When the last of these faults was healed.
     #[serde(rename = "healed_ns")]
     pub healed: Time,
-    /// The start of the good period. `None` if the observation ended first.
+    /// When the system began to work normally again. `None` if the observation ended first.
     #[serde(rename = "recovered_ns")]
     pub recovered: Option<Time>,
     /// When the next fault began, or the clients stopped.
@@ -34,7 +35,7 @@ impl Recovery {
         self.recovered.map(|time| time.since(self.healed))
     }
 
-    /// The length, or else a lower bound.
+    /// How long the recovery took, or a lower bound if its end was not observed.
     pub fn reading(&self) -> Reading {
         self.length().map_or_else(|| Reading::at_least(self.until.since(self.healed)), Reading::time)
     }

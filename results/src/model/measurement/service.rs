@@ -27,7 +27,8 @@ impl Service {
         Service { times, min_outage: min_outage(rate) }
     }
 
-    /// The gaps between successes that end after `time`. The last one is open: no success ends it.
+    /// The gaps between consecutive successes that end after `time`, as start, end and a flag. The flag marks
+    /// the last gap, which ends because the clients stopped and not because an operation succeeded.
     fn gaps(&self, time: Time) -> impl Iterator<Item = (Time, Time, bool)> {
         let first = self.times.partition_point(|other| *other <= time).max(1);
         (first..self.times.len())

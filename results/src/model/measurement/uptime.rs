@@ -4,7 +4,7 @@ use rashomon_core::Time;
 
 use super::{Reading, Service};
 
-/// The longer outage of reads and writes counts.
+/// The availability of reads and of writes. Where both have an outage, the longer one is reported.
 #[derive(Debug)]
 pub(crate) struct Uptime {
     pub(super) services: [Service; 2],

@@ -14,8 +14,8 @@ pub struct Coverage {
     pub injected: u64,
     /// Number of injections that took effect.
     pub took_effect: u64,
-    /// Whether the fault was active while the program did nothing that it could affect. Otherwise a fault
-    /// without effect makes a run vacuous.
+    /// Whether the fault was active, but the program did nothing that it could affect. Unless this is the
+    /// reason, a fault without effect means that the run tested too little to be valid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idle: bool,
     /// The counters of all injections together.

@@ -37,8 +37,8 @@ pub struct RunVerdict {
     /// The `[[known]]` entries that matched nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_known: Vec<EntryInfo>,
-    /// Whether a known failure kept the run from testing anything else. This decides whether a fresh cluster
-    /// takes over, and is not stored.
+    /// Whether a failure that a `[[known]]` entry accepts kept the run from testing anything else. This
+    /// decides whether the test continues with a fresh cluster. It is not serialized.
     #[serde(skip)]
     pub is_cut_short: bool,
     /// The class of the violation, if the run is invalid. Each checker has its own class as well.
@@ -46,10 +46,10 @@ pub struct RunVerdict {
     pub class: Option<Class>,
     /// A one-line summary.
     pub summary: String,
-    /// What the key of an operation names, such as `job`, unless it is a key of a store.
+    /// The workload's word for the key of an operation, such as `job`. `None` if it is simply `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub noun: Option<String>,
-    /// The names that the texts of this verdict have for the nodes of a program with several roles.
+    /// The names by which the texts of this verdict refer to nodes, if the program has several roles.
     #[serde(default, skip_serializing_if = "NodeNames::is_empty")]
     pub names: NodeNames,
     /// What the faults did to each service of a program.
@@ -66,7 +66,7 @@ pub struct RunVerdict {
     /// Problems of the test itself, which make the verdict `unknown` at best.
     #[serde(default)]
     pub problems: Vec<Problem>,
-    /// The failures that did not count as violations, each with its excuse.
+    /// The failures that did not count as violations, each with the rule that tolerates it.
     #[serde(default)]
     pub tolerated_failures: Vec<ToleratedFailure>,
     /// Notes that do not change the verdict.
@@ -105,21 +105,21 @@ pub struct RunVerdict {
     pub info: RunInfo,
 }
 
-/// An excuse that a verdict has applied.
+/// A failure that does not count as a violation, such as the exit of a node while its disk was full.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ToleratedFailure {
-    /// The excuse.
+    /// The rule that tolerates the failure.
     pub tolerance: ToleranceRule,
-    /// The kind of fault that the excuse depends on, if any.
+    /// The kind of fault because of which the failure is tolerated, if any.
     pub fault: Option<FaultKind>,
     /// The number of that fault in the schedule.
     pub id: Option<FaultId>,
-    /// The nodes of the fault. Empty if the excuse is about the whole machine.
+    /// The nodes that the fault targeted. Empty if the rule is about the whole machine.
     pub nodes: Vec<NodeId>,
-    /// When the excuse began to apply.
+    /// When the rule began to apply.
     #[serde(rename = "from_ns")]
     pub from: Time,
-    /// When the last excused failure occurred.
+    /// When the last tolerated failure occurred.
     #[serde(rename = "until_ns")]
     pub until: Time,
     /// A description of the failure.
@@ -156,7 +156,7 @@ pub struct RunInfo {
     pub seed: Option<u64>,
     /// The seeded bugs that the nodes had.
     pub bugs: Vec<String>,
-    /// What each of these bugs is. Only the verdict on a run has this.
+    /// A description of each bug in `bugs`. It is filled in only in the verdict of a single run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub seeded: Vec<SeededBug>,
     /// The file of the page that explains the system, if this machine has it.
@@ -200,7 +200,7 @@ pub struct SeededBug {
 /// Allowed behaviour that looks like a bug, and occurred in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenControl {
-    /// The name of the control.
+    /// The name under which `rashomon list controls` shows this behaviour.
     pub control: String,
     /// A description of the first occurrence.
     pub because: String,
@@ -313,7 +313,8 @@ impl RunVerdict {
         }
     }
 
-    /// The same verdict in the words of its workload. `find` gets the verdicts of the checkers.
+    /// Rewrites the summary with the workload's word for a key, such as `job`. `find` chooses that word from
+    /// the verdicts of the checkers.
     pub fn with_noun<'n>(mut self, find: impl FnOnce(&[Verdict]) -> Option<&'n str>) -> RunVerdict {
         self.noun = find(&self.checkers).map(str::to_owned);
         self.summary = summary(self.valid, &self.checkers, &self.problems, &self.noun());
@@ -346,7 +347,7 @@ impl RunVerdict {
         RunVerdict { names, ..self }
     }
 
-    /// The finding with which reports begin, if a program has a new one.
+    /// The first finding, if it is a violation that no `[[known]]` entry accepts. Reports begin with it.
     pub(crate) fn story(&self) -> Option<&RunFinding> {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
@@ -357,12 +358,13 @@ impl RunVerdict {
         own.find(|trial| trial.status == TrialStatus::Failed)?.command.as_deref()
     }
 
-    /// A label and a text for each thing that was not checked.
+    /// Warnings about the services and faults that the run did not test, each as a label and a text.
     pub(crate) fn gaps(&self) -> Vec<(&'static str, String)> {
         [self.services.gaps(), crate::untested::listed(&self.untested_faults)].concat()
     }
 
-    /// The word for a key.
+    /// The word by which output calls the key of an operation: `key`, or the workload's own word, such as
+    /// `job`.
     pub(crate) fn noun(&self) -> String {
         describe::clean(self.noun.as_deref().unwrap_or(describe::KEY), 40)
     }
@@ -376,19 +378,21 @@ impl RunVerdict {
             .unwrap_or(row.valid.into())
     }
 
-    /// The problems to display. Low coverage is omitted if a violation decides the status.
+    /// The problems to display. If the run found a violation, complaints that it tested too little are
+    /// omitted.
     pub(crate) fn shown_problems(&self) -> Vec<String> {
         let is_shown = |problem: &&Problem| self.class.is_none() || problem.cause != Cause::Vacuous;
         self.problems.iter().filter(is_shown).map(|problem| problem.text.clone()).collect()
     }
 }
 
-/// Whether a row only describes the run. The word `valid` would claim a check.
+/// Whether a checker's result is only a statistic of the run. Showing it as `valid` would wrongly suggest
+/// that a guarantee was checked.
 pub(crate) fn is_statistic(row: &Verdict) -> bool {
     row.valid == Validity::Valid && ["stats", "availability", "efficiency"].contains(&row.checker.as_str())
 }
 
-/// The rows that check something, or all if there are only statistics.
+/// The results of the checkers without those that are only statistics. If all are statistics, returns all.
 pub(crate) fn checks(rows: &[Verdict]) -> impl Iterator<Item = &Verdict> {
     let has_checks = !rows.iter().all(is_statistic);
     rows.iter().filter(move |row| !has_checks || !is_statistic(row))

@@ -35,13 +35,13 @@ pub enum NoteKind {
     NodesDoNotServe,
     /// Some services wrote no file, so a power failure had nothing to lose there.
     Stateless,
-    /// A caller has not noticed that some of its connections are silent.
+    /// A service has not noticed that some of its outgoing connections no longer carry data.
     SilentConnections,
     /// A node exited in an allowed way and was restarted.
     Exits,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     ControlRun,
-    /// A failure ended a cluster, so the test had several.
+    /// After a failure, the test continued with a fresh cluster.
     Continued,
     /// The file operations that a power failure before the first anomaly has lost.
     LostOperations,
@@ -55,7 +55,8 @@ pub enum NoteKind {
     NotReached,
     /// Assertions of a program should have been true at some time, and were not.
     NeverHeld,
-    /// Output of an SDK was malformed, or beyond a limit.
+    /// The output of the program's assertion library (SDK) was malformed or exceeded a limit, and was
+    /// ignored.
     IgnoredOutput,
     /// Lines of the script of a shell had errors.
     SkippedLines,
@@ -67,15 +68,15 @@ pub enum NoteKind {
     Repeated,
     /// A search took longer than its budget.
     Budget,
-    /// A search ran other clusters beside one with a violation.
+    /// Other clusters of the search were running on the machine at the same time as the one with a violation.
     Overlap,
     /// Two simulations of one seed were different.
     Nondeterminism,
 }
 
 impl NoteKind {
-    /// Whether the summary of a verdict with this status needs such notes. The others are routine: only
-    /// `--verbose` and the end of the page have them.
+    /// Whether the short form of a verdict with this status shows notes of this kind. All other notes appear
+    /// only with `--verbose` and at the end of the HTML report.
     pub fn is_in_summary(self, status: Status) -> bool {
         match self {
             // Evidence, and surprises.

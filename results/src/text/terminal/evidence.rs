@@ -11,10 +11,11 @@ use crate::text::describe;
 
 /// Maximum number of anomalies of each checker in a verbose verdict.
 const MAX_ANOMALIES: usize = 3;
-/// Maximum number of operations of an anomaly. A core that is not minimal may have thousands.
+/// Maximum number of operations printed per anomaly. An anomaly that was not minimized may have thousands.
 const MAX_EVENTS: usize = 16;
-/// The limits of a summary: lines of evidence, and the last lines of each log among them.
+/// Maximum number of lines of evidence that are printed without `--verbose`.
 const MAX_EVIDENCE: usize = 8;
+/// Maximum number of lines from the end of each log that are printed without `--verbose`.
 const MAX_LOG: usize = 4;
 
 struct Context<'a> {
@@ -22,7 +23,7 @@ struct Context<'a> {
     history: Option<&'a History>,
     names: &'a NodeNames,
     has_times: bool,
-    /// The text above, which a summary does not repeat.
+    /// The text that was already printed. Without `--verbose`, the evidence does not repeat it.
     said: &'a str,
 }
 
@@ -50,7 +51,7 @@ fn with_short_logs(evidence: &[String], keep: usize, said: &str) -> Vec<String> 
 }
 
 impl Page {
-    /// Adds the evidence of a run, below the sentence `said`.
+    /// Adds the evidence for the violations of a run. `said` is the headline that was already printed.
     pub(super) fn evidence(&mut self, shown: &Shown<'_>, said: &str) {
         let verdict = shown.verdict;
         let new_lines = verdict.story().map_or(&[][..], |finding| &finding.new_lines);

@@ -1,4 +1,4 @@
-//! The lines of a text, and the parts that runs and suites share.
+//! Builds terminal output line by line. The verdicts of single runs and of several runs both use these parts.
 
 use rashomon_core::Validity;
 
@@ -12,8 +12,9 @@ use crate::{Note, RunFinding, Status};
 const WIDEST: usize = 100;
 /// Maximum number of lines in an excerpt: enough for the logs of a node and its client.
 const MAX_EXCERPT: usize = 60;
-/// The limits of a summary: notes, and lines in the excerpt of each.
+/// Maximum number of notes that are printed without `--verbose`.
 const MAX_NOTES: usize = 5;
+/// Maximum number of log lines below each note without `--verbose`.
 const MAX_NOTE_EXCERPT: usize = 3;
 
 /// How a verdict is printed.
@@ -124,7 +125,8 @@ impl Page {
         }
     }
 
-    /// Adds the entries that would accept these findings. They are not wrapped, so that they can be copied.
+    /// Adds the `[[known]]` entries that would accept these findings. They are not wrapped, so that users can
+    /// copy them into the system file.
     pub(super) fn entries<'a>(&mut self, findings: impl Iterator<Item = &'a RunFinding>) {
         const HEAD: &str = "[[known]]\n";
         let mut entries = Vec::new();

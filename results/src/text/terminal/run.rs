@@ -17,7 +17,7 @@ const LINES: usize = 8;
 /// Maximum number of errors and of further findings in a summary.
 const MAX_LISTED: usize = 3;
 
-/// The input of the text. Only the verdict is required.
+/// The data from which the verdict of a run is printed. Only the verdict itself is required.
 #[derive(Clone, Copy, Debug)]
 pub struct Shown<'a> {
     /// The verdict.
@@ -33,7 +33,7 @@ pub struct Shown<'a> {
 }
 
 impl<'a> Shown<'a> {
-    /// A verdict alone.
+    /// Creates the input from a verdict, without any of the optional data.
     pub fn new(verdict: &'a RunVerdict) -> Shown<'a> {
         Shown { verdict, plan: None, history: None, shrunk: None, report: None }
     }
@@ -97,7 +97,8 @@ fn is_minimal(shown: &Shown<'_>) -> bool {
 }
 
 impl Page {
-    /// Says what happened, and returns the sentence about a violation.
+    /// Adds the first lines of the verdict. Returns the sentence that describes the violation, if any, so
+    /// that the evidence need not repeat it.
     fn headline(&mut self, shown: &Shown<'_>) -> String {
         let verdict = shown.verdict;
         let mut problems = verdict.shown_problems();
@@ -145,7 +146,7 @@ impl Page {
         }
     }
 
-    /// What was checked, and what was not.
+    /// Adds the lines that say which trials or faults the run has tested, and which it has not.
     fn scope(&mut self, shown: &Shown<'_>) {
         let verdict = shown.verdict;
         if verdict.story().is_some() {
@@ -196,7 +197,8 @@ impl Page {
         }
     }
 
-    /// Allowed behaviour comes last, so that it is not taken for the reason of a violation.
+    /// Adds the allowed behaviour that looks like a bug. It comes last, so that readers do not mistake it for
+    /// the cause of a violation.
     fn controls(&mut self, verdict: &RunVerdict) {
         if verdict.controls.is_empty() || verdict.status == Status::Invalid && !self.is_verbose {
             return;
@@ -206,7 +208,8 @@ impl Page {
         verdict.controls.iter().for_each(|seen| self.bullet("- ", &seen.summary()));
     }
 
-    /// The checkers that a reader needs. After a violation, those are only the ones that came to no result.
+    /// Selects the checkers to list in the table. After a violation, these are only the checkers that came to
+    /// no result. `--verbose` lists all.
     fn rows<'a>(&self, verdict: &'a RunVerdict) -> Vec<&'a Verdict> {
         if self.is_verbose {
             return verdict.checkers.iter().collect();

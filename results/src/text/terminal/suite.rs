@@ -53,7 +53,7 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
     page.finish()
 }
 
-/// A case with a finding, and how many have it.
+/// Formats the name of a case, followed by the number of runs with the same finding if there are several.
 fn occurrences(case: &Case, group: &FindingGroup<'_>) -> String {
     if group.cases.len() == 1 {
         case.name.clone()

@@ -25,7 +25,7 @@ pub(crate) struct Latency {
     /// For `ok`, `fail` and `info`, four numbers for each point: start, latency, index of the operation, and
     /// the number of operations that the point represents.
     points: [Vec<u64>; 3],
-    /// Operations that the points represent.
+    /// The number of operations that all points together represent.
     ended: u64,
     /// Points that are drawn.
     drawn: u64,
@@ -72,12 +72,13 @@ fn quantile(sorted: &[u64], share: f64) -> Option<u64> {
     sorted.get(rank - 1).copied()
 }
 
-/// Operations by the bucket in which they ended. An operation without an end counts at its start.
+/// The number of operations that ended in each time bucket. An operation that never ended counts at its
+/// start.
 #[derive(Debug, Serialize)]
 pub(crate) struct Rate {
-    /// In microseconds.
+    /// The width of a time bucket in microseconds.
     width: u64,
-    /// For `ok`, `fail` and `info`.
+    /// The number of operations per bucket, for each of the outcomes `ok`, `fail` and `info`.
     counts: [Vec<u64>; 3],
 }
 

@@ -18,8 +18,9 @@ const MAX_TEXT: usize = 700 << 10;
 /// Maximum length of a field, in characters.
 pub(crate) const LONGEST_TEXT: usize = 90;
 
-/// Number of operations that get priority: near an anomaly, and with an unknown outcome.
+/// How many operations near an anomaly are listed in preference to others.
 const NEAR: usize = 1_500;
+/// How many operations with an unknown outcome are listed in preference to others.
 const OPEN: usize = 1_000;
 
 /// Maximum number of searchable keys per transaction.
@@ -61,10 +62,10 @@ enum Keys {
     Several(Vec<usize>),
 }
 
-/// The counts of the other operations, by row and bucket.
+/// Counts the operations that are not listed individually, by timeline row and time bucket.
 #[derive(Debug, Serialize)]
 pub(crate) struct Bins {
-    /// In microseconds.
+    /// The width of a time bucket in microseconds.
     width: u64,
     /// For each row, four numbers for each bucket that is not empty: its number, ok, fail and info.
     rows: Vec<Vec<u64>>,

@@ -1,4 +1,5 @@
-//! The data for the scripts. Its size is limited, however long the history is.
+//! The data from which the report's JavaScript draws the charts. Its size is limited, however long the
+//! history is.
 //!
 //! Up to [`detail::MAX`] operations are listed one by one: those of the anomaly, those near it, those with an
 //! unknown outcome, and those near the start or end of a fault. The others are only counted. Rates and
@@ -38,7 +39,7 @@ const MAX_KEYS: usize = 50;
 pub(crate) struct Data {
     end: u64,
     faults: Vec<Fault>,
-    /// One for each anomaly that the page shows and that has ops in the history.
+    /// The operations of each anomaly on the page. Anomalies without operations in the history are omitted.
     cores: Vec<Core>,
     rows: Vec<rows::Row>,
     detail: detail::Detail,

@@ -17,9 +17,9 @@ pub(crate) struct Operation {
     pub(crate) invoke: u64,
     /// The index of its completion.
     pub(crate) completion: Option<u64>,
-    /// In nanoseconds.
+    /// The time of the invocation in nanoseconds.
     pub(crate) from: u64,
-    /// In nanoseconds; `None` if the history ends first.
+    /// The time of the completion in nanoseconds; `None` if the history ends first.
     pub(crate) to: Option<u64>,
     pub(crate) outcome: Outcome,
 }

@@ -39,7 +39,7 @@ impl Rows {
     }
 }
 
-/// The first and the last index of a process.
+/// The history indices of the first and the last event of a process.
 type Range = (u64, u64);
 
 /// Assigns processes to rows: by thread if the number of threads is known, otherwise to any free row. The
@@ -103,8 +103,8 @@ pub(crate) fn assign<'a>(
     Rows { drawn: rows, of, hidden: (all.len() - kept.len()) as u64 }
 }
 
-/// The processes of a thread have numbers that differ by multiples of the number of threads. `None` if two
-/// processes of one thread overlap: then the number of threads is wrong.
+/// Assigns each process to the row of its client thread, which is the process number modulo `threads`.
+/// Returns `None` if two processes of one thread overlap, which shows that `threads` is wrong.
 fn by_thread(ranges: &BTreeMap<u64, Range>, threads: u64) -> Option<BTreeMap<u64, usize>> {
     let mut last: BTreeMap<u64, u64> = BTreeMap::new();
     let mut of = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! The state of the system: which lanes of its views the page shows, and their changes.
+//! Selects the parts of the system's internal state that the timeline shows. A *view* is one aspect of that
+//! state. It has a *lane* for each subject, such as a shard, with the changes of that subject over time.
 
 use std::cmp::Reverse;
 
@@ -35,7 +36,7 @@ pub(crate) struct ShownLane<'a> {
     pub(crate) left_out: u64,
     /// Number of events in the whole run.
     pub(crate) events: u64,
-    /// Whether an anomaly mentions the subject.
+    /// Whether an anomaly mentions the subject of this lane, such as its key or shard.
     pub(crate) is_named: bool,
 }
 

@@ -20,7 +20,8 @@ const NODES: usize = 9;
 /// About how many lanes of nodes fit beside one lane of a client, and how many lanes fit the page.
 const LANES: usize = 6;
 
-/// When an anomaly became visible: the time of the probe that shows it, or of its last operation.
+/// When an anomaly became visible: the time in its details, as for a violated invariant, or else the time of
+/// its last operation.
 fn shown_at(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<Time> {
     if let Some(time) = anomaly.details.get("time").and_then(serde_json::Value::as_u64) {
         return Some(Time(time));
@@ -213,9 +214,9 @@ fn nodes(events: &[&TraceEvent]) -> Vec<NodeId> {
     nodes.into_iter().take(NODES).collect()
 }
 
-/// The clients that have a lane, and how many have none. Clients whose operations show the anomaly come
-/// first, then the most recent. If the run is not minimal, the others only get the space that the nodes
-/// leave.
+/// Chooses the clients that get a lane in the diagram, and counts those that do not. Clients with operations
+/// in the anomaly come first, then the most recently active. Unless the run is fully shrunk, clients outside
+/// the anomaly get only the space that the nodes leave.
 fn clients(pairs: &[Pair<'_>], core: &BTreeSet<u64>, is_minimal: bool, nodes: usize) -> (Vec<u64>, u64) {
     let mut clients: Vec<(bool, u64, u64)> = Vec::new();
     for (invoke, _) in pairs.iter().rev() {

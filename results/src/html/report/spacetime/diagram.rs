@@ -56,7 +56,7 @@ pub(super) enum MarkKind {
     Timer,
     /// Records became durable.
     Durable,
-    /// A very frequent probe, drawn as a dot.
+    /// A probe (an event that a node reports) of a kind so frequent that it is drawn only as a dot.
     Dot,
     /// Nodes refused the requests of a client, which sent them again.
     Refused,
@@ -86,7 +86,7 @@ pub(super) struct Mark {
 #[derive(Debug)]
 pub(super) struct Downtime {
     pub(super) lane: usize,
-    /// The marks at its ends; `None` if an end is outside the diagram.
+    /// The index of the mark at which the downtime begins; `None` if it begins before the diagram.
     pub(super) from: Option<usize>,
     pub(super) to: Option<usize>,
     pub(super) class: &'static str,
@@ -104,7 +104,7 @@ pub(super) struct Bar {
     pub(super) is_impossible: bool,
     /// Whether the operation is part of the anomaly.
     pub(super) is_core: bool,
-    /// Such as ` on job 19`; empty without a key.
+    /// The key of the operation as a phrase, such as ` on job 19`; empty without a key.
     pub(super) on_key: String,
     pub(super) action: String,
     pub(super) result: String,

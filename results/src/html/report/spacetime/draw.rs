@@ -57,7 +57,7 @@ impl Columns {
     }
 }
 
-/// The layout of a diagram, and which point of it belongs to which part.
+/// The layout of a diagram, with the indices of the layout points that belong to each arrow, mark and line.
 struct Plot {
     layout: Layout,
     /// The tail and the head of each arrow. A dropped message has no head.

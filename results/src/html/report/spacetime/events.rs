@@ -9,11 +9,12 @@ use super::labels;
 use super::repeats::{RARE, Refusals, is_touched};
 use crate::text::describe;
 
-/// A kind of probe that occurs at most this often is also listed as a step.
+/// Events that nodes report also appear in the list of steps, if their kind occurs at most this often.
 const LISTED: usize = 6;
 
 impl Diagram {
-    /// Adds every event. `shown_by_report` says whether a probe shows the anomaly, at the end of the diagram.
+    /// Adds the events of the trace to the diagram. `shown_by_report` is true if the anomaly was revealed by
+    /// an event that a node reported (a probe). That event is at the end of the diagram.
     pub(super) fn add_events(&mut self, events: &[&TraceEvent], shown_by_report: bool) {
         let mut reports: BTreeMap<&str, usize> = BTreeMap::new();
         let mut undelivered: BTreeMap<(Link, u64, Time), &str> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The messages of a failing simulated run, and their fates.
+//! Draws the messages of a failing simulated run, and what the network did to them.
 //!
 //! A space-time diagram (Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978):
 //! a lane for each client and node, time running down, messages as arrows between the lanes. The causes of

@@ -7,11 +7,11 @@ use rashomon_core::{History, Kind, NodeId, Process, Time, TraceEvent};
 use super::labels;
 use crate::model::faults::FaultSpan;
 
-/// A kind of probe that occurs more often than this is not notable.
+/// Events that nodes report count as routine, and may be omitted, if their kind occurs more often than this.
 pub(super) const RARE: usize = 14;
 /// Time before and after a notable event in which everything is drawn, in nanoseconds.
 const AROUND: u64 = 45_000_000;
-/// Periods with fewer messages than this are drawn.
+/// A period without notable events is omitted from the diagram only if it has at least this many messages.
 const MANY: u64 = 8;
 
 /// Attempts of one operation that nodes refused, and that the client repeated.

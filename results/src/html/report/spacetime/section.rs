@@ -132,8 +132,9 @@ fn list(class: &str, entries: &[Entry]) -> Markup {
     }
 }
 
-/// Faults, then single messages that the network changed, then operations, and last the anomaly. In a minimal
-/// run the failure needs each of them; otherwise only the operations that show the anomaly are listed.
+/// Lists the causes of the failure: faults, then single messages that the network changed, then operations,
+/// and last the anomaly. A fully shrunk run needs all its operations to fail, so all are listed. For other
+/// runs, only the operations of the anomaly are.
 fn causes(diagram: &Diagram, trace: &Trace, spans: &[FaultSpan], is_minimal: bool) -> Vec<Entry> {
     let faults = spans.iter().filter(|span| span.was_injected() && span.from <= diagram.end);
     let fault = |span: &FaultSpan| {

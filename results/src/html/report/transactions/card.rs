@@ -1,6 +1,6 @@
 //! Transactions as cards: a line for each operation in them, and the relevant ones marked.
 //!
-//! The operations inside a transaction are called micro-operations, as in Elle.
+//! The reads and writes inside a transaction are called micro-operations, as in Jepsen's checker Elle.
 
 use maud::{Markup, html};
 use rashomon_core::{Anomaly, History, Kind, Op};
