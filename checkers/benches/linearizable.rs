@@ -19,7 +19,7 @@ fn clients(operations: u64, clients: u64, open_per_mille: u64) -> HistoryConfig 
     HistoryConfig { operations, clients, open_per_mille, seed: Seed(1) }
 }
 
-/// The violation that a history with this verdict needs.
+/// Returns `violation` if the generated history should be invalid, and `None` otherwise.
 fn violation(expected: Validity, violation: Violation) -> Option<Violation> {
     (expected == Validity::Invalid).then_some(violation)
 }

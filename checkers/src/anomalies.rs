@@ -1,5 +1,5 @@
-//! Shared by the checkers that track single values: grouping by key, collecting anomalies, and the visibility
-//! of a value to reads.
+//! Code shared by the checkers that follow individual values, such as the elements of a set. It groups
+//! operations by key, collects anomalies, and determines which reads show a value.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -54,7 +54,7 @@ pub(crate) fn by_key<'h, T: Default>(
     Ok(keys.into_values().collect())
 }
 
-/// The error of an operation that a checker does not understand.
+/// Formats the error message for an operation that a checker does not understand.
 pub(crate) fn wrong(pair: &Pair<'_>, reason: impl Display) -> String {
     format!("op {}: {reason}", pair.invoke.index)
 }
@@ -68,13 +68,13 @@ pub(crate) fn invalid(checker: &str, anomaly: Anomaly) -> Verdict {
 /// The anomalies of a history: a count per name, and descriptions of the first few.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
-    /// Replaces [`MAX_DESCRIBED`].
+    /// How many anomalies of each name are described; `None` means [`MAX_DESCRIBED`].
     limit: Option<usize>,
     by_name: BTreeMap<&'static str, (usize, Vec<Anomaly>)>,
 }
 
 impl Anomalies {
-    /// Describes as many anomalies as the budget allows.
+    /// Creates an empty collection that describes as many anomalies of each name as the budget asks for.
     pub(crate) fn within(budget: &Budget<'_>) -> Anomalies {
         Anomalies::describing(Some(budget.described))
     }
@@ -107,8 +107,8 @@ impl Anomalies {
         self.by_name.get(name).map_or(0, |(count, _)| *count)
     }
 
-    /// The invalid verdict, if there is any anomaly. `order` names the anomalies, the worst first; `facts`
-    /// end the summary.
+    /// Builds an invalid verdict, or returns `None` if there is no anomaly. `order` lists the anomaly names,
+    /// worst first. `facts` is appended to the summary.
     pub(crate) fn verdict(self, checker: &str, order: &[&'static str], facts: &str) -> Option<Verdict> {
         let counts: Map<String, Value> =
             self.by_name.iter().map(|(name, (count, _))| ((*name).to_owned(), json!(count))).collect();
@@ -124,9 +124,9 @@ impl Anomalies {
 }
 
 impl Anomalies {
-    /// Builds the verdict, with `counts` as statistics. `order` lists the anomaly names, worst first. Without
-    /// anomalies, `tested` decides: `Ok` holds a suffix for the valid summary, `Err` the reason why the
-    /// history is vacuous.
+    /// Builds the verdict, with `counts` as statistics. `order` lists the anomaly names, worst first. If
+    /// there is no anomaly, `tested` decides. `Ok` gives a valid verdict, and holds a suffix for its summary.
+    /// `Err` gives an unknown verdict, and says why the history tested too little.
     pub(crate) fn conclude(
         self,
         checker: &str,
@@ -188,7 +188,8 @@ pub(crate) fn completed(pair: &Pair<'_>) -> u64 {
     pair.completion.map_or(u64::MAX, |op| op.index)
 }
 
-/// Why a write cannot explain a read that shows its value: the name of the anomaly, and the reason.
+/// Checks a read that shows the value of `write`. If that write failed, or began only after the read had
+/// ended, returns the name of the anomaly and the reason.
 pub(crate) fn impossible_read(read: &Pair<'_>, write: &Pair<'_>) -> Option<(&'static str, &'static str)> {
     if write.outcome() == Kind::Fail {
         return Some(("G1a", "failed"));

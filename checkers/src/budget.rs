@@ -7,7 +7,8 @@ use rashomon_histories::stream::{SingleThread, Workers};
 use crate::anomalies::MAX_DESCRIBED;
 use crate::undecided::Undecided;
 
-/// What a checker may use: memory that it counts itself, time that its caller measures, and workers.
+/// The resources that a checker may use: memory, time and worker threads. The checker estimates its own
+/// memory use, while its caller measures the time.
 ///
 /// Checkers have no clock. The caller decides what `expired` tests: a deadline, Ctrl-C, a count of calls.
 /// Checkers call it every few hundred steps of a search, and only on the caller's own thread, so it must be
@@ -25,7 +26,7 @@ pub struct Budget<'a> {
 }
 
 impl<'a> Budget<'a> {
-    /// At most `bytes` of memory, until `expired`, on one thread.
+    /// A budget of `bytes` of memory and one thread. Time runs out when `expired` returns true.
     pub fn new(bytes: usize, expired: &'a dyn Fn() -> bool) -> Budget<'a> {
         Budget { bytes, expired, workers: &SingleThread, described: MAX_DESCRIBED }
     }

@@ -21,7 +21,8 @@ pub struct Question {
     pub isolation: Option<Level>,
     /// Whether a read that returned null may have read any value. The default depends on the format.
     pub nil_reads_anything: Option<bool>,
-    /// Whether linearizability is checked by the search alone, without monitors.
+    /// Whether to check linearizability only with the general search, without the faster algorithms for
+    /// special cases.
     pub by_search: bool,
 }
 
@@ -34,7 +35,7 @@ pub enum CheckError {
     /// No checker was named, and no single checker fits the operations.
     #[error("name a model: no checker fits these operations, or several do; there are {list}", list = names())]
     NoChecker,
-    /// Only checkers of linearizability have a search.
+    /// `by_search` was set, but this checker does not check linearizability and so has no search.
     #[error("{0} does not search for an order, so it cannot check by search alone")]
     NoSearch(&'static str),
     /// The checker's objects cannot begin with this value.
@@ -111,7 +112,7 @@ pub fn assumptions(format: Format, verdict: &Verdict, question: &Question) -> St
     format!("{format}, {}{from}{unrecorded}", entry.name)
 }
 
-/// The checker for a file with this preview, for [`check_stream`](crate::check_stream).
+/// Chooses the checker for [`check_stream`](crate::check_stream), from the options and the start of the file.
 pub fn checker_for(preview: Preview, question: &Question) -> Result<Box<dyn Checker>, CheckError> {
     let setup = Setup { format: preview.format, has_transfer_ids: false, ..Setup::RUN };
     checker(preview.checker, question, setup)

@@ -1,7 +1,8 @@
 //! The checker traits: [`Checker`] takes a whole history, [`StreamingChecker`] reads it event by event.
 //!
-//! A streaming checker never holds a large history in memory. At the end it rereads, from an archive, the few
-//! operations that its verdict describes. A history in memory takes the same path and gets the same verdict.
+//! A streaming checker never holds a large history in memory. At the end, it reads the few operations that
+//! its verdict describes a second time, from an *archive* such as the history file. A history in memory is
+//! checked by the same code, and gets the same verdict.
 
 use rashomon_core::{History, HistoryError, Verdict};
 use rashomon_histories::archive::Archive;

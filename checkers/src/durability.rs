@@ -47,7 +47,7 @@ pub struct Durability {
 /// The state of a key at the end of the run.
 #[derive(Default)]
 struct FinalState {
-    /// The values in the last final read of each node.
+    /// The values of this key that the last final read of any node returned.
     values: BTreeSet<i64>,
     /// Position of one of these reads in the list of final reads.
     read: usize,
@@ -70,8 +70,8 @@ fn accesses<'h>(pair: &Pair<'h>) -> Vec<(&'h str, String, &'h Value)> {
     }
 }
 
-/// The node of a transaction, or the process of a plain operation. An observer orders its writes after the
-/// values that it has seen.
+/// Identifies who orders this operation: the node for a transaction, or the client process for a plain read
+/// or write. The writes of such an *observer* must come after the values that it has already seen.
 fn observer(pair: &Pair<'_>) -> String {
     match node(pair) {
         Some(node) if pair.invoke.key.is_none() => node.to_owned(),

@@ -98,8 +98,8 @@ struct Parts<'c> {
 }
 
 impl Parts<'_> {
-    /// Whether one part is invalid, or cannot be checked. A checker that counts its anomalies continues, to
-    /// count them all.
+    /// Whether the remaining keys can be skipped, because an earlier batch of keys is invalid or cannot be
+    /// checked. A checker that counts its anomalies continues anyway, so that its counts are complete.
     fn is_decided(&self) -> bool {
         self.verdicts.iter().any(|verdict| !is_vacuous(verdict) && !verdict.stats.contains_key("anomalies"))
     }
@@ -128,8 +128,8 @@ impl Parts<'_> {
         }
     }
 
-    /// The first invalid or unknown verdict, or else a valid one. Vacuous parts matter only if all parts are
-    /// vacuous.
+    /// Combines the verdicts of all batches: the first that is invalid or unknown, or else a valid one. A
+    /// batch that had too little to check is ignored, unless all batches are like that.
     fn verdict(mut self) -> Verdict {
         if !self.complete.is_empty() && !self.is_decided() {
             self.check();

@@ -47,7 +47,7 @@ type Action<M> = (<M as Model>::Input, Option<<M as Model>::Output>);
 #[derive(Clone)]
 pub(crate) struct ModelType<M: Model> {
     pub(crate) initial: M,
-    /// Keyed by invocation index.
+    /// The input and output of each operation, by the index of its invocation.
     pub(crate) actions: Arc<BTreeMap<u64, Action<M>>>,
 }
 
@@ -80,7 +80,8 @@ impl<M: Model> DataType for ModelType<M> {
         shown(state)
     }
 
-    /// Each state is stored twice. The number of bytes that it hashes estimates its heap size.
+    /// Estimates the memory for one state. The number of bytes that hashing it reads stands in for its heap
+    /// size. The result is doubled, because each state is stored twice.
     fn bytes(&self, state: &M) -> usize {
         let mut count = ByteCount(size_of::<M>());
         state.hash(&mut count);

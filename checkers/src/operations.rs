@@ -29,14 +29,14 @@ pub struct Operation<M: Model> {
 /// The history of one concurrent object. Threads share it by reference, or it is collected from [`Operation`]
 /// values.
 ///
-/// It takes a lock before and after each operation. That synchronizes the threads, which can hide a weak
-/// memory ordering.
+/// Recording takes a lock before and after each operation. That synchronizes the threads, and so can hide
+/// bugs that come from too weak a memory ordering.
 #[derive(Debug)]
 pub struct Operations<M: Model>(Mutex<Recorded<M>>);
 
 #[derive(Debug)]
 struct Recorded<M: Model> {
-    /// `None` for failed operations.
+    /// The recorded operations. A failed operation is replaced by `None`, since it had no effect.
     list: Vec<Option<Operation<M>>>,
     /// The logical time of the last event.
     now: u64,

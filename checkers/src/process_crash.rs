@@ -24,9 +24,11 @@ pub fn is_power_failure(op: &Op) -> bool {
 /// Checks that registers are linearizable, apart from rollbacks in power failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessCrash {
-    /// One node. The first read or write after a power failure decides the value of a register.
+    /// The system has one node. The first read or write after a power failure settles the value of a
+    /// register.
     Single,
-    /// Several nodes. Some may still have a lost value, so only a new write decides.
+    /// The system has several nodes. Some may still have a value that others lost, so only a new write
+    /// settles the value.
     Replicated,
 }
 
@@ -101,7 +103,8 @@ fn is_mismatch(pair: &Pair<'_>) -> bool {
     pair.invoke.f == "cas" && returned(pair) == Some(&Value::Bool(false))
 }
 
-/// A register on which some operations do not depend on the previous value.
+/// A register model in which the operations that may observe a rollback are legal whatever the previous value
+/// was.
 #[derive(Clone)]
 struct WithRollbacks {
     register: Register,

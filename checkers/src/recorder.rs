@@ -192,7 +192,8 @@ impl EventBatch for Events {
     }
 }
 
-/// An anomaly whose operations have not been reread from the archive yet.
+/// An anomaly that refers to its operations only by index. They are read again from the history for the
+/// verdict.
 #[derive(Debug)]
 pub(crate) struct Finding {
     pub(crate) because: String,
@@ -206,13 +207,13 @@ pub(crate) struct Finding {
 /// The anomalies of a recorded history.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// Replaces [`MAX_DESCRIBED`].
+    /// How many anomalies of each name are described; `None` means [`MAX_DESCRIBED`].
     limit: Option<usize>,
     by_name: BTreeMap<&'static str, (usize, Vec<Finding>)>,
 }
 
 impl Findings {
-    /// Describes as many anomalies as the budget allows.
+    /// Creates an empty collection that describes as many anomalies of each name as the budget asks for.
     pub(crate) fn within(budget: &Budget<'_>) -> Findings {
         Findings { limit: Some(budget.described), ..Findings::default() }
     }

@@ -1,4 +1,4 @@
-//! A sort that is compiled once.
+//! A stable sort whose code is shared by all element types, to keep the binary small.
 //!
 //! Each call of `sort_by_key` compiles the standard sort again, about 10 kB of code. That is worth it only in
 //! hot loops.

@@ -14,10 +14,10 @@ use crate::{Budget, Checker, StreamingChecker};
 
 const NO_OPERATION: &str = "the history has no operation";
 
-/// Counts outcomes and measures latencies for each `f`.
+/// Counts outcomes and measures latencies for each kind of operation (`f`), such as `read`.
 ///
-/// *Unknown* when some `f` never succeeded: a test that meant to exercise it proved nothing about it. Never
-/// *invalid*.
+/// The verdict is *unknown* if some kind of operation never succeeded, since the test then proves nothing
+/// about it. It is never *invalid*.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
@@ -37,7 +37,7 @@ impl Checker for Stats {
     }
 }
 
-/// The outcomes and latencies of one `f`.
+/// The outcomes and latencies of one kind of operation.
 #[derive(Default)]
 struct Count {
     ok: u64,
@@ -48,7 +48,7 @@ struct Count {
     latencies: Latencies,
 }
 
-/// The counts for each `f`.
+/// The counts for each operation name.
 #[derive(Default)]
 struct Counts(BTreeMap<String, Count>);
 

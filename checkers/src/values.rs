@@ -17,8 +17,8 @@ pub struct ValueTable {
     list: Vec<i64>,
     /// Every value that is not an integer.
     non_integers: FxHashMap<ValueId, Value>,
-    /// The numbers of integers, each plus 1, indexed by the integer minus `table_start`. Covers the range in
-    /// which the table wastes little memory.
+    /// A direct lookup table from an integer, minus `table_start`, to its id plus 1. It covers only a range
+    /// in which the integers are dense enough to waste little memory.
     table: Vec<Option<NonZeroU32>>,
     table_start: i64,
     /// The numbers of the integers outside the table.

@@ -1,4 +1,4 @@
-//! Records with ids that the server makes.
+//! Checks a service that stores records under ids which the service itself assigns.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
 use crate::undecided::Undecided;
 
-/// Checks that every acknowledged id has its value, and that no id is given twice.
+/// Checks that every record whose creation was acknowledged can be fetched with its value, and that no two
+/// records get the same id.
 ///
 /// Each key is one record. `create` takes its value and returns its id. `fetch` returns the value, `"done"`
 /// for a finished job without a value, `{"pending": TEXT}` or `{"missing": TEXT}`. A *final* fetch is invoked
@@ -26,8 +27,9 @@ use crate::undecided::Undecided;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Records;
 
-/// The statistic with the value of a record that was found, and later missing twice although the system
-/// acknowledged another record in between. A replica that is behind may do that, so it is no anomaly.
+/// The name of the statistic that reports a record which seems to have disappeared: a fetch found it, and two
+/// later fetches did not, although the system acknowledged another record between these two. This is not an
+/// anomaly, because a lagging replica can cause it.
 pub const VANISHED: &str = "vanished";
 
 /// The anomalies, the worst first.
@@ -37,7 +39,7 @@ const ORDER: [&str; 4] = ["lost-record", "duplicate-id", "wrong-value", "unfinis
 #[derive(Default)]
 struct Record<'h> {
     create: Option<Pair<'h>>,
-    /// Those that began after the acknowledgement.
+    /// The fetches that began after the creation of the record was acknowledged.
     fetches: Vec<Pair<'h>>,
 }
 
@@ -101,7 +103,8 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     }
 }
 
-/// See [`VANISHED`]. `creates` has all acknowledged ones, in the order of their completion.
+/// Whether the fetches of a record show that it disappeared, as [`VANISHED`] defines it. `creates` has the
+/// acknowledged creates of all records, in the order of their completion.
 fn has_vanished(fetches: &[Pair<'_>], creates: &[Pair<'_>]) -> bool {
     let Some(found) = fetches.iter().filter(|fetch| is_complete(fetch)).map(completed).min() else {
         return false;

@@ -112,7 +112,7 @@ fn blocked(history: &History) -> Vec<String> {
 /// The operations on one bank.
 #[derive(Debug, Default)]
 struct Bank<'h> {
-    /// In the order of their invocations.
+    /// The reads of this bank, in the order of their invocations.
     reads: Vec<Pair<'h>>,
     balances: Vec<Balances>,
     transfers: BTreeMap<u64, TransferHistory<'h>>,
@@ -175,7 +175,8 @@ struct TransferHistory<'h> {
     request: Option<(Transfer, Pair<'h>)>,
     /// The indices, in the bank's reads, of the reads that show the transfer.
     shown: Vec<u32>,
-    /// The first read with each anomaly, and where it shows the transfer.
+    /// For each anomaly name, the first read with that anomaly, and a phrase that says on which accounts the
+    /// read shows the transfer.
     wrong: BTreeMap<&'static str, (Pair<'h>, String)>,
 }
 

@@ -44,7 +44,8 @@ struct Answer<'h> {
 }
 
 impl<'h> Answer<'h> {
-    /// The answer, if the operation succeeded. The error says what is wrong with it.
+    /// Parses the result of a lookup. Returns `None` if the lookup did not succeed, and an error if it is
+    /// malformed.
     fn new(pair: Pair<'h>) -> Result<Option<Answer<'h>>, String> {
         if pair.invoke.f != "lookup" {
             return Err(wrong(&pair, format!("a ring of nodes has no operation `{}`", pair.invoke.f)));

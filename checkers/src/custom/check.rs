@@ -1,4 +1,4 @@
-//! The anomalies that a check prints.
+//! Parses the anomalies that a user's own check program prints.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 use super::ProtocolError;
 use crate::anomalies::anomaly;
 
-/// The name of the verdict of a check.
+/// The checker name under which the verdict of a user's check program appears.
 pub const CHECK: &str = "check";
 /// Maximum number of anomalies in a verdict, unless more are requested, and of operations per anomaly.
 const MAX_SHOWN: usize = 100;

@@ -1,7 +1,8 @@
-//! Infers from the answers of a model which actions read, write, or compare and set.
+//! Guesses which operations are reads, writes or compare-and-sets, by asking the user's model program what
+//! they do in several states.
 //!
-//! An action is tried in only some states, so no verdict may depend on this. It serves to explain a violation
-//! that is certain.
+//! The guess can be wrong, because an operation is tried in only some states. So it never decides a verdict,
+//! and is used only to explain a violation that is already certain.
 
 use super::steps::{INITIAL, Steps};
 use crate::Budget;
@@ -10,7 +11,7 @@ use crate::linearizable::Effect;
 /// If there are at most this many pairs of state and action, all are tried.
 const EXHAUSTIVE: usize = 20_000;
 
-/// The effect of every action. Only the `used` ones are examined.
+/// Guesses the effect of the actions whose indices are in `used`. All other actions get an unknown effect.
 pub(super) fn infer(steps: &mut Steps, used: &[usize], budget: &Budget<'_>) -> Vec<Effect<u32>> {
     let reached = used.iter().flat_map(|action| steps.actions[*action].steps.values().flatten());
     let mut states: Vec<u32> = reached.copied().chain([INITIAL]).collect();

@@ -1,6 +1,7 @@
-//! Rules that another program defines: a check of the whole history, or a sequential model.
+//! Lets users check histories with programs of their own. Such a program either checks the whole history, or
+//! is a sequential model against which Rashomon checks linearizability.
 //!
-//! This module has the protocols, which are JSON lines. Its caller runs the programs.
+//! This module implements the JSON-lines protocols of these programs. Its caller starts them.
 //!
 //! A model is one more data type for the linearizability checker. Only its answers decide the verdict. The
 //! effects inferred from them are used only to explain a violation.

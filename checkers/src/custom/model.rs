@@ -1,7 +1,7 @@
 //! Linearizability for a model that another program computes.
 //!
 //! A search that assumes nothing about the model gives the verdict. If the verdict is invalid, a second check
-//! with inferred effects reduces the violation to a minimal core.
+//! guesses which operations read and write, to reduce the violation to the few operations that prove it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -17,7 +17,7 @@ use crate::linearizable::{DataType, Effect, Linearizable};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker};
 
-/// The name of the verdict of a model.
+/// The checker name under which the verdict of a user's model program appears.
 pub const MODEL: &str = "model";
 /// Maximum number of model queries for explaining a violation.
 const MAX_EXPLAINING: u64 = 300_000;
@@ -114,7 +114,7 @@ impl RemoteModel {
         Linearizable::named(MODEL, self.clone()).check(history, &Budget::new(budget.bytes, &expired))
     }
 
-    /// The same violation with a minimal core, if one is found.
+    /// Tries to reduce the violation in `verdict` to a minimal set of operations that contradict each other.
     fn explain(&self, verdict: &Verdict, history: &History, budget: &Budget<'_>) -> Option<Verdict> {
         let (key, end) = (&verdict.anomalies.first()?.key, verdict.stats.get("farthest")?.as_u64()?);
         let prefix = History::new(history.ops().get(..=end as usize)?.to_vec()).ok()?;

@@ -6,17 +6,18 @@ use rustc_hash::FxHashMap;
 /// Sends a line to a model, and returns the line of its answer. An error says why there is none.
 pub type Oracle = Box<dyn FnMut(&str) -> Result<String, String> + Send>;
 
-/// The state `null`.
+/// The number of the model's initial state, which is `null`.
 pub(super) const INITIAL: u32 = 0;
 
 /// An operation with its result.
 pub(super) struct Action {
-    /// The part of a query that follows the state.
+    /// The part of a JSON query to the model that describes this operation. The state is put before it.
     pub(super) question: String,
     pub(super) is_indeterminate: bool,
-    /// Whether the workload says that it has no effect.
+    /// Whether the workload declares that this operation never changes the state.
     pub(super) is_read: bool,
-    /// The state after it, for each state in which it was tried; `None` where it is illegal.
+    /// Maps each state in which the operation was tried to the next state, or to `None` if it is illegal
+    /// there.
     pub(super) steps: FxHashMap<u32, Option<u32>>,
 }
 
@@ -37,7 +38,8 @@ pub(super) struct Steps {
     pub(super) actions: Vec<Action>,
     pub(super) questions: u64,
     pub(super) bytes: usize,
-    /// Why the model cannot be used. From then on every step is illegal, so no verdict counts.
+    /// The error, once the model program has failed. All later steps are treated as illegal, so the verdict
+    /// of the search must be discarded.
     pub(super) failure: Option<String>,
 }
 

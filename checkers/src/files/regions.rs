@@ -45,7 +45,7 @@ struct File<'h> {
     reads: Vec<Read<'h>>,
 }
 
-/// A write, or a record.
+/// A write at a given offset, or an appended record.
 #[derive(Clone, Copy, Debug)]
 struct Write<'h> {
     /// The first block. Unknown for a record that was not acknowledged.

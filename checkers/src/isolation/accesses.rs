@@ -25,7 +25,7 @@ pub(super) struct TransactionEvent<'b> {
 /// transaction fails, no read may show it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Write {
-    /// Its number among all writes.
+    /// The index of this write among all writes of the history.
     pub(super) number: u32,
     pub(super) transaction: u32,
     pub(super) key: u32,
@@ -122,16 +122,16 @@ pub(super) struct DuplicateWrite {
 #[derive(Debug, Default)]
 pub(super) struct Accesses<O> {
     pub(super) objects: O,
-    /// In the order in which the transactions were invoked.
+    /// The writes, in the order in which their transactions were invoked.
     pub(super) writes: AccessList,
-    /// In the order in which the transactions ended ok.
+    /// The reads, in the order in which their transactions ended `ok`.
     pub(super) reads: AccessList,
     /// The number of keys.
     pub(super) keys: u32,
     /// The number of all reads. Some are not stored.
     pub(super) read_count: usize,
     pub(super) first_duplicate: Option<DuplicateWrite>,
-    /// The keys with repeated values.
+    /// The keys to which some value was written twice. A read of such a key does not identify its writer.
     pub(super) ambiguous_keys: BTreeSet<u32>,
 }
 

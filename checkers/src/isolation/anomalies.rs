@@ -13,7 +13,7 @@ pub(super) struct InternalAnomaly {
     pub(super) key: u32,
     /// The index of the read among the micro-ops of the transaction.
     pub(super) micro_op: u32,
-    /// What it returned: a list, or the value of a register if there was one.
+    /// The result of the read: the elements of a list, or the value of a register if it had one.
     pub(super) read: Vec<u32>,
     pub(super) kind: InternalKind,
 }
@@ -41,12 +41,12 @@ impl Reporter<'_> {
         self.transactions.get(transaction).to_string()
     }
 
-    /// Marks the writes of a value.
+    /// Selects the writes of `value` in a transaction, so that the report highlights them.
     pub(super) fn write(&self, transaction: u32, value: u32) -> Mark {
         Mark::new(transaction, self.objects.write()).with_value(self.interner.get_value(value))
     }
 
-    /// Marks the reads that show a value.
+    /// Selects the reads that show `value` in a transaction, so that the report highlights them.
     pub(super) fn read(&self, transaction: u32, value: u32) -> Mark {
         Mark::new(transaction, Verb::Read).with_value(self.interner.get_value(value))
     }

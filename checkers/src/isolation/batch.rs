@@ -7,7 +7,7 @@ use super::parser::Parser;
 use crate::scan::Notation;
 use crate::{EventBatch, EventSink, ParsedEvent};
 
-/// Events of clients in the order of their history, with their micro-ops.
+/// A consecutive range of client events, with the reads and writes (*micro-ops*) of their transactions.
 ///
 /// Several batches are filled in parallel, so each interns keys and values by itself: see
 /// [`Batch::renumber`].
@@ -17,7 +17,7 @@ pub(super) struct Batch {
     /// Maps the ids of the parser's interner to the ids of the whole history.
     renumbering: Renumbering,
     list: Vec<Event>,
-    /// The `f` of the events. Consecutive events with the same `f` share an entry.
+    /// The operation names (`f`) of the events. Consecutive events with the same name share an entry.
     names: Vec<String>,
     /// Whether an event could not be understood. The micro-ops of later events do not matter then.
     has_error: bool,
@@ -36,7 +36,8 @@ pub(super) struct Event {
     pub(super) process: u64,
     /// The index of its `f` in `names`.
     f: usize,
-    /// The end of its micro-ops. They start where those of the previous event end.
+    /// The index after the event's last micro-op in the batch. Its micro-ops start where those of the
+    /// previous event end.
     end: usize,
     /// Why its micro-ops could not be understood.
     pub(super) error: Option<String>,
@@ -54,7 +55,8 @@ impl Batch {
         }
     }
 
-    /// Replaces the numbers of keys and values by those of the whole history.
+    /// Each batch numbers its keys and values independently. This replaces those numbers by the ones that
+    /// `interner` uses for the whole history.
     pub(super) fn renumber(&mut self, interner: &mut Interner) {
         self.renumbering.update(&self.parser.interner, interner);
         self.renumbering.apply(&mut self.parser.micro_ops);

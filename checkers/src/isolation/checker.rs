@@ -16,10 +16,10 @@ use crate::{BatchesRead, Budget, Checker, Job, ReadBatches, StreamingChecker};
 
 /// Checks whether transactions are isolated as promised, in the terms of Jepsen's Elle.
 ///
-/// Operations may have any `f`. Their value is a list of micro-ops on lists or on registers, and written
-/// values are unique per key. Each isolation level is *violated* if there is an anomaly that it forbids,
-/// *holds* if it is certain that there is none, and is *unknown* otherwise. The promised level decides the
-/// verdict.
+/// Operations may have any name (`f`). Their value is a list of *micro-ops*, the reads and writes of a
+/// transaction on lists or on registers. Written values are unique per key. Each isolation level is
+/// *violated* if there is an anomaly that it forbids, *holds* if it is certain that there is none, and is
+/// *unknown* otherwise. The promised level decides the verdict.
 ///
 /// A transaction that ended `info` has committed if a read shows something that it wrote. What it read is
 /// unknown. No read may show the writes of a transaction that failed.

@@ -57,7 +57,7 @@ impl Cycle {
         self.0.iter().filter(|(_, other)| *other == kind).count()
     }
 
-    /// Whether no rw edge directly follows an edge of these kinds.
+    /// Whether no anti-dependency (rw) edge of the cycle directly follows an edge of one of these kinds.
     fn has_no_rw_after(&self, kinds: EdgeKinds) -> bool {
         let previous = self.0.iter().cycle().skip(self.0.len() - 1);
         self.0
@@ -66,7 +66,8 @@ impl Cycle {
             .all(|((_, kind), (_, previous))| *kind != EdgeKinds::RW || !kinds.contains(*previous))
     }
 
-    /// The weakest order that includes all edges of this cycle.
+    /// Which order the cycle needs besides the dependencies of reads and writes: real time, session order, or
+    /// none.
     pub(crate) fn order(&self) -> Order {
         if self.count(EdgeKinds::REALTIME) > 0 {
             Order::RealTime
@@ -77,7 +78,7 @@ impl Cycle {
         }
     }
 
-    /// Its name, after Adya and Elle.
+    /// The standard name of this anomaly, such as `G1c`, as in Adya's thesis and Jepsen's checker Elle.
     pub(crate) fn name(&self) -> String {
         let name = match self.count(EdgeKinds::RW) {
             0 if self.count(EdgeKinds::WR) == 0 => "G0",
@@ -93,7 +94,7 @@ impl Cycle {
         }
     }
 
-    /// The levels that it violates.
+    /// The isolation levels that forbid this cycle.
     ///
     /// The levels of Cerone, Bernardi and Gotsman forbid exactly the cycles that contradict their axioms.
     /// Visibility (VIS) contains at least wr, session order and real time. Where concurrent writers are
@@ -215,7 +216,7 @@ pub(crate) struct Names<'a> {
     transactions: &'a Transactions,
     list: Vec<u32>,
     indices: FxHashMap<u32, usize>,
-    /// The number of members.
+    /// The number of transactions on the cycle.
     members: usize,
 }
 

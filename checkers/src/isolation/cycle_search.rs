@@ -6,7 +6,7 @@ use super::level::{Isolation, Level, Levels, Order};
 use super::shortest_cycle::{BudgetExhausted, RestrictedGraph, RwRule};
 use crate::{Budget, Job};
 
-/// The cycles of a graph that rule out levels.
+/// The dependency cycles of a graph that violate some isolation level.
 #[derive(Debug, Default)]
 pub(crate) struct FoundCycles {
     pub(crate) list: Vec<Cycle>,

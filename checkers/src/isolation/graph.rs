@@ -18,7 +18,8 @@ impl EdgeKinds {
     pub(crate) const PROCESS: EdgeKinds = EdgeKinds(8);
     /// The source ended before the target began.
     pub(crate) const REALTIME: EdgeKinds = EdgeKinds(16);
-    /// Leaves an auxiliary vertex, and continues the edge that led there.
+    /// An edge out of an auxiliary vertex, which is not a transaction. It has no meaning of its own, and
+    /// continues the edge that led to that vertex.
     pub(crate) const AUXILIARY: EdgeKinds = EdgeKinds(32);
 
     /// Whether the two sets have a kind in common.
@@ -34,7 +35,7 @@ impl EdgeKinds {
         EdgeKinds(self.0 & !other.0)
     }
 
-    /// The number of a single kind.
+    /// The position of this kind's bit. The set must contain exactly one kind.
     fn number(self) -> u32 {
         self.0.trailing_zeros()
     }

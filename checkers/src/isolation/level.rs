@@ -66,7 +66,7 @@ named_enum! {
 pub struct Level {
     /// What transactions may see of each other.
     pub isolation: Isolation,
-    /// The order that it respects.
+    /// Whether the order of transactions must also respect session order or real time.
     pub order: Order,
 }
 
@@ -74,8 +74,8 @@ pub struct Level {
 static IMPLIED: LazyLock<[u32; Isolation::ALL.len()]> =
     LazyLock::new(|| Isolation::ALL.map(Isolation::implied));
 
-/// Other names of levels, in Adya's thesis and in Elle. A history shows only what transactions read, so the
-/// kinds of serializability are the same here.
+/// Other names of levels, from Adya's thesis and Jepsen's checker Elle. The variants of serializability are
+/// all treated as the same level, because a history shows only what transactions read.
 const ALIASES: [(&str, Isolation); 15] = [
     ("pl-1", Isolation::ReadUncommitted),
     ("pl-2", Isolation::ReadCommitted),
@@ -95,7 +95,7 @@ const ALIASES: [(&str, Isolation); 15] = [
 ];
 
 impl Isolation {
-    /// The rows of the table of levels.
+    /// The isolation levels that have a row in the table which `rashomon check --levels` prints.
     pub fn rows() -> impl Iterator<Item = Isolation> {
         Isolation::ALL.into_iter().filter(|isolation| isolation.is_row())
     }
@@ -104,7 +104,8 @@ impl Isolation {
         self <= Isolation::Serializable
     }
 
-    /// The order that is part of its definition.
+    /// The order that this level respects by definition. For example, linearizability always respects real
+    /// time.
     fn own_order(self) -> Order {
         use Isolation as I;
         match self {
@@ -119,7 +120,7 @@ impl Isolation {
         }
     }
 
-    /// The strongest levels that it implies.
+    /// The levels directly below this one: the strongest of the other levels that it implies.
     fn next_weaker(self) -> &'static [Isolation] {
         use Isolation as I;
         match self {
@@ -182,7 +183,7 @@ impl Level {
         self.isolation.implies(other.isolation) && self.order >= other.order
     }
 
-    /// The levels that the table does not have.
+    /// The levels that have no row in the table which `rashomon check --levels` prints.
     fn others() -> impl Iterator<Item = Level> {
         let others = Isolation::ALL.into_iter().filter(|isolation| !isolation.is_row());
         others.map(|isolation| Level { isolation, order: isolation.own_order() })
@@ -265,7 +266,7 @@ impl Levels {
         Levels(self.0 | level.bit())
     }
 
-    /// The number of its levels in the table.
+    /// How many levels of this set appear in the table of levels.
     pub(super) fn count(self) -> usize {
         Level::all().filter(|level| self.contains(*level)).count()
     }

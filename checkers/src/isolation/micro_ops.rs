@@ -1,4 +1,4 @@
-//! The micro-ops of transactions, with keys and values interned as numbers.
+//! The reads and writes inside transactions (*micro-ops*), with keys and values interned as numbers.
 
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ pub(crate) enum ObjectKind {
 }
 
 impl ObjectKind {
-    /// The verb that writes them.
+    /// The kind of micro-op that changes such an object: append for a list, and write for a register.
     pub(crate) fn write(self) -> Verb {
         match self {
             ObjectKind::List => Verb::Append,
@@ -25,7 +25,7 @@ impl ObjectKind {
     }
 }
 
-/// The verb of a micro-op.
+/// What one step of a transaction does: append, write or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     Append,
@@ -34,7 +34,7 @@ pub(crate) enum Verb {
 }
 
 impl Verb {
-    /// Its spelling in a history.
+    /// The name of this verb in a history file.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Verb::Append => "append",
@@ -47,7 +47,7 @@ impl Verb {
 /// What a micro-op writes, or what it read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Argument {
-    /// `null`.
+    /// The micro-op has the value `null`.
     Nothing,
     Value(u32),
     /// The start and the end of a list in [`MicroOps::elements`].

@@ -9,15 +9,16 @@ use crate::Budget;
 /// Which anti-dependencies (rw) a cycle may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RwRule {
-    /// Any.
+    /// Any number of anti-dependencies, in any position.
     Any,
-    /// Exactly one.
+    /// Exactly one anti-dependency.
     One,
-    /// Never two in a row.
+    /// Any number of anti-dependencies, but never two in a row.
     NotAdjacent,
     /// Never directly after another rw, or after ww: see [`Cycle::violates`](super::cycle::Cycle::violates).
     NotAfterWrite,
-    /// Exactly one, followed by exactly one wr: another transaction was seen in part.
+    /// Exactly one anti-dependency, followed by exactly one read dependency (wr). This is a fractured read: a
+    /// transaction saw only some writes of another.
     Fractured,
 }
 
@@ -238,7 +239,7 @@ enum SearchResult {
 /// How a breadth-first search reached a state.
 #[derive(Clone, Copy)]
 struct Visit {
-    /// The number of the search.
+    /// Which search made this visit. Searches share their memory, so visits with an older number are stale.
     round: u32,
     distance: u32,
     /// The state before, and the kind of the edge from there.
@@ -252,7 +253,8 @@ struct BreadthFirstSearch {
     visits: Vec<Visit>,
     round: u32,
     queue: VecDeque<(u32, u32)>,
-    /// See [`RestrictedGraph::shortest_cycle`]; empty for other rules.
+    /// A rank for each vertex, with which [`RestrictedGraph::shortest_cycle`] prunes the search for cycles
+    /// with one rw edge. Empty for other rules.
     ranks: Vec<u32>,
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct Transaction {
 }
 
 impl fmt::Display for Transaction {
-    /// As the subject of a sentence.
+    /// Describes the transaction so that it can begin a sentence: `process 3's transaction (events 4-9)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "process {}'s transaction ({})", self.process, self.events())
     }
@@ -39,7 +39,7 @@ struct Record {
     /// The process index in the low bits, and the outcome in the two highest bits.
     process: u32,
     invoke: u32,
-    /// `NO_EVENT` until it completes.
+    /// The index of the completion event, or `NO_EVENT` until the transaction completes.
     completion: u32,
 }
 
@@ -54,7 +54,7 @@ const FAIL: u32 = 2;
 #[derive(Debug)]
 struct ProcessState {
     id: u64,
-    /// The transaction that it has not completed.
+    /// The transaction that the process has invoked and not yet completed.
     open: Option<u32>,
     f: String,
     micro_ops: Vec<MicroOp>,

@@ -58,7 +58,7 @@ impl LevelTable {
         Value::Object(rows.collect::<Map<_, _>>())
     }
 
-    /// The levels that hold and that no other such level implies.
+    /// The strongest levels that hold. There can be several, because some levels are not comparable.
     fn strongest(&self) -> Vec<Level> {
         let holds = || Level::all().filter(|level| self.holds.contains(*level));
         holds().filter(|level| !holds().any(|other| other != *level && other.implies(*level))).collect()

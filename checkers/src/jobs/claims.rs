@@ -22,7 +22,7 @@ pub(super) struct Claim<T> {
 }
 
 impl<T> Claim<T> {
-    /// The request that an anomaly shows.
+    /// The request to cite in an anomaly: the acknowledged one if there is one, or else `sent`.
     pub(super) fn request(&self) -> Span {
         self.acknowledged.unwrap_or(self.sent)
     }
@@ -57,7 +57,8 @@ impl<T: PartialEq> Claims<T> {
         &self.0
     }
 
-    /// The contents that the id may be bound to.
+    /// The requests whose content the id may have: the acknowledged one if there is one, or else all that
+    /// were not refused.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &Claim<T>> {
         let bound = self.0.iter().position(|claim| claim.acknowledged.is_some());
         self.0[bound.map_or(0..self.0.len(), |bound| bound..bound + 1)]

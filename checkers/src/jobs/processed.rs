@@ -48,7 +48,8 @@ pub struct Processed {
     pub process: Process,
 }
 
-/// Key, number, record, position and output.
+/// One entry of the output: its key, its number among the entries of that key, the id of its input record,
+/// its position among that record's pairs, and the output of the user's function.
 type Row<'h> = (&'h str, u64, u64, usize, &'h str);
 
 #[derive(Default)]
@@ -60,9 +61,10 @@ struct Pass {
 
 #[derive(Default)]
 struct Facts<'h> {
-    /// Each record with its pairs.
+    /// Each input record by id, with its `emit` operation and the key-value pairs that `flat_map` makes of
+    /// it.
     records: BTreeMap<u64, (Pair<'h>, Pairs)>,
-    /// By key and number, with the first read that showed it.
+    /// The entries of the output by key and number, each with the first read that showed it.
     entries: BTreeMap<(&'h str, u64), (Row<'h>, Pair<'h>)>,
     has_final_read: bool,
     anomalies: Anomalies,
@@ -89,7 +91,8 @@ impl<'h> Facts<'h> {
         None
     }
 
-    /// The value of the pair that an entry names.
+    /// The input value from which an entry of the output was computed. `None` if its record has no pair with
+    /// that position and key.
     fn value(&self, (key, _, id, position, _): Row<'_>) -> Option<&str> {
         let (made, value) = self.records.get(&id)?.1.get(position)?;
         (made == key).then_some(value)
@@ -116,7 +119,8 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Checks that a pass that has reached the end of the output is complete.
+    /// Reports the entries that are missing from a pass of reads over the whole output. `end` is the last
+    /// read of the pass.
     fn find_lost(&mut self, pass: &Pass, end: Pair<'h>) {
         self.has_final_read = true;
         let is_due = |op: &Pair<'_>| op.outcome() == Kind::Ok && completed(op) < end.invoke.index;

@@ -19,7 +19,7 @@ use crate::recorder::{self, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 
-/// Maximum number of candidates that an unknown verdict names.
+/// If the search gives up, the verdict names at most this many of the operations that could have come next.
 const NAMED: usize = 8;
 
 /// Checks whether a history is linearizable for a model.
@@ -48,7 +48,8 @@ impl<M: DataType> Linearizable<M> {
         Linearizable { name, model, use_monitors: true }
     }
 
-    /// The same checker without the near-linear monitors: it searches every key.
+    /// Returns this checker without the *monitors*, the near-linear algorithms for special cases. It then
+    /// uses the general search for every key.
     pub fn by_search(mut self) -> Linearizable<M> {
         self.use_monitors = false;
         self
@@ -165,8 +166,8 @@ impl KeyChecker<'_> {
         })
     }
 
-    /// The verdict when some keys are undecided. Describes the key with the fewest candidates for the next
-    /// place: how far its search got, and the candidates.
+    /// Builds the unknown verdict if some keys are undecided. It describes the key at which the fewest
+    /// operations could come next: how far the search got, and which operations these are.
     fn unknown(
         &self,
         keys: &[KeyHistory],
@@ -224,7 +225,8 @@ impl KeyChecker<'_> {
     }
 }
 
-/// The reason why the history is vacuous, if reads succeeded but no operation has a recorded result.
+/// If reads succeeded but no operation has a recorded result, the history proves nothing. Returns that reason
+/// for an unknown verdict.
 pub(crate) fn says_nothing(keys: &[KeyHistory]) -> Option<Undecided> {
     let unrecorded: usize = keys.iter().map(|key| key.unrecorded).sum();
     (unrecorded > 0 && !keys.iter().any(KeyHistory::has_results)).then(|| {

@@ -10,10 +10,10 @@ use crate::values::ValueId;
 
 /// A sequential data type: what each operation does and returns when operations run one at a time.
 ///
-/// [`Model`](crate::Model) is the short way to describe one. This trait is for histories in files, and for
-/// speed. It needs `initial`, `action`, `step` and `show`. The other methods make checking faster, but a
-/// mistake in them causes wrong verdicts, so omit them when in doubt. Operations on different keys are
-/// checked separately, each key with its own state.
+/// For most objects, [`Model`](crate::Model) is simpler to implement. Use this trait to check histories from
+/// files, or for speed. It needs `name`, `initial`, `action`, `step` and `show`. The other methods make
+/// checking faster, but a mistake in them causes wrong verdicts, so omit them when in doubt. Operations on
+/// different keys are checked separately, each key with its own state.
 ///
 /// A model is cloned before each use, so `action` may store what it learns, such as a table of values.
 ///
@@ -102,7 +102,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         self.step(state, action).map(|next| *state = next).is_some()
     }
 
-    /// The type of the object, which selects the near-linear monitor for its keys.
+    /// The type of the object. It selects the *monitor*, a near-linear algorithm that is tried before the
+    /// general search.
     fn object_type(&self) -> ObjectType {
         ObjectType::Register
     }
@@ -148,8 +149,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Whether a violation is reduced to a minimal core. Without known effects, the reduction tries every
-    /// update in every state.
+    /// Whether to reduce a violation to a minimal set of operations that prove it. That can be slow: without
+    /// known effects, the reduction tries every update in every state.
     fn reduces_cores(&self) -> bool {
         true
     }
@@ -178,9 +179,11 @@ pub enum Effect<S> {
     Unknown,
 }
 
-/// The type of the object that a model describes. It selects the near-linear monitor that may check a key.
+/// The type of the object that a model describes. It selects the *monitor*, a near-linear algorithm for that
+/// type.
 ///
-/// The monitor still looks at the operations on the key, and may leave the key to the generic search.
+/// A monitor applies only under conditions such as unique values. Keys that do not meet them get the general
+/// search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectType {
     /// A register, or any object that is fully described by the [`Effect`]s of its actions.
@@ -222,7 +225,8 @@ pub enum CollectionOp {
     ReadAll,
     /// Possible in no state.
     Impossible,
-    /// Not supported by any monitor.
+    /// An action that the fast algorithms for collections do not support, so its key needs the general
+    /// search.
     Unsupported,
 }
 

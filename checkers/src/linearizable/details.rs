@@ -10,7 +10,7 @@ use super::solver::farthest_attempt;
 use crate::archive::Excerpt;
 use crate::describe::operation;
 
-/// Maximum number of operations that are added to the core as context.
+/// Maximum number of operations that a diagram shows as context, besides those that prove the violation.
 const CONTEXT: usize = 8;
 
 /// Maximum number of operations that are listed as impossible.
@@ -20,8 +20,8 @@ const IMPOSSIBLE: usize = 8;
 const ELEMENTS: usize = 16;
 const CHARACTERS: usize = 120;
 
-/// Operations outside the core that lead to states that it requires. Their timing does not matter, but
-/// without them a diagram would show values of unknown origin.
+/// Finds the operations outside `core` that wrote the values which `core` reads. Their timing does not
+/// matter, but without them a diagram would show values of unknown origin.
 pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
     if core.since.is_some() {
         return Vec::new();
@@ -35,7 +35,8 @@ pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
     (0..history.operations.len()).filter(explains).take(CONTEXT).collect()
 }
 
-/// The longest order of a core's operations and their context, up to where it gets stuck.
+/// Orders as many operations of the violation and its context as possible, to show where every order gets
+/// stuck.
 pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestConfiguration {
     let context = context(history, core);
     let ops = history.relaxed(core.ops.iter().chain(&context).copied(), &core.ops);

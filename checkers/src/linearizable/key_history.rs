@@ -1,4 +1,4 @@
-//! The operations on one key, as the monitors and the search see them.
+//! The operations on one key, in the compact form that the linearizability algorithms use.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -7,7 +7,7 @@ use crate::linearizable::{CollectionOp, Effect, ObjectType};
 use crate::sort::OrderBy;
 use crate::values::ValueId;
 
-/// The return of an operation that never returned.
+/// Sentinel for the return index of an operation that never returned.
 pub(crate) const NEVER: u32 = u32::MAX;
 
 /// Sentinel for a missing operation.
@@ -23,7 +23,8 @@ pub(crate) struct Operation {
     /// The index of its completion, or [`NEVER`] if it is pending: then it may take effect at any time after
     /// its call, or not at all.
     pub(crate) ret: u32,
-    /// Its effect, where states are numbers.
+    /// Which state the operation requires and which it leads to, as far as that is known. States are interned
+    /// as numbers.
     pub(crate) effect: Effect<u32>,
 }
 
@@ -51,7 +52,7 @@ impl Effect<u32> {
 }
 
 impl<S> Effect<S> {
-    /// The same effect with other names for the states.
+    /// Converts the states in this effect with `name`.
     pub(crate) fn map<T>(self, mut name: impl FnMut(S) -> T) -> Effect<T> {
         match self {
             Effect::Read(state) => Effect::Read(name(state)),
@@ -76,7 +77,7 @@ pub(crate) struct SearchOp {
 pub(crate) struct KeyHistory {
     pub(crate) key: Option<String>,
     pub(crate) operations: Vec<Operation>,
-    /// The actions of the operations, and the states.
+    /// The model of this key, which knows what the numbers of actions and states mean.
     pub(crate) object: Box<dyn Object>,
     pub(crate) initial: u32,
     /// How many operations were left out because they constrain nothing.
@@ -123,7 +124,8 @@ impl KeyHistory {
         self.ops_before(NEVER)
     }
 
-    /// What is known just before the event `end`: operations that returned later are still pending.
+    /// The operations of the history's prefix before the event `end`. Operations that returned later count as
+    /// pending.
     pub(crate) fn ops_before(&self, end: u32) -> Vec<SearchOp> {
         let called = self.operations.partition_point(|operation| operation.call < end);
         let seen = self.operations[..called].iter().zip(0..).map(|(operation, op)| {
@@ -153,8 +155,8 @@ impl KeyHistory {
         ops
     }
 
-    /// `ops` and the updates that may help to explain them, sorted. No other operation matters once it is
-    /// relaxed.
+    /// Returns `ops` and the updates that may help to explain their results, sorted. When only the timing of
+    /// `ops` is kept, no other operation affects whether an order exists.
     pub(crate) fn relevant_to(&self, ops: &[usize]) -> Vec<usize> {
         let effect = |op: usize| self.operations[op].effect;
         let with_updates = |matters: &dyn Fn(usize) -> bool| {
@@ -218,7 +220,7 @@ impl KeyHistory {
     }
 }
 
-/// The same operations in order, each once.
+/// Sorts operation indices and removes duplicates.
 pub(crate) fn sorted(mut ops: Vec<usize>) -> Vec<usize> {
     ops.sort_unstable();
     ops.dedup();

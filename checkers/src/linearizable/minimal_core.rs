@@ -1,4 +1,4 @@
-//! The proof that a history is not linearizable: a minimal core.
+//! Finds a *minimal core*: a few operations which prove that a history is not linearizable.
 //!
 //! To *relax* an operation is to forget when it happened and whether it happened. A relaxed read disappears,
 //! and a relaxed update may take effect at any time or never. An order that explains a history also explains
@@ -27,7 +27,8 @@ const STEPS: u64 = 10_000_000;
 /// this many.
 const RELATED: usize = 64;
 
-/// A search confirms a monitor's conflict only if at most this many operations are relevant to it.
+/// A violation that a fast algorithm (a monitor) has found is confirmed by the general search only if at most
+/// this many operations are relevant to it.
 const CONFIRMED: usize = 1_000;
 
 /// The reduction relaxes operations in groups. It starts with `GROUPS` groups, and divides their size by
@@ -36,14 +37,15 @@ const CONFIRMED: usize = 1_000;
 const GROUPS: usize = 6;
 const SHRINK: usize = 4;
 
-/// Up to this many operations are relaxed one by one.
+/// With at most this many operations, the reduction tries to remove each one separately, and not in groups.
 const ONE_BY_ONE: usize = 32;
 
 /// For keys checked by a monitor, a search for the longest order runs if there are at most this many
 /// operations.
 const ATTEMPTED: usize = 10_000;
 
-/// A core with more operations than this is replaced by a recent core, if one exists.
+/// If a core has more operations than this, it is too large to read. It is then replaced by a *recent* core
+/// if there is one: operations shortly before the violation that have no order from any earlier state.
 const SCREENFUL: usize = 24;
 
 /// Maximum number of operations of a core that are described.
@@ -52,7 +54,7 @@ const DESCRIBED: usize = 100;
 /// A few operations that no order explains.
 #[derive(Clone, Debug)]
 pub(crate) struct Core {
-    /// Indices in the history of the key, sorted.
+    /// The operations, as sorted indices into the history of the key.
     pub(crate) ops: Vec<usize>,
     /// How many operations were left out of a core that is too large to describe.
     pub(crate) left_out: usize,
@@ -267,8 +269,8 @@ fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> O
     None
 }
 
-/// Whether the last few operations before the event `end` have no order, whatever the state was before them.
-/// A search of the whole history would try all orders of the operations before.
+/// Whether the last few operations before the event `end` have no valid order, whatever the state was before
+/// them. This is a shortcut: the full search would first try all orders of the earlier operations.
 pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_>) -> bool {
     history.knows_all_effects() && recent(history, end, RELATED, budget).is_some()
 }
@@ -291,10 +293,11 @@ fn state_before(history: &mut KeyHistory, ops: &[usize]) -> u32 {
 struct Reducer<'a> {
     /// An excerpt of the history with only the relevant operations.
     history: KeyHistory,
-    /// Their indices in the whole history, sorted.
+    /// The index in the whole history of each operation of the excerpt, sorted.
     relevant: Vec<usize>,
     budget: &'a Budget<'a>,
-    /// The states from which there must be no order.
+    /// The possible initial states. Operations are a contradiction only if they have no order from any of
+    /// these.
     initial_states: Vec<u32>,
     /// The steps left for all searches.
     steps_left: u64,
@@ -325,8 +328,8 @@ impl<'a> Reducer<'a> {
         }
     }
 
-    /// A core among `ops`, indices in the whole history. `None` if these have an order when all others are
-    /// relaxed.
+    /// Reduces `ops`, which are indices in the whole history, to a core. Returns `None` if they are no
+    /// contradiction: they have an order when all other operations may happen at any time or never.
     fn core(&mut self, ops: &[usize]) -> Result<Option<Reduced>, OutOfBudget> {
         let mut core: Vec<usize> = ops.iter().filter_map(|op| self.relevant.binary_search(op).ok()).collect();
         if !self.is_contradiction(&mut core, &[])? {

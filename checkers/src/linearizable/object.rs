@@ -1,7 +1,7 @@
-//! The object that the operations on one key work on.
+//! Hides the type of a model from the linearizability algorithms.
 //!
-//! Only its model understands its actions and its states. All other code refers to both by their numbers, so
-//! that only this module is compiled for each model.
+//! Only the model understands its actions and states. All other code refers to them by number, so it need not
+//! be compiled again for each model.
 
 use std::sync::Arc;
 
@@ -55,7 +55,8 @@ pub(crate) trait Object: Send + Sync {
     /// See [`DataType::priority`].
     fn priority(&self, value: ValueId) -> i64;
 
-    /// Recognizes operations of the same history that always lead to this state, even if they failed.
+    /// Returns a predicate that says whether an operation writes `state`, or would have written it had it not
+    /// failed.
     fn recognize_writes(&self, state: u32) -> Box<dyn FnMut(&Pair<'_>) -> bool + '_>;
 
     /// The same object with only these actions and states, numbered in this order.

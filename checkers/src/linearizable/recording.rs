@@ -25,7 +25,7 @@ pub(super) struct Recording<M: DataType> {
     name: &'static str,
     use_monitors: bool,
     pub(super) model: M,
-    /// In the order of their calls.
+    /// All operations, in the order of their calls.
     pub(super) operations: Vec<RecordedOp<M::Action>>,
     pub(super) keys: Vec<Option<String>>,
     /// The index of each key in `keys`.
@@ -39,7 +39,7 @@ pub(super) struct Recording<M: DataType> {
 #[derive(Debug)]
 pub(super) struct RecordedOp<A> {
     pub(super) call: u32,
-    /// [`NEVER`] unless it succeeded.
+    /// The index of the completion, or [`NEVER`] if the operation did not succeed.
     pub(super) ret: u32,
     pub(super) key: u32,
     /// `None` if the operation did not happen or constrains nothing.
@@ -99,7 +99,8 @@ impl<M: DataType> Recorder for Recording<M> {
         self.name
     }
 
-    /// The OS allocates the pages on first write.
+    /// Reserves memory for the operations, up to `bytes`. A high estimate costs little, because the OS
+    /// allocates pages only on first write.
     fn reserve(&mut self, operations: usize, bytes: usize) {
         let operations = operations.min(bytes / size_of::<RecordedOp<M::Action>>());
         // On failure the vector grows as usual.

@@ -1,4 +1,5 @@
-//! Checks all keys of a history: with a monitor where one applies, else with a search in time slices.
+//! Checks all keys of a history. A key gets a fast algorithm (a *monitor*) if one applies, and otherwise the
+//! general search. The searches of different keys take turns.
 
 use super::key_history::{KeyHistory, SearchOp};
 use super::minimal_core::has_recent_core;
@@ -8,20 +9,21 @@ use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Job};
 
-/// The seed of the first search of each key.
+/// The seed with which the first search of each key hashes the configurations that it has visited.
 const FIRST_SEED: u64 = 0x7261_7368_6f6d_6f6e;
-/// The seed of the searches that confirm that a key has no order, and that reduce it to a minimal core.
+/// The hash seed of the searches that confirm a violation and minimize it. It differs from the first, so that
+/// a hash collision does not repeat.
 const SECOND_SEED: u64 = 0x6b75_726f_7361_7761;
 
 /// The steps in the first time slice of a key. Each slice is twice as long as the one before.
 const FIRST_SLICE: u64 = 1024;
 /// The number of keys that are checked at the same time.
 const KEYS_AT_ONCE: usize = 64;
-/// The steps between two checks of the budget, when one key is searched and when several are.
+/// The steps between two checks of the budget, when a single key is searched.
 const STEPS_ALONE: u64 = 256;
 const STEPS_TOGETHER: u64 = 1024;
-/// After this many steps, and at each doubling, the solver checks whether a recent core already rules out an
-/// order.
+/// After this many steps, and at each doubling, the solver checks whether the last few operations before the
+/// point where the search is stuck already rule out every order.
 const FIRST_LOOK: u64 = 4096;
 /// The steps that [`farthest_attempt`] may take.
 const ATTEMPT_STEPS: u64 = 2_000;
@@ -103,7 +105,7 @@ struct KeySolver<'k> {
     result: Option<KeyResult>,
     /// `None` before the first time slice, and where a monitor decided.
     search: Option<Box<dyn FindOrder>>,
-    /// The step count at which `examine` next looks for a recent core.
+    /// The step count at which `examine` next checks the operations where the search is stuck.
     next_look: u64,
     /// The memory in use at the last check of the budget.
     bytes: usize,

@@ -1,4 +1,5 @@
-//! Acknowledged work must become visible. A long queue needs time, so only a lack of progress is a failure.
+//! The recovery rule that acknowledged work, such as queued jobs, must become visible. Working off a long
+//! queue takes time, so only a lack of progress counts as a failure.
 
 use super::{SampleResult, Series, State, Timeline, new_outage};
 

@@ -1,8 +1,9 @@
-//! Errors must be no more frequent than before the first fault.
+//! The recovery rule that errors must be no more frequent than before the first fault.
 //!
-//! The *window* is the later half of the samples since the service came back. It grows while errors go on, so
-//! a system that stays broken cannot pass with a lucky series. It reaches back at most
-//! [`min_failure`](super::Limits::min_failure), so old successes do not hide a relapse.
+//! The error rate is measured in a *window*: the later half of the samples since the service came back. The
+//! window grows while errors go on, so a system that stays broken cannot pass with a few lucky successes. It
+//! reaches back at most [`min_failure`](super::Limits::min_failure), so old successes do not hide new
+//! failures.
 
 use rashomon_core::Time;
 
@@ -11,17 +12,19 @@ use super::{
     new_outage,
 };
 
-/// The windows of `verify` and of a health check, once an attempt has failed.
+/// The minimum number of results over which the error rate of the `verify` command is measured, once it has
+/// failed.
 const VERIFY_WINDOW: u64 = 10;
 const HEALTH_WINDOW: u64 = 4;
-/// A slow system has enough samples if they fill one in this many places of the window.
+/// A slow system cannot fill the window in time, so it needs only the usual number of samples divided by
+/// this.
 const SLOW_DIVISOR: u64 = 4;
 
 /// The time during which the window has had too many errors.
 struct BadPeriod {
     outage: Outage,
-    /// The highest number of errors so far beyond the allowed share. Later errors that stay below this peak
-    /// are as rare as before the fault.
+    /// The largest number of errors so far in excess of the allowed rate. As long as the excess stays below
+    /// this peak, new errors are no more frequent than allowed.
     peak_excess: f64,
 }
 
@@ -86,7 +89,7 @@ pub(super) fn service_start(timeline: &Timeline) -> Time {
         .fold(timeline.healed, Time::max)
 }
 
-/// The smallest number of results in the window.
+/// The minimum number of results over which the error rate of this signal is measured.
 fn window_size(timeline: &Timeline, series: &Series) -> u64 {
     let has_error = series.samples.iter().any(|sample| sample.result.is_error());
     match series.signal {
@@ -97,7 +100,7 @@ fn window_size(timeline: &Timeline, series: &Series) -> u64 {
     }
 }
 
-/// Whether `count` results from the time `first` on show the share of errors.
+/// Whether `count` results, collected since the time `first`, are enough to estimate the error rate.
 fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: u64) -> bool {
     let size = window_size(timeline, series);
     let elapsed = timeline.until.since(first);
@@ -108,19 +111,19 @@ fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: 
     count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests
 }
 
-/// The latest samples.
+/// The most recent samples, over which the error rate is measured.
 #[derive(Default)]
 struct Window {
     /// The position of its oldest sample.
     oldest: usize,
     results: Tally,
-    /// The number of results so far, with those that have left the window.
+    /// The number of results so far, including those that have left the window.
     seen: u64,
 }
 
 impl Window {
-    /// Takes in the last of `samples`. Then drops samples of the earlier half, and those that ended before
-    /// `horizon`, as long as `size` results remain.
+    /// Adds the last of `samples` to the window. Then drops samples that are in the earlier half of all
+    /// results or ended before `horizon`, as long as `size` results remain.
     fn advance(&mut self, samples: &[&Sample], size: u64, horizon: Time) {
         let [earlier @ .., newest] = samples else { return };
         self.results.add(newest.result, newest.count);
@@ -140,8 +143,9 @@ impl Window {
     }
 }
 
-/// Whether two different error rates explain the results far better than a common one: a likelihood-ratio
-/// test. A program that always fails 3% of its requests may well have had a baseline without errors.
+/// Whether the error rates before and after the fault differ by more than chance, according to a
+/// likelihood-ratio test. This is needed because a program that always fails 3% of its requests may happen to
+/// have no errors before the fault.
 fn differs_beyond_chance(before: Tally, after: Tally) -> bool {
     let together = Tally {
         total: before.total.saturating_add(after.total),

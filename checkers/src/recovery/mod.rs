@@ -1,7 +1,9 @@
-//! Decides whether a system has recovered from a fault: whether it is as good as before the first one.
+//! Decides whether a system has recovered from a fault, which means that it works as well as before the first
+//! fault.
 //!
-//! [`judge`] is a pure function of a [`Timeline`]. A run gathers the samples, and asks this function between
-//! trials, at its end, and for every time of recovery that it reports. The rules are:
+//! A run samples several *signals*, such as the results of requests and of health checks, into a
+//! [`Timeline`]. [`judge`] is a pure function of that timeline. The run calls it between trials, at its end,
+//! and for every recovery time that it reports. The rules are:
 //!
 //! - Each signal works again, and keeps working (`streaks`).
 //! - Errors of requests, of health checks and of `verify` are no more frequent than before (`error_share`).
@@ -35,24 +37,26 @@ pub use rashomon_core::recovery::{
     Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,
 };
 
-/// The share of errors may be this multiple of the baseline's, plus [`ERROR_MARGIN`].
+/// The error rate after a fault may be this multiple of the rate before the first fault, plus
+/// [`ERROR_MARGIN`].
 const ERROR_FACTOR: f64 = 1.5;
 const ERROR_MARGIN: f64 = 0.02;
-/// Errors count against a system only if they are less likely than this to be chance.
+/// The significance level: errors count against a system only if their probability by chance is below this.
 const CHANCE: f64 = 0.001;
-/// A run waits for a decision for this multiple of the timeout.
+/// A run waits at most this multiple of the recovery timeout for a decision.
 const MAX_TIMEOUTS: u32 = 2;
 
-/// What one rule says about one signal.
+/// The result of one recovery rule for one signal, such as the requests or a health check.
 enum State {
     /// The signal has worked since this time.
     Working(Time),
-    /// It fails, or lacks samples.
+    /// Not decided yet: the signal still fails, or has too few samples.
     Open(Outage),
     Missed(Outage),
 }
 
-/// Judges the whole time since the faults of a timeline have ended, so a relapse counts.
+/// Decides whether and when the system has recovered. It looks at the whole time since the faults were
+/// healed, so it also notices a system that works briefly and then fails again.
 pub fn judge(timeline: &Timeline) -> Judgement {
     let judgement = apply_rules(timeline);
     let Some(outage) = judgement.outage() else { return judgement };
@@ -109,7 +113,8 @@ fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &Outage) -> b
     timeline.until >= end
 }
 
-/// The highest share of errors that is as good as the baseline's.
+/// The highest error rate that still counts as recovered, given the results before the first fault
+/// (`baseline`).
 fn allowed_share(baseline: Tally) -> f64 {
     // Even if most requests failed before the fault, half of the successes must remain.
     (baseline.share() * ERROR_FACTOR + ERROR_MARGIN).min(baseline.share().midpoint(1.0))

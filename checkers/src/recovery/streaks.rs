@@ -1,4 +1,5 @@
-//! A signal must work again after the fault, and then not fail many times in a row.
+//! The recovery rule that each signal, such as the requests or a health check, must succeed again after the
+//! fault, and then not fail many times in a row.
 
 use super::{
     CHANCE, Outage, SampleResult, Series, Signal, State, Timeline, allowed_share, is_overdue, new_outage,
@@ -59,14 +60,14 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
     }
 }
 
-/// Whether a system that is as good as before would hardly have so many errors in a row. Only requests may
-/// fail by chance.
+/// Whether this streak of errors is too long to be chance in a recovered system. Only requests are allowed to
+/// fail by chance, so for other signals this is always true.
 fn is_beyond_chance(series: &Series, streak: &Outage) -> bool {
     !series.signal.is_of_requests() || probability(series, streak) < CHANCE
 }
 
-/// Whether a streak that has ended delays the time of the recovery. The more results were `seen`, the longer
-/// are the streaks that chance explains.
+/// Whether a streak of errors that has ended shows that the system had not yet recovered. `seen` is the
+/// number of results so far: the more there are, the longer a streak can be by chance.
 fn is_relapse(series: &Series, streak: &Outage, seen: u64) -> bool {
     let may_be_chance = series.signal.is_of_requests() || matches!(series.signal, Signal::Health(_));
     !may_be_chance || probability(series, streak) * (seen as f64) < CHANCE
@@ -77,7 +78,7 @@ fn probability(series: &Series, streak: &Outage) -> f64 {
     allowed_share(series.baseline).powf(streak.results.errors as f64)
 }
 
-/// Whether a signal without any sample keeps the recovery open.
+/// Whether the recovery stays undecided as long as this signal has no sample.
 fn needs_sample(timeline: &Timeline, signal: &Signal) -> bool {
     match signal {
         // A workload may send an operation rarely, or only at its start.

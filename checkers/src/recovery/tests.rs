@@ -22,7 +22,8 @@ fn timeline(signal: &Signal, baseline: Tally) -> Timeline {
     timeline
 }
 
-/// A sample every `step` milliseconds until `end`, and only then a judgement, as between scripted faults.
+/// Takes a sample every `step` milliseconds until `end`, and judges the timeline only then, as a run does
+/// between scripted faults.
 fn watch(signal: &Signal, step: u64, end: u64, mut result: impl FnMut(u64) -> SampleResult) -> Judgement {
     let mut timeline = timeline(signal, CLEAN);
     for at in (0..end).step_by(step as usize) {
@@ -126,7 +127,7 @@ proptest! {
     }
 }
 
-/// The table in `docs/reference/recovery.md`.
+/// Measures how often random errors pass the recovery check. `docs/reference/recovery.md` describes the rule.
 #[test]
 fn random_errors() {
     let outcomes = |before: f64, after: f64| {

@@ -1,5 +1,5 @@
-//! The checkers of banks against their definitions, read literally, and against an oracle that tries every
-//! order.
+//! Compares the bank checkers with a literal implementation of their definitions, and with an oracle that
+//! tries every order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! Batch jobs: histories written by hand, and the definitions read literally.
+//! Tests the checker of batch jobs with hand-written histories, and against a literal implementation of its
+//! definitions.
 
 use proptest::prelude::*;
 use rashomon_core::{Class, Kind, Validity, Value};

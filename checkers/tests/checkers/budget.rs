@@ -10,7 +10,7 @@ use rashomon_checkers::notation::history;
 use rashomon_checkers::{Budget, Checker, Job, SingleThread, Workers};
 use rashomon_core::{History, Op, Process, Seed, Validity};
 
-/// A checker without monitors.
+/// A register checker that uses only the general search.
 fn search_only() -> Linearizable<Register> {
     Linearizable::new(Register::cas()).by_search()
 }

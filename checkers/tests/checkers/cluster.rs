@@ -56,7 +56,8 @@ fn after(kind: &str, calls: &[Call]) -> Vec<Call> {
     [&[apply(0, kind, 2)], calls].concat()
 }
 
-/// A closing step with equal rounds, the last of which is overdue.
+/// The operations of one step after all faults are healed: `applies`, and then `rounds` repetitions of the
+/// reads in `round`. The last repetition is marked as overdue.
 pub(crate) fn step(name: &str, applies: &[Call], round: &[Call], rounds: usize) -> Vec<Call> {
     let mut calls: Vec<Call> =
         applies.iter().chain(round.iter().cycle().take(rounds * round.len())).cloned().collect();

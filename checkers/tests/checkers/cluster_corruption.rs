@@ -1,6 +1,7 @@
 //! The checker `cluster` on recorded histories that are corrupted field by field.
 //!
-//! The recording of `mesos` has all closing steps. The others have faults, and are cut off before them.
+//! The recording of `mesos` includes the whole phase after the faults are healed. The other recordings have
+//! faults, and end before that phase.
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Value};
@@ -12,7 +13,7 @@ use crate::corruption::{Change, Harmless, assert_catches_corruption, harmless, r
 
 const NUMBER: &[Edit] = &[Increment, Decrement, Invent];
 
-/// The row in which something is changed, or the new one.
+/// The entry of a reply that the corruption changes or inserts.
 fn row<'c>(change: &'c Change<'_>) -> &'c Value {
     if change.edit == Insert { &change.new } else { change.at(2) }
 }
@@ -190,7 +191,8 @@ fn of_inspections() -> Vec<Harmless> {
     ]
 }
 
-/// The result of an `apply` only repeats its request, so there is nothing to corrupt in it.
+/// Loads a recording without the results of its `apply` operations. They only repeat the request, so
+/// corrupting them would test nothing.
 fn without_echoes(name: &str) -> History {
     let mut ops = recording(name).ops().to_vec();
     for op in ops.iter_mut().filter(|op| op.f == "apply" && op.kind == Kind::Ok) {

@@ -1,4 +1,4 @@
-//! The checker `cluster` against its definitions, read literally.
+//! Compares the checker `cluster` with a literal implementation of its definitions.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -1,8 +1,8 @@
 //! Corrupts valid histories field by field, to find fields that a checker ignores.
 //!
 //! Each corrupted history differs from a valid one in one place of one completion. The checker must not call
-//! it valid, unless the test lists that change as [`harmless`]. An entry of that list that excuses no change
-//! fails the test too.
+//! it valid, unless the test lists that change as [`harmless`]. An entry of that list that no change needs
+//! also fails the test.
 //!
 //! A place is written as the `f` of the operation and a JSON pointer into its result, such as
 //! `results/counts/3/1`. In a pattern, `*` stands for any one segment.
@@ -47,9 +47,10 @@ pub(crate) enum Edit {
     Swap,
     /// A list gets an element that another reply has in a similar list.
     Insert,
-    /// An `ok` becomes a `fail`. Its place is the `f` alone.
+    /// An `ok` becomes a `fail`. Patterns match this edit by the name of the operation alone.
     Refuse,
-    /// A `fail` becomes an `ok`, with the result of the nearest such operation. Its place is the `f` alone.
+    /// A `fail` becomes an `ok`, with the result of the nearest such operation. Patterns match this edit by
+    /// the name of the operation alone.
     Accept,
 }
 
@@ -159,7 +160,8 @@ pub(crate) fn assert_catches_corruption(checker: &str, histories: &[History], ha
     assert!(problems.is_empty(), "\n{problems}");
 }
 
-/// One line for each kind of change that was missed, and for each entry that excuses nothing.
+/// Returns one line for each kind of corruption that the checker missed, and for each entry of `harmless`
+/// that was not needed.
 fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> String {
     let checker = by_name(checker).expect("a checker");
     let (mut text, mut excused, mut tried) = (String::new(), vec![0; harmless.len()], 0);

@@ -1,4 +1,5 @@
-//! Sets that reach every node in the end: histories written by hand, and the definitions read literally.
+//! Tests the checker of eventually consistent sets with hand-written histories, and against a literal
+//! implementation of its definitions.
 
 use proptest::prelude::*;
 use rashomon_checkers::{Budget, by_name};

@@ -55,7 +55,8 @@ pub(crate) fn random_results(
     generate(processes, ops, choices, (), act, |(), _, _| None)
 }
 
-/// If `apply` returns `None`, the operation ends at once with the result of `act`.
+/// Generates a history from random choices. If `apply` returns `None`, the operation ends at once with the
+/// result of `act`.
 fn generate<S>(
     processes: u64,
     ops: usize,

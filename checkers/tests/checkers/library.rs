@@ -1,4 +1,4 @@
-//! The short interface for models with types of their own.
+//! Tests the library interface with which users check models written as their own Rust types.
 
 use proptest::prelude::*;
 use rashomon_checkers::{Budget, Model, Operation, Operations, Validity};

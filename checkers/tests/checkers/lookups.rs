@@ -1,4 +1,5 @@
-//! Lookups in a ring: histories written by hand, and the definition read literally.
+//! Tests the checker of ring lookups with hand-written histories, and against a literal implementation of its
+//! definition.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! Which sums the reads of a counter may return.
+//! Checks that the reads of a counter return possible sums of its adds.
 //!
 //! Adds commute, so no order needs to be found: a read returns the sum of the adds that happened. [`Counter`]
 //! checks every read against the least and the greatest sum that is possible at that time.
@@ -230,8 +230,8 @@ impl<'h> Operations<'h> {
         Ok(sums)
     }
 
-    /// The bounds of each read. If the counter is `consistent`, adds that ended before a read began are in
-    /// its result.
+    /// Computes the least and the greatest result that each read may return. If `consistent` is set, a read
+    /// must include all adds that were acknowledged before it began.
     fn bounds(&self, consistent: bool) -> Vec<Bounds> {
         // An add moves one bound when it begins, and the other bound when it is acknowledged.
         let sum_before = |mut list: Vec<(u64, i64)>| {

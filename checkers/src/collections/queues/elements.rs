@@ -20,7 +20,7 @@ pub(super) struct Queue<'h> {
     pub(super) open_dequeues: Vec<u64>,
     /// The invocation indices of indeterminate drains. Each may have taken any number of elements.
     pub(super) open_drains: Vec<u64>,
-    /// Whether its final receives have begun.
+    /// Whether the final receives have begun, which empty the queue at the end of the run.
     is_draining: bool,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Queue<'h> {
 #[derive(Debug, Default)]
 pub(super) struct Element<'h> {
     pub(super) value: Value,
-    /// In the order in which they began.
+    /// The enqueues of this element, in the order in which they began.
     pub(super) enqueues: Vec<Pair<'h>>,
     /// The dequeues and drains that returned the element, once for each time, in the order in which they
     /// ended.
@@ -106,8 +106,9 @@ impl<'h> Queue<'h> {
     }
 }
 
-/// Whether a dequeue failed because the queue was empty, as the errors of Jepsen's clients say. The whole
-/// error must say so: an exhausted pool or an empty reply shows nothing about the queue.
+/// Whether a dequeue failed because the queue was empty, which Jepsen's clients report with errors such as
+/// `empty` or `exhausted`. The whole message must match, because `pool exhausted` or `empty reply` says
+/// nothing about the queue.
 fn is_empty_error(pair: &Pair<'_>) -> bool {
     let error = pair.completion.and_then(|op| op.error.as_deref()).unwrap_or_default().to_lowercase();
     let words = error.split(|c: char| !c.is_alphanumeric());

@@ -95,11 +95,11 @@ fn queues<'h>(
 /// one that failed with the error `empty` or `exhausted`. `queue is empty` counts too.
 ///
 /// The element of an enqueue that ended `info` need not be dequeued; if it is, it counts as `recovered`. A
-/// dequeue that ended `info` may have taken one element. So each such dequeue excuses one missing element
-/// (`unanswered`), because a correct queue whose response was lost looks the same. A drain that ended `info`
-/// may have taken any number, so then the verdict is *unknown* if an element is missing. It is also *unknown*
-/// when acknowledged elements were never dequeued and the queue was not found empty later (`remaining`), and
-/// when nothing was acknowledged.
+/// dequeue that ended `info` may have taken one element. So the checker tolerates one missing element for
+/// each such dequeue (`unanswered`): a correct queue whose response was lost looks the same. A drain that
+/// ended `info` may have taken any number, so then the verdict is *unknown* if an element is missing. It is
+/// also *unknown* when acknowledged elements were never dequeued and the queue was not found empty later
+/// (`remaining`), and when nothing was acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TotalQueue {
     has_acks: bool,
@@ -108,9 +108,9 @@ pub struct TotalQueue {
 impl TotalQueue {
     /// The checker of queues in which `receive` only hides an element for a while, and `ack` removes it.
     ///
-    /// An `ack` names its element, so an `ack` that ended `info` excuses only the absence of that element.
-    /// The *final* receives are invoked with `"final"`, when all hidden elements are visible again. They
-    /// count like dequeues.
+    /// An `ack` names its element, so an `ack` with an unknown outcome can explain only why that element is
+    /// missing. The *final* receives are invoked with `"final"`, when all hidden elements are visible again.
+    /// They count like dequeues.
     pub fn with_acks() -> TotalQueue {
         TotalQueue { has_acks: true }
     }

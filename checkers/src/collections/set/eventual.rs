@@ -44,9 +44,9 @@ pub(super) struct FinalReads<'h> {
     shown: Option<Pair<'h>>,
     /// A read that misses the element, which was acknowledged earlier and never removed.
     lost: Option<Pair<'h>>,
-    /// Its removal, and a later read that shows it.
+    /// An acknowledged removal of the element, and a later read that still shows the element.
     resurrected: Option<[Pair<'h>; 2]>,
-    /// Two reads after all changes: the first shows it, the second does not.
+    /// Two reads that began after all changes, of which only the first shows the element.
     divergent: Option<[Pair<'h>; 2]>,
 }
 

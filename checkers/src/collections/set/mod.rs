@@ -1,4 +1,4 @@
-//! What happened to each element that was added to a set.
+//! Checks that a set keeps every element that was added, and has no others.
 
 mod eventual;
 
@@ -208,8 +208,8 @@ fn elements<'h>(
 }
 
 impl<'h> Element<'h> {
-    /// `finals` holds the indices of the final reads, and the event index at which the last add or removal
-    /// ended.
+    /// Determines what happened to one element. `finals` holds the indices of the final reads, and the event
+    /// index at which the last add or removal ended.
     fn new(value: Value, mentions: Mentions<'h>, reads: &[Pair<'h>], finals: (&[u32], u64)) -> Element<'h> {
         let Mentions { adds, removals, shown, duplicate } = mentions;
         let acknowledged = adds.iter().copied().filter(|add| add.outcome() == Kind::Ok);

@@ -1,4 +1,5 @@
-//! Checks the answers to clients against the journal and against each other.
+//! Compares the results that clients got for their critical sections with each other, and with the *journal*:
+//! the list of reads and writes that the protected resource accepted.
 
 use super::journal::Sections;
 use super::operations::{Answer, JournalRead, Lock, greatest_before, report, show_token};

@@ -1,4 +1,5 @@
-//! Checks the effects in the longest journal, and compares the other journals with it.
+//! Checks the *journal* of a protected resource, which lists the reads and writes (*effects*) that it
+//! accepted. The longest journal that a client read is checked in full, and the others are compared with it.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +10,14 @@ use super::operations::{Effect, JournalRead, Lock, greatest_before, report, show
 use crate::anomalies::{Anomalies, completed};
 use crate::sort::OrderBy;
 
-/// What the longest journal shows of one section.
+/// The reads and writes of one critical section, according to the longest journal of the resource.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Section {
     pub(super) token: Option<u64>,
     /// The journal indices of its first and last effect.
     pub(super) first: usize,
     pub(super) last: usize,
-    /// The value that it read, and the last one that it wrote.
+    /// The value that the critical section read.
     pub(super) read: u64,
     pub(super) wrote: u64,
     /// The journal index of the first effect of another section after this section began.
@@ -61,7 +62,8 @@ impl Lock<'_> {
         sections
     }
 
-    /// Adds an anomaly of these effects and of their sections.
+    /// Reports an anomaly that these journal entries show, together with the operations of their critical
+    /// sections.
     fn report(&self, anomalies: &mut Anomalies, name: &'static str, effects: &[Effect], because: String) {
         let works = [effects.first(), effects.last()].into_iter().flatten();
         let ops: Vec<Option<Pair<'_>>> =
@@ -130,14 +132,16 @@ impl Lock<'_> {
         }
     }
 
-    /// Reports an effect that is not the next one of its section, which begins at `first`.
+    /// Reports that the journal entry at `place` is not the expected next step of its critical section.
+    /// `first` is the index of that section's first entry.
     fn report_repeated(&self, first: usize, place: usize, reason: &str, anomalies: &mut Anomalies) {
         let effect = self.journal[place];
         let because = format!("{} {}, but {reason}", self.name(effect.work), effect.action());
         self.report(anomalies, "repeated-effect", &self.journal[first..=place], because);
     }
 
-    /// Compares the token of an effect with the greatest one before it.
+    /// Checks the fencing token of the journal entry at `place`. `greatest` is the index of the earlier entry
+    /// with the greatest token.
     fn check_token(&self, place: usize, greatest: usize, anomalies: &mut Anomalies) {
         let (effect, other) = (self.journal[place], self.journal[greatest]);
         let (Some(token), Some(most)) = (effect.token, other.token) else { return };

@@ -14,7 +14,7 @@ use crate::undecided::Undecided;
 /// The maximum number of effects that an anomaly quotes.
 const MAX_QUOTED: usize = 12;
 
-/// One entry of a journal.
+/// A read or write that the protected resource accepted: one entry of its journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Effect {
     pub(super) work: u64,
@@ -31,7 +31,7 @@ impl Effect {
     }
 }
 
-/// An acknowledged section.
+/// The result that a client received for a successful critical section.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer<'h> {
     pub(super) pair: Pair<'h>,
@@ -55,7 +55,7 @@ pub(super) struct Lock<'h> {
     /// The sections that were requested, by their numbers.
     pub(super) works: BTreeMap<u64, Pair<'h>>,
     pub(super) answers: Vec<Answer<'h>>,
-    /// In the order of their invocations.
+    /// The reads of the journal, in the order of their invocations.
     pub(super) reads: Vec<JournalRead<'h>>,
     /// The longest journal that was read.
     pub(super) journal: Vec<Effect>,
@@ -136,7 +136,7 @@ impl<'h> Lock<'h> {
 }
 
 impl<'h> JournalRead<'h> {
-    /// The journal that it returned.
+    /// Parses the entries of the journal that this read returned.
     pub(super) fn effects(&self) -> impl Iterator<Item = Result<Effect, String>> + use<'h> {
         let completion = self.pair.completion;
         let list = completion.and_then(|op| op.value.as_array()).map_or(&[][..], Vec::as_slice);

@@ -14,7 +14,7 @@ use crate::anomalies::{Anomalies, Decide, by_key, wrong};
 use crate::describe::{node, returned};
 use crate::undecided::Undecided;
 
-/// The banks of the workload `bank`.
+/// The accounts and initial balances that the workload `bank` uses.
 pub const BANK: EqualBalances = EqualBalances { accounts: 6, balance: 20 };
 
 /// Checks each read of a bank on its own, as Jepsen's `bank` does.
@@ -40,8 +40,8 @@ enum FirstBalances {
     /// All accounts have the same balance.
     Equal(EqualBalances),
     Given(Balances),
-    /// Nothing. The first successful read of each bank shows its accounts and its total, and balances are not
-    /// compared with transfers.
+    /// The initial balances are unknown. The first successful read of each bank defines its accounts and its
+    /// total, and balances are not compared with transfers.
     FirstRead,
 }
 

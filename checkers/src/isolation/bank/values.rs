@@ -61,7 +61,7 @@ impl Transfer {
 /// The result of a read: the balances of all accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Balances {
-    /// In the order of their numbers.
+    /// The accounts, sorted by number.
     pub accounts: Vec<Account>,
 }
 

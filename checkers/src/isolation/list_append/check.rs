@@ -14,7 +14,7 @@ use crate::isolation::transactions::Transactions;
 use crate::isolation::verdict::{LevelTable, NO_REAL_TIME, Results, check_not_vacuous};
 use crate::undecided::Undecided;
 
-/// The verdict after the last event.
+/// Checks the transactions over lists, once all events have been read.
 pub(super) fn check(
     mut accesses: ListAccesses,
     interner: &Interner,

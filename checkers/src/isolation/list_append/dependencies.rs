@@ -17,7 +17,7 @@ pub(super) struct Vertices {
     /// The transaction of each vertex, sorted.
     pub(super) transactions: Vec<u32>,
     by_transaction: FxHashMap<u32, u32>,
-    /// The index of each vertex in the list that it was made from.
+    /// For each vertex, the position of its transaction in the original, unsorted list.
     ranks: Vec<u32>,
 }
 
@@ -41,7 +41,8 @@ impl Vertices {
         transactions.iter().filter_map(|transaction| self.get(*transaction)).collect()
     }
 
-    /// Keeps the transactions that are vertices, and sorts them by rank.
+    /// Returns those of `transactions` that are in the graph, in the order of the list from which the
+    /// vertices were made.
     pub(super) fn ranked(&self, transactions: &[u32]) -> Vec<u32> {
         let mut vertices = self.get_all(transactions);
         vertices.order_by(|vertex| self.ranks[*vertex as usize]);
@@ -77,8 +78,8 @@ impl ListHistory<'_> {
     /// Adds the dependencies between some of the transactions. Elements that no committed transaction
     /// appended are skipped.
     ///
-    /// A reader gets an rw edge to every later writer, and not only to the next. Read atomic and causal
-    /// consistency forbid it to see any of them.
+    /// A reader gets an anti-dependency (rw) edge to every later writer of the key, and not only to the next
+    /// one. Read atomic and causal consistency forbid the reader to see any of these writers.
     fn add_dependencies(&self, vertices: &Vertices, graph: &mut GraphBuilder) {
         let mut readers: BTreeMap<u32, Vec<(u32, Read)>> = BTreeMap::new();
         let mut unread_keys: BTreeSet<u32> = BTreeSet::new();

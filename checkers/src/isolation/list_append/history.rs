@@ -17,7 +17,7 @@ use crate::isolation::transactions::Transactions;
 pub(super) struct Append {
     pub(super) key: u32,
     pub(super) element: u32,
-    /// Its position in the version order, if a read shows it.
+    /// The position of the element in its list, if some read shows it.
     pub(super) position: Option<u32>,
 }
 
@@ -32,7 +32,8 @@ pub(super) struct Read {
 pub(super) type ListAccesses = Accesses<VersionOrders>;
 
 impl ListAccesses {
-    /// Removes all data of keys with duplicate values. The remaining keys cause no false positives.
+    /// Drops the reads and appends of each key to which some value was appended twice, because a read of that
+    /// value does not identify its writer. Checking only the remaining keys causes no false positives.
     pub(super) fn remove_ambiguous_keys(&mut self) {
         let Accesses { objects, writes, reads, ambiguous_keys: keys, .. } = self;
         if !keys.is_empty() {
@@ -78,11 +79,12 @@ pub(super) struct ListHistory<'a> {
     /// By key, the committed transactions with an append that no read shows. These appends come after the
     /// longest read. Their order is unknown.
     unread_writers: BTreeMap<u32, Vec<u32>>,
-    /// The transaction that appended each element, for the keys of incompatible reads.
+    /// Maps a key and an element to the transaction that appended it. Covers only keys whose reads disagree
+    /// on the order.
     writers: FxHashMap<(u32, u32), u32>,
     /// For each transaction with incompatible reads, the writers of the last elements of these reads.
     incompatible_sources: FxHashMap<u32, Vec<u32>>,
-    /// See [`ListHistory::first_reader`].
+    /// The cache of [`ListHistory::first_reader`], which is filled on first use.
     first_readers: OnceLock<FxHashMap<u32, Vec<(u32, u32)>>>,
 }
 

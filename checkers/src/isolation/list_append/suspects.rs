@@ -1,4 +1,4 @@
-//! Finds the few transactions over lists that may be on a cycle, without a graph.
+//! Finds the few transactions over lists that may be on a dependency cycle, without building the whole graph.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -22,7 +22,8 @@ enum Prerequisite {
     Readers(u32),
 }
 
-/// The suspects: a set of transactions that contains every cycle. It is empty if there is no cycle.
+/// Returns the *suspects*: a set of transactions that contains every dependency cycle. It is empty if there
+/// is no cycle.
 ///
 /// This is a topological sort, as in Kahn's algorithm. No edge is stored: the prerequisites of a transaction
 /// follow from the version orders, and each version has a count of the readers that are still to come. A
@@ -79,7 +80,8 @@ struct Prerequisites<'a> {
     /// For each key the number of its initial version. The numbers of its other versions follow.
     first_versions: Vec<u32>,
     version_count: u32,
-    /// Without real time, the previous transaction of the same process.
+    /// For each transaction, the previous transaction of its process. Needed only if the history has no real
+    /// time.
     process_predecessors: Vec<Option<u32>>,
 }
 
@@ -183,7 +185,8 @@ impl<'a> TopologicalSort<'a> {
         }
     }
 
-    /// Takes some steps, and returns whether all transactions are sorted.
+    /// Continues the topological sort for a limited number of steps, so that the caller can check the budget.
+    /// Returns whether all transactions are sorted.
     fn run(&mut self) -> bool {
         let total = self.transactions.len() as u32;
         for _ in 0..STEPS_PER_CHECK {

@@ -23,7 +23,8 @@ const MAX_GRAPHS: usize = 256;
 /// Two transactions, in the order of the topological sort.
 type Writers = [u32; 2];
 
-/// Adds an anomaly for the levels that every order violates. Returns the levels that stay undecided.
+/// Searches for an order of the unread appends that satisfies each kind of snapshot isolation. Reports an
+/// anomaly if every order violates the level. Returns the levels for which the search came to no result.
 pub(super) fn decide(
     history: &ListHistory<'_>,
     vertices: &Vertices,
@@ -79,7 +80,8 @@ struct Search<'a> {
     budget: &'a Budget<'a>,
     /// The pairs whose order is unknown, each with a key that both appended to.
     keys: BTreeMap<Writers, u32>,
-    /// The pairs that are decided, and whether each is reversed.
+    /// The pairs of writers for which the search has chosen an order, and whether that order reverses the
+    /// initial one.
     reversed: BTreeMap<Writers, bool>,
     /// How many more graphs may be built.
     graphs: usize,
@@ -129,7 +131,8 @@ impl Search<'_> {
             .filter_map(|((from, _), (to, _))| self.pair(*from, *to))
     }
 
-    /// Explains one of the cycles, and names the transactions of all.
+    /// Builds one anomaly from cycles that together rule out every order. It explains one cycle, and names
+    /// the transactions of all.
     fn explain(&self, cycles: &[Cycle]) -> Finding {
         let Search { history, level, .. } = *self;
         let explained = cycles.iter().map(|cycle| {

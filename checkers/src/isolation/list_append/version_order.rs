@@ -1,4 +1,5 @@
-//! The version order of each list, as reads show it, and the reads that contradict it.
+//! Derives the order of the appends to each list (its *version order*) from reads, and collects the reads
+//! that contradict it.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +60,7 @@ pub(super) struct IncompatibleRead {
 /// contradict the version order, or only repeat an earlier read of the transaction, are not stored.
 #[derive(Debug, Default)]
 pub(in crate::isolation) struct VersionOrders {
-    /// By key.
+    /// The order of the elements of each list, indexed by key.
     pub(super) orders: Vec<VersionOrder>,
     pub(super) incompatible_reads: Vec<IncompatibleRead>,
     pub(super) internal_anomalies: Vec<InternalAnomaly>,

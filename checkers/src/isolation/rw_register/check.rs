@@ -22,7 +22,7 @@ use crate::isolation::verdict::{LevelTable, NO_REAL_TIME, Results, check_not_vac
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
-/// The verdict after the last event.
+/// Checks the transactions over registers, once all events have been read.
 pub(super) fn check(
     mut accesses: RegisterAccesses,
     interner: &Interner,
@@ -104,11 +104,13 @@ fn check_levels<'a>(
 /// The isolation levels that an order of snapshots and commits proves.
 const BY_ORDER: [Isolation; 3] = [Isolation::Serializable, Isolation::Snapshot, Isolation::Prefix];
 
-/// The step limit of each round. Every undecided level gets one round before any level gets the next.
+/// The step limits for successive rounds of the search. Each undecided level is tried with one limit before
+/// any is tried with the next, so that a hard level does not use up the budget.
 const STEPS: [u64; 4] = [1 << 20, 1 << 26, 1 << 32, u64::MAX];
 
-/// Decides the levels that neither a known cycle violates nor a stronger level implies. Those that decide the
-/// promised level come first.
+/// Searches for an order of transactions for each isolation level that is still undecided: no known cycle
+/// violates it, and no stronger level is known to hold. Levels that settle the promised level are searched
+/// first.
 fn decide_by_order(
     history: &RegisterHistory<'_>,
     strongest: Order,

@@ -40,7 +40,9 @@ struct ImpliedOrder {
     key: u32,
 }
 
-/// Causal consistency stays unknown if the transactions form more chains than this.
+/// Limits the length of the vector clocks that decide causal consistency. They have one entry for each
+/// *chain*, a sequence of transactions that each see all earlier ones. With more chains, that level stays
+/// unknown.
 const MAX_CHAINS: usize = 1024;
 
 /// The budget is checked after this many vertices.
@@ -101,7 +103,8 @@ impl RegisterHistory<'_> {
         Some(Reason::new(key, because).shown_by(reader))
     }
 
-    /// Adds the edges of wr, and of session order or real time.
+    /// Adds the edges by which one transaction directly sees another: from writer to reader (wr), and those
+    /// of session order or real time if `order` asks for them.
     fn add_visibility(&self, order: Order, graph: &mut GraphBuilder) {
         let RegisterHistory { accesses, transactions, committed, .. } = self;
         match order {
@@ -249,9 +252,9 @@ struct CausalPass<'a> {
     chains: Vec<u32>,
     /// The chain of each process.
     processes: FxHashMap<u64, u32>,
-    /// The chains that no process continues.
+    /// The chains that no process is extending, and that another process may therefore continue.
     free: Vec<u32>,
-    /// By key.
+    /// For each key, the transactions that wrote it, grouped by chain.
     writers: FxHashMap<u32, Vec<ChainWriters>>,
     /// The clocks of the writers whose values will still be read, and the number of these reads.
     clocks: FxHashMap<u32, (Rc<VectorClock>, usize)>,

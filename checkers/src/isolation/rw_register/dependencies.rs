@@ -170,7 +170,7 @@ impl VersionCycles {
         })
     }
 
-    /// `counts` selects reads by their transaction and their version.
+    /// Finds cyclic version orders, using only the reads for which `counts(transaction, version)` is true.
     fn of_reads(history: &RegisterHistory<'_>, counts: &dyn Fn(u32, u32) -> bool) -> VersionCycles {
         let accesses = history.accesses;
         // The versions that a write replaced, according to the reads of its transaction.

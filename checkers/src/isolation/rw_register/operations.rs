@@ -17,7 +17,7 @@ use crate::undecided::Undecided;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation<'a> {
     pub(crate) pair: Pair<'a>,
-    /// The value read, and whether some operation wrote it.
+    /// The value that the operation read, if any, and whether some operation wrote that value.
     pub(crate) reads: Option<(&'a Value, bool)>,
     pub(crate) writes: Option<&'a Value>,
 }

@@ -18,7 +18,8 @@ use crate::sort::OrderBy;
 #[derive(Debug)]
 pub(super) struct Polygraph {
     isolation: Isolation,
-    /// In invocation order. A transaction's index here is its start vertex.
+    /// The transactions, in invocation order. The index of a transaction here is the number of its start
+    /// vertex.
     pub(super) transactions: Vec<u32>,
     /// A transaction's commit vertex is its start vertex plus this offset.
     commit_offset: u32,
@@ -248,7 +249,7 @@ enum Progress {
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     vertex: u32,
-    /// This many of its predecessors are done.
+    /// How many predecessors of the vertex have been placed so far.
     predecessors: usize,
     is_for_reader: bool,
 }

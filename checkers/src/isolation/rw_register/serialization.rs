@@ -36,9 +36,10 @@ pub(super) fn has_serial_order(history: &RegisterHistory<'_>, order: Order, budg
 enum Blocker {
     /// This transaction must come first.
     Transaction(u32),
-    /// This transaction must read this version before it is replaced.
+    /// The given transaction must first read the given version, which the blocked transaction would
+    /// overwrite.
     Reader(u32, u32),
-    /// This transaction must come first, or this clause would be violated.
+    /// The given transaction must run first, or the learned clause with the given number would be violated.
     Clause(u32, u32),
     /// The transaction can never be executed from this state.
     Forever,
@@ -74,7 +75,7 @@ struct Search<'a> {
     readers_left: Vec<u32>,
     /// The executed transactions, in their order.
     trail: Vec<u32>,
-    /// The versions that they replaced.
+    /// The versions that the executed transactions have overwritten, which are restored when backtracking.
     replaced: Vec<u32>,
     clauses: Clauses,
     /// A transaction to try next.

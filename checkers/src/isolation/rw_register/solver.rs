@@ -76,9 +76,9 @@ enum Stop {
 struct Assignment {
     /// The literal that is true, or `FIXED` if there is none.
     literal: Literal,
-    /// The number of decisions before it.
+    /// The decision level: how many decisions were in effect when the variable was assigned.
     level: usize,
-    /// The clause that it follows from, unless it was decided.
+    /// The clause that forced this assignment. `None` if the search chose it freely.
     reason: Option<u32>,
 }
 
@@ -90,7 +90,7 @@ struct Search<'a> {
     pairs: Vec<(u32, u32)>,
     /// For each literal, the edges that it implies. Edges are added lazily, as conflicts require them.
     edges: Vec<Vec<(u32, u32)>>,
-    /// By variable.
+    /// The current assignment of each variable.
     assignments: Vec<Assignment>,
     /// The literals that are true, in the order in which they became so.
     trail: Vec<Literal>,
@@ -251,7 +251,8 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Adds the edges of a literal. Returns literals that contradict each other.
+    /// Adds the edges that a true literal implies. If one would close a cycle, returns the literals on that
+    /// cycle, which cannot all be true.
     fn add_edges(&mut self, literal: Literal) -> Option<Vec<Literal>> {
         for index in 0..self.edges[literal as usize].len() {
             let (from, to) = self.edges[literal as usize][index];

@@ -30,7 +30,8 @@ pub(super) struct TopologicalOrder<'a> {
     pub(super) visited: u64,
 }
 
-/// An edge with a label, and the previous edges of its two vertices.
+/// An added edge with its label. It links to the previous edge out of its source, and to the previous edge
+/// into its target.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     from: u32,

@@ -10,7 +10,7 @@ use crate::Budget;
 use crate::isolation::findings::Finding;
 use crate::isolation::level::{Isolation, Level, Levels, Order};
 
-/// Step limit of each solver call while a core is minimized.
+/// Step limit of each solver call while the set of contradicting transactions is minimized.
 const STEPS: u64 = 1 << 22;
 
 impl RegisterHistory<'_> {

@@ -14,7 +14,7 @@ const STARTS: usize = 64;
 pub(super) struct Constraint {
     from: u32,
     to: u32,
-    /// The guarantees that ask for it, as bits.
+    /// The session guarantees that require this constraint, as a bit set.
     pub(super) kinds: u8,
     /// The operations that cause the two ends. An auxiliary end has [`NO_OP`]; its operation is in a
     /// neighbouring constraint of the path.

@@ -15,18 +15,18 @@ use crate::undecided::Undecided;
 /// A promise about what one session sees (Terry, Demers, Petersen, Spreitzer, Theimer and Welch 1994).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Guarantee {
-    /// A read returns no older version than an earlier write.
+    /// A read returns no version that is older than an earlier write of the same session.
     ReadYourWrites,
-    /// A read returns no older version than an earlier read.
+    /// A read returns no version that is older than an earlier read of the same session.
     MonotonicReads,
-    /// A write comes after the earlier writes.
+    /// A write is ordered after the earlier writes of the same session.
     MonotonicWrites,
-    /// A write comes after the versions that were read earlier.
+    /// A write is ordered after the versions that the same session has read before.
     WritesFollowReads,
 }
 
 impl Guarantee {
-    /// All of them.
+    /// All four session guarantees.
     pub const ALL: [Guarantee; 4] = [
         Guarantee::ReadYourWrites,
         Guarantee::MonotonicReads,
@@ -34,7 +34,7 @@ impl Guarantee {
         Guarantee::WritesFollowReads,
     ];
 
-    /// Its name.
+    /// The name of the guarantee in verdicts.
     pub fn name(self) -> &'static str {
         match self {
             Guarantee::ReadYourWrites => "read-your-writes",
@@ -94,7 +94,7 @@ impl SessionGuarantees {
         SessionGuarantees { guarantees: vec![guarantee], ..SessionGuarantees::default() }
     }
 
-    /// The same checker, for registers like this one.
+    /// Returns this checker with the settings of `register`, such as its initial value.
     pub fn of(self, register: Register) -> SessionGuarantees {
         SessionGuarantees { register, ..self }
     }

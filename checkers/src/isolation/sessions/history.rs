@@ -35,7 +35,7 @@ pub(super) struct SessionHistory<'h> {
     pub(super) keys: u32,
     /// For each version its key, its value, and the operation that wrote it.
     pub(super) versions: Vec<(u32, Value, Option<u32>)>,
-    /// By key and process, in the order of the session.
+    /// The operations of each process on each key, in the order in which the process ran them.
     pub(super) sessions: BTreeMap<(u32, Process), Vec<Access>>,
     /// The first read of a value that no operation wrote, with a failed write of that value if there is one.
     unwritten_read: Option<(u32, Option<u32>)>,
@@ -62,7 +62,8 @@ fn held_states(key: &KeyHistory) -> Vec<bool> {
 }
 
 impl<'h> SessionHistory<'h> {
-    /// The operations of a history on registers like this one. The error says why it cannot be checked.
+    /// Groups the operations of a history by key and session, and interprets them with the model `register`.
+    /// The error says why the history cannot be checked.
     pub(super) fn new(
         history: &'h History,
         register: &Register,

@@ -30,7 +30,7 @@ impl Default for Sequential {
 }
 
 impl Sequential {
-    /// A checker for registers like this one.
+    /// Creates a checker with the settings of `register`, such as its initial value.
     pub fn of(register: Register) -> Sequential {
         Sequential { register }
     }

@@ -1,4 +1,5 @@
-//! Jobs with the user's functions. Their serial run is given, and must be deterministic.
+//! Checks batch jobs that run a user's own functions. The expected output comes from running the same
+//! functions serially, so they must be deterministic.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,8 @@ impl BatchWith {
         Jobs { functions: Some(self), ..Jobs::default() }
     }
 
-    /// Adds the serial run of each text that a job reads, if there is exactly one.
+    /// Computes the expected output for each input text that a job reads, by running the user's functions
+    /// serially. Reports an anomaly instead if they fail or are not deterministic.
     pub(super) fn run_all(self, jobs: &Jobs, inputs: &mut Inputs<'_>, findings: &mut Findings) {
         let mut done = BTreeSet::new();
         for submit in jobs.by_id.values().flat_map(|job| job.submits.candidates()) {
@@ -43,7 +45,8 @@ impl BatchWith {
         }
     }
 
-    /// The error is an anomaly with its reason.
+    /// Runs the user's functions several times, once with the values of each key reversed, and returns their
+    /// sorted output. If they fail or the outputs differ, returns the name of the anomaly and the reason.
     fn result(self, texts: &[&str]) -> Result<Pairs, (&'static str, String)> {
         let run = |is_reversed| {
             let mut pairs = (self.run)(texts, is_reversed).map_err(|reason| ("bad-record", reason))?;

@@ -46,7 +46,7 @@ pub(super) struct Status {
 /// The text of a `submit`, and what it computes.
 type Content = (String, Program);
 
-/// The operations on one id, in the order in which they ended.
+/// The operations on one job id, in the order in which they ended.
 #[derive(Default)]
 pub(super) struct Job {
     pub(super) submits: Claims<Content>,
@@ -59,11 +59,11 @@ pub(super) struct Job {
 
 #[derive(Default)]
 pub(super) struct Checked {
-    /// Each with its name, its operations and its reason.
+    /// The anomalies of the job, each with its name, its operations and its reason.
     pub(super) anomalies: Vec<(&'static str, Vec<Span>, String)>,
-    /// Why the history does not show that the job was right.
+    /// If the history lacks the evidence that the job was correct, says what is missing.
     pub(super) unverified: Option<String>,
-    /// How many reads after its success were compared.
+    /// How many reads of the output, made after the job succeeded, were compared with the expected output.
     pub(super) outputs: usize,
     /// The result of the serial run, unless the job has failed.
     pub(super) result: Option<Output>,

@@ -1,4 +1,5 @@
-//! Whether batch jobs end, and have the result of a serial run.
+//! Checks that batch jobs end, and that each has the same result as a *serial run*: the same computation,
+//! done by the checker without any distribution.
 //!
 //! # Specification
 //!
@@ -40,7 +41,8 @@ pub use functions::BatchWith;
 use job::{Job, State, Status};
 use serial::{Inputs, Output, Program};
 
-/// The worst first. The first two are about the user's functions, and the last two about progress.
+/// The anomaly names, worst first. The first two are about the user's functions, and the last two about
+/// progress.
 const ANOMALIES: [&str; 11] = [
     "bad-record",
     "nondeterministic",
@@ -80,9 +82,10 @@ struct Jobs {
     by_id: BTreeMap<u64, Job>,
     /// The texts of each file and part.
     parts: BTreeMap<(u64, u64), Claims<String>>,
-    /// The jobs that others join.
+    /// The ids of the jobs whose results other jobs read in a join.
     joined: BTreeSet<u64>,
-    /// The distinct outputs. Many jobs may count the words of one large text.
+    /// The distinct outputs. Each is stored once, because many jobs may count the words of the same large
+    /// text.
     outputs: BTreeSet<Arc<Output>>,
     bytes: usize,
 }
@@ -131,7 +134,8 @@ impl Jobs {
         Some(())
     }
 
-    /// The text of each part, if it is certain.
+    /// Determines the text of each uploaded part of a file, where the history leaves no doubt about it.
+    /// Reports parts for which two different uploads were acknowledged.
     fn inputs(&self, findings: &mut Findings) -> Inputs<'_> {
         let mut inputs = Inputs::default();
         for ((file, part), uploads) in &self.parts {

@@ -1,4 +1,4 @@
-//! The serial run of a job, and how an output differs from it.
+//! Computes the expected output of a batch job serially, and compares the real output with it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::jobs::Span;
 
 /// Maximum number of ids in a job that the checker recomputes.
 const MAX_IDS: u64 = 1 << 20;
-/// `[:space:]` of the C locale.
+/// The characters that separate words: `[:space:]` of the C locale.
 const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
 
 /// Keys with their ids.
@@ -50,7 +50,7 @@ pub(super) struct Inputs<'t> {
     pub(super) uploads: BTreeMap<(u64, u64), (Span, bool)>,
     /// The result of the user's functions for a file and a number of parts.
     pub(super) pairs: BTreeMap<(u64, u64), Output>,
-    /// The grouped results of the jobs that others join.
+    /// The results of the jobs that other jobs read in a join, by job id. Their rows are grouped by key.
     results: BTreeMap<u64, Rows>,
 }
 
@@ -97,7 +97,8 @@ impl Program {
         steps.iter().filter_map(|step| if let Step::Join(other) = step { Some(*other) } else { None })
     }
 
-    /// Returns `None` if an input is unknown, or the rows are too many.
+    /// Computes the expected output of the job. Returns `None` if an input is unknown, or there are too many
+    /// rows.
     pub(super) fn run(&self, inputs: &Inputs<'_>) -> Option<Output> {
         match self {
             Program::Rows(count, steps) => Some(Output::Rows(run_steps(*count, steps, inputs)?).sorted()),
@@ -266,7 +267,8 @@ impl Output {
         self.sizes().is_empty()
     }
 
-    /// The counter of a job with this result.
+    /// The value that a job's counter must have if this is its output: the total number of ids, words or
+    /// pairs.
     pub(super) fn counter(&self) -> u64 {
         self.sizes().iter().sum()
     }

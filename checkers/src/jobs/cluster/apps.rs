@@ -18,7 +18,8 @@ pub(super) struct Apply {
     pub(super) template: Template,
     pub(super) is_closing: bool,
     generation: u64,
-    /// `Fail` also if a higher generation was acknowledged before it began.
+    /// How the request ended. It also counts as `Fail` if a higher generation of the app was acknowledged
+    /// before it began, since it can then have no effect.
     outcome: Kind,
 }
 
@@ -48,7 +49,7 @@ impl Apply {
     }
 }
 
-/// The state of an app, according to its highest generation.
+/// The desired state of an app, according to the `apply` request with the highest generation.
 pub(super) struct Desired {
     pub(super) apply: Apply,
     /// Whether that `apply` is known to have taken effect.
@@ -59,7 +60,7 @@ pub(super) struct Desired {
 
 #[derive(Default)]
 struct App {
-    /// In the order of their invocations.
+    /// The `apply` requests for this app, in the order of their invocations.
     applies: Vec<Apply>,
     acknowledged: u64,
 }

@@ -1,4 +1,5 @@
-//! Checks that each instance comes from an `apply`, and that the lists agree with its runs.
+//! Checks that each instance of an app was requested by an `apply`, and that the control plane's `list`
+//! replies agree with what the workers have run.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +18,11 @@ struct Instance {
     node: Option<(u32, Span)>,
     template: Option<(Template, Span)>,
     tenant: Option<(u32, Span)>,
-    /// The first list that shows it running.
+    /// The first `list` reply that shows the instance as running.
     running: Option<Span>,
-    /// Its final state in a list.
+    /// The final state of the instance, with the `list` reply that shows it.
     outcome: Option<(&'static str, Span)>,
-    /// The first list that shows a final state, or leaves it out.
+    /// The first `list` reply that shows the instance in a final state, or no longer shows it.
     ended: Option<Span>,
 }
 
@@ -101,7 +102,8 @@ impl Instance {
         }
     }
 
-    /// Checks that each field of the instance comes from an `apply`. A master has its own kind and size.
+    /// Checks that each field of the instance was requested by some `apply`. The master of an app is an
+    /// exception: its kind and size are not those of the app.
     fn check_source(&self, apps: &Apps, report: &mut Report) {
         let Row { app, ordinal, .. } = self.row;
         let mut require = |read: Span, is_source: &dyn Fn(&Apply) -> bool, claim: &dyn Fn() -> String| {
@@ -221,7 +223,8 @@ impl Instance {
     }
 }
 
-/// Whether a list may show this final state for an instance with this last run.
+/// Whether the control plane may report the final state `listed` for an instance whose last run on a worker
+/// is `run`.
 fn covers(listed: &str, run: &Row, is_task: bool) -> bool {
     match (listed, run.state) {
         ("lost", _) => true,
@@ -244,7 +247,7 @@ struct Tenant {
 /// All instances. Reads must be added in completion order.
 #[derive(Default)]
 pub(super) struct Instances {
-    /// By the numbers of their ids.
+    /// The instances, indexed by their interned ids.
     all: Vec<Option<Instance>>,
     tenants: BTreeMap<u32, Tenant>,
 }

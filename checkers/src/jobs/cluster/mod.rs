@@ -73,7 +73,7 @@ use workers::Workers;
 pub struct Cluster;
 
 const NAME: &str = "cluster";
-/// The anomalies of safety and of progress, the most serious first.
+/// The names of the safety anomalies, the most serious first.
 const SAFETY: [&str; 7] = ["overlap", "reused", "phantom", "changed", "overcommit", "misreported", "missing"];
 const LIVENESS: [&str; 6] = ["stuck", "leak", "outdated", "starved", "inverted", "unfair"];
 
@@ -83,7 +83,7 @@ enum Subject {
     Instance(u32),
     Worker(u32),
     Tenant(u32),
-    /// A closing step, by the number of steps before it.
+    /// The step with this index in the closing phase, which runs after all faults are healed.
     Step(usize),
 }
 

@@ -1,8 +1,9 @@
 //! What must happen in the closing phase, when all faults are healed.
 //!
-//! Each step applies some apps, and then reads all lists and workers in rounds. A step passes in the first
-//! round that meets its goal, and fails if an overdue round does not. Closing operations are numbered, and
-//! nothing after a gap counts.
+//! The phase consists of *steps*. Each step applies some apps, and then repeatedly reads all lists and
+//! workers; one such pass is a *round*. A step passes in the first round that meets its goal. It fails if a
+//! round that the client marked as overdue does not. The operations of the phase are numbered, and if one is
+//! missing, all later ones are ignored.
 
 use std::cmp::Reverse;
 

@@ -9,9 +9,9 @@ use super::instances::Instances;
 use super::values::{Inspection, List, Names, Resources, Row, Run};
 use crate::sort::OrderBy;
 
-/// Why a round does not show the goal of its step.
+/// How the cluster, as one round of reads shows it, differs from the state that it should reach.
 pub(super) struct Shortfall {
-    /// The anomaly, if the round is overdue.
+    /// The name of the anomaly to report if the difference remains at the deadline.
     pub(super) name: &'static str,
     pub(super) calls: Vec<u32>,
     pub(super) because: String,
@@ -41,7 +41,7 @@ impl Round<'_> {
         Some(self.desired.get(&run.row.app)?.apply.tenant)
     }
 
-    /// The resources that the running runs of a tenant use.
+    /// The resources that a tenant's running instances use on all workers.
     pub(super) fn used(&self, tenant: u32) -> Resources {
         let own = self.running().filter(|(_, run)| self.tenant(run) == Some(tenant));
         own.map(|(_, run)| run.template.resources).sum()
@@ -115,9 +115,9 @@ impl Round<'_> {
         format!("{} runs on {}", self.names.instance(&run.row), self.names.node(worker.node))
     }
 
-    /// An app has no more than its replicas, running or pending, and stateful ones have the first ordinals.
-    /// With `may_surge`, new replicas may wait beside the old ones. An app has at most one master, and a
-    /// removed app has none.
+    /// Checks that an app has no more running or pending instances than requested, and that stateful
+    /// instances have the lowest ordinals. With `may_surge`, new replicas may wait beside the old ones. An
+    /// app may have one master, unless it was removed.
     fn check_surplus(
         &self,
         app: u32,

@@ -21,13 +21,14 @@ pub(super) struct Usage {
     total: u128,
     /// For each tenant, its total usage, and 100 times its required minimum.
     tenants: BTreeMap<u32, (u128, u128)>,
-    /// For an app and a lower-priority rival, the task counts of both, summed over the rounds in which the
-    /// app waited.
+    /// For each pair of an app and a lower-priority app, how many tasks each had. The counts are summed over
+    /// the rounds in which the first app was waiting.
     rivals: BTreeMap<(u32, u32), (u128, u128)>,
 }
 
 impl Usage {
-    /// Counts a round. Returns whether the goal is reached, once there are enough rounds.
+    /// Adds the usage that one round of reads shows. Returns whether the cluster is divided as promised, or
+    /// `None` while there are too few rounds to tell.
     pub(super) fn add(&mut self, round: &Round<'_>) -> Option<Result<(), Shortfall>> {
         let active = round.desired.iter().map(|(name, app)| (*name, app.apply));
         let apps: Vec<(u32, Apply)> = active.filter(|(_, apply)| apply.replicas > 0).collect();

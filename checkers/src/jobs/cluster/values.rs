@@ -12,7 +12,7 @@ use crate::sort::OrderBy;
 use crate::values::{ValueId, ValueTable};
 
 const LIVE: [&str; 4] = ["running", "pending", "terminating", "unreachable"];
-/// The final states of a run that has started, and of one that has not.
+/// The final states of a run that has started on its worker.
 const ENDED: [&str; 3] = ["finished", "killed", "failed"];
 const NEVER_STARTED: [&str; 3] = ["lost", "rejected", "conflict"];
 pub(super) const KINDS: [&str; 4] = ["service", "stateful", "task", "master"];
@@ -117,7 +117,7 @@ impl Span {
     }
 }
 
-/// An instance in a list, or a run on a worker.
+/// One entry of a reply: an instance in a `list`, or one start of an instance (a *run*) in an `inspect`.
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) id: ValueId,
@@ -197,7 +197,7 @@ pub(super) struct Inspection {
     /// The reply has all runs with this number or a higher one.
     pub(super) from: u32,
     pub(super) capacity: Resources,
-    /// In the order of their numbers.
+    /// The runs in the reply, sorted by number.
     pub(super) runs: Vec<Run>,
 }
 

@@ -1,4 +1,5 @@
-//! The runs of each worker: which exist, when they were alive, and whether they fit.
+//! Checks the *runs* of each worker, which are the starts of instances there: which runs exist, when they
+//! were alive, and whether they fit the worker's capacity.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::{Report, Subject};
 use crate::jobs::span::Span;
 use crate::sort::OrderBy;
 
-/// What the inspections have shown of a run.
+/// What the `inspect` replies of a worker show about the lifetime of one run.
 pub(super) struct Life {
     pub(super) node: u32,
     /// The run, with its final state once that is known.
@@ -19,7 +20,7 @@ pub(super) struct Life {
     first: Span,
     /// The last read before the run existed.
     pub(super) absent: Option<Span>,
-    /// The first read that showed the run as started, and the last that showed it as running.
+    /// The first read that showed the run as started.
     started: Option<Span>,
     running: Option<Span>,
     /// The first read that showed that the run had stopped.
@@ -27,7 +28,7 @@ pub(super) struct Life {
 }
 
 impl Life {
-    /// The last read after whose invocation the run was certainly alive at some time.
+    /// The latest read such that the run was certainly alive at some time after that read began.
     pub(super) fn alive_after(&self) -> Option<Span> {
         self.started.and(self.running.or(self.absent))
     }
@@ -257,7 +258,8 @@ impl Workers {
         self.0.values().flat_map(|worker| worker.lives.values())
     }
 
-    /// An inspection after `read` that proves that all runs which the worker had started by then are known.
+    /// Finds an `inspect` of the worker that began after `read` and left no run unknown. It proves that the
+    /// history shows every run which the worker had started by the time of `read`.
     pub(super) fn complete_after(&self, node: u32, read: Span) -> Option<Span> {
         self.0.get(&node)?.complete.filter(|complete| read.precedes(*complete))
     }
@@ -271,7 +273,8 @@ impl Workers {
             .filter(|all| !all.is_empty())
     }
 
-    /// Two runs overlap if each was alive after the other had started. Then neither can have ended first.
+    /// Reports runs of the same stateful replica that were alive at once. That is certain if each was alive
+    /// after the other had started.
     pub(super) fn find_overlaps(&self, report: &mut Report) {
         let stateful = self.lives().filter(|life| life.run.template.kind == "stateful");
         let mut spans: Vec<(&Life, Span, Span)> =

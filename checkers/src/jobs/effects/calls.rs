@@ -1,4 +1,4 @@
-//! The calls of a history, and the entries that belong to each.
+//! The calls that clients made, and the entries that each call left in the ledgers of the backends.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::jobs::{Span, is_closing, report};
 use crate::recorder::{Findings, KeyTable};
 use crate::undecided::Undecided;
 
-/// The service of a call that any backend may apply.
+/// The service name with which a call says that any backend may handle it.
 const ANY: &str = "any";
 
 /// The backend and the amount of each step.
@@ -27,7 +27,8 @@ pub(super) struct Call {
     /// Its first request.
     pub(super) sent: Span,
     pub(super) acknowledged: Option<Span>,
-    /// Whether its steps name their backends.
+    /// Whether the call is a saga, whose steps name their backends, and not a plain call through a load
+    /// balancer.
     pub(super) is_saga: bool,
     pub(super) is_closing: bool,
     is_idempotent: bool,
@@ -37,7 +38,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The request that an anomaly shows.
+    /// The request to cite in an anomaly: the acknowledged one if there is one, or else the first.
     pub(super) fn request(&self) -> Span {
         self.acknowledged.unwrap_or(self.sent)
     }
@@ -60,7 +61,7 @@ impl Step {
 
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    /// Plain calls. `finish` adds the sagas.
+    /// All calls. It has only the plain calls until `finish` adds the sagas.
     pub(super) list: Vec<Call>,
     /// The index in `list` of each id. `None` for a saga whose ledger entries match several different
     /// requests.
@@ -68,7 +69,8 @@ pub(super) struct Calls {
     /// The backends and amounts that were requested for each id.
     sagas: BTreeMap<u64, Claims<Steps>>,
     refused: BTreeMap<u64, Span>,
-    /// The closing calls that did not succeed, each with its id, its steps and its error.
+    /// The calls that did not succeed although all faults were healed, each with its id, steps, operation and
+    /// error.
     dropped: Vec<(u64, Steps, Span, String)>,
     bytes: usize,
 }
@@ -181,7 +183,8 @@ impl Calls {
         self.by_id.len() - self.list.len()
     }
 
-    /// A closing call must succeed, unless a saga with other steps may have its id.
+    /// Reports calls that did not succeed although all faults were healed. A refusal is correct, and is not
+    /// reported, if a saga with other steps may already have had the same id.
     fn check_dropped(&self, findings: &mut Findings) {
         for (id, steps, span, error) in &self.dropped {
             let mut others = self.sagas.get(id).into_iter().flat_map(Claims::candidates);
@@ -197,7 +200,8 @@ impl Calls {
         Some(&self.list[(*self.by_id.get(&id)?)? as usize])
     }
 
-    /// Why no call with this id can explain a reply, and the operations that show it.
+    /// Checks a reply that mentions the call `id`. If that call was refused or not yet sent, returns the
+    /// reason and the operations that show it.
     pub(super) fn lacks(&self, id: u64, reply: Span) -> Option<(&'static str, Vec<Span>)> {
         if self.by_id.contains_key(&id) && self.get(id).is_none_or(|call| !reply.precedes(call.sent)) {
             return None;
@@ -217,7 +221,7 @@ impl Calls {
         }
     }
 
-    /// The number of ids.
+    /// The number of distinct call ids that clients have sent, including refused ones.
     pub(super) fn sent(&self) -> usize {
         self.by_id.len() + self.refused.keys().filter(|id| !self.by_id.contains_key(id)).count()
     }

@@ -1,4 +1,5 @@
-//! The ledger of each backend, put together from its reads.
+//! Reconstructs the *ledger* of each backend from its reads. A ledger lists the calls and saga steps that the
+//! backend has applied, in order.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::describe::returned;
 use crate::jobs::{Span, report};
 use crate::recorder::Findings;
 
-/// A read with fewer entries has reached the end of the ledger.
+/// The page size of ledger reads. A read that returns fewer entries has reached the end of the ledger.
 const PAGE: usize = 500;
 
 /// An entry of a ledger.
@@ -30,7 +31,7 @@ impl Entry {
     }
 }
 
-/// Where an entry is.
+/// The location of a ledger entry: its backend, and its position in that backend's ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     pub(super) backend: u32,
@@ -41,8 +42,8 @@ pub(super) struct Place {
 struct Ledger {
     /// The entries by position, each with the first completed read that showed it.
     entries: BTreeMap<u64, (Entry, Span)>,
-    /// For each observed length, the latest read that found the ledger that long. After `finish`: at most
-    /// that long.
+    /// Maps a length to the latest read that found the ledger exactly that long. `finish` changes this to the
+    /// latest read that found it at most that long.
     ends: BTreeMap<u64, Span>,
     /// The first position that no read has shown, after `finish`.
     known: u64,
@@ -102,7 +103,7 @@ impl Ledgers {
         }
     }
 
-    /// In the order of their places.
+    /// The entries of all ledgers, sorted by backend and position.
     pub(super) fn entries(&self) -> impl Iterator<Item = (Place, Entry)> {
         self.by_backend.iter().flat_map(|(&backend, ledger)| {
             ledger.entries.iter().map(move |(&position, (entry, _))| (Place { backend, position }, *entry))
@@ -119,7 +120,8 @@ impl Ledgers {
         place.position < self.by_backend[&place.backend].known
     }
 
-    /// The last read to begin that proves that `backend` lacked an entry. `place` is where any read found it.
+    /// The latest read which proves that `backend` did not yet have a certain entry. `place` is where that
+    /// entry was found, if it ever was.
     pub(super) fn last_without(&self, backend: u32, place: Option<Place>) -> Option<Span> {
         let ledger = self.by_backend.get(&backend)?;
         let position =

@@ -1,4 +1,6 @@
-//! Whether calls had the effects that their replies promise, as the ledgers of the backends show them.
+//! Checks that calls had the effects that their replies promise. Each backend keeps a *ledger* of the calls
+//! that it applied, which clients read. For a saga, T1..Tn are its steps, and Ci is the compensation that
+//! undoes Ti.
 //!
 //! # Specification
 //!
@@ -55,7 +57,7 @@ const NAME: &str = "effects";
 /// The anomalies that must never happen, the worst first.
 const SAFETY: [&str; 9] =
     ["crossed", "reused", "duplicate", "phantom", "lost", "partial", "changed", "misordered", "drained"];
-/// The anomalies that count only without faults.
+/// The anomalies of progress, which are reported only after all faults are healed.
 const PROGRESS: [&str; 3] = ["stuck", "dropped", "skew"];
 
 fn number(value: &Value, field: &str) -> Result<u64, String> {

@@ -18,7 +18,8 @@ use crate::undecided::Undecided;
 type Earliest = (Span, Place);
 
 impl Recorded {
-    /// The entry before this one in T1..Tj Cj..C1, among those that were read.
+    /// The ledger entry that precedes `entry` in its saga, among the entries that were read. A saga applies
+    /// its steps in order, and then any compensations in reverse order.
     fn predecessor(&self, entry: Entry) -> Option<Place> {
         let (steps, step) =
             (&self.calls.get(entry.id).filter(|call| call.is_saga)?.steps, entry.step as usize);
@@ -40,7 +41,8 @@ impl Recorded {
         answer.filter(|answer| answer.ended < shown.ended).unwrap_or(shown)
     }
 
-    /// Reports the first entry that cannot be applied. Each entry must belong to a step.
+    /// Tries to merge all ledgers into one order that agrees with real time, and reports the first entry that
+    /// does not fit. Requires that every entry was matched to a step of a call.
     pub(super) fn check_times(&self, findings: &mut Findings, budget: &Budget<'_>) -> Result<(), Undecided> {
         let mut ledgers: BTreeMap<u32, (VecDeque<_>, Option<Earliest>)> = BTreeMap::new();
         for (place, entry) in self.ledgers.entries() {

@@ -1,4 +1,6 @@
-//! Whether the entries of each saga are T1..Tn or T1..Tj Cj..C1, as its outcome says.
+//! Checks that the ledgers agree with the outcome of each saga. A committed saga has applied all its steps in
+//! order (T1..Tn). A compensated saga has applied the first few, and undone them in reverse order (T1..Tj
+//! Cj..C1).
 
 use std::collections::BTreeMap;
 
@@ -15,10 +17,10 @@ use crate::recorder::Findings;
 struct Outcome {
     /// The first answer other than `unknown`, with its state.
     known: Option<(Span, &'static str)>,
-    /// The first answers with each of the final states.
+    /// The first reply that reported the saga as committed.
     committed: Option<Span>,
     compensated: Option<Span>,
-    /// The latest requests that returned `unknown` and `running`.
+    /// The latest request that returned the state `unknown`.
     unknown: Option<Span>,
     running: Option<Span>,
     /// The first request that was marked overdue and did not return a final state.
@@ -163,7 +165,8 @@ impl Recorded {
         begun.is_none() || committed.or(compensated).is_some_and(is_read_after)
     }
 
-    /// Reports the first entry that was applied out of the order T1..Tj Cj..C1.
+    /// Reports the first ledger entry of a saga that is out of order. Steps must be applied in order, and
+    /// then any compensations in reverse order.
     fn check_order(&self, call: &Call, findings: &mut Findings) {
         let steps = &call.steps;
         let reached =

@@ -1,4 +1,5 @@
-//! Whether each balancer shares the closing calls by the weights of its backends.
+//! Checks that each load balancer distributes calls according to the weights of its backends. Only the
+//! *closing* calls count, which are sent after all faults are healed.
 //!
 //! A *window* is a time in which no weight of a balancer can change. Backends of unknown weight are left out,
 //! and the others are compared with each other.
@@ -16,22 +17,25 @@ use crate::undecided::Undecided;
 /// The accepted probability, per history, of a false positive for a correct random policy.
 const FALSE_POSITIVE: f64 = 1e-9;
 
-/// What one backend got in one window.
+/// The calls that one backend received during a period in which no weight changed.
 #[derive(Debug)]
 struct Share {
     balancer: u32,
     backend: u32,
     sharing: Sharing,
-    /// The calls of this backend and of all backends. `weight` has the same form.
+    /// The number of calls at this backend, and at all backends. `weight` is a pair of the same form.
     calls: (usize, usize),
     weight: (f64, f64),
-    /// Calls outside the count that may have taken turns in the window: at this backend, and at the others.
+    /// How many calls are not in `calls` but may have advanced the balancer's rotation in this period: at
+    /// this backend, and at the others.
     uncounted: (usize, usize),
     ops: Vec<Span>,
 }
 
 impl Share {
-    /// `tests` is the number of shares in the history.
+    /// Whether the backend's share of calls is further from its weight than the balancer's policy allows.
+    /// `tests` is the number of shares checked in the history, among which the risk of a false positive is
+    /// divided.
     fn is_skewed(&self, tests: usize) -> bool {
         let (all, due) = (self.calls.1 as f64, self.weight.0 / self.weight.1);
         let surplus = self.calls.0 as f64 - due * all;
@@ -59,7 +63,8 @@ fn backend_of(call: &Call) -> Option<u32> {
     call.acknowledged.map(|_| call.steps[0].backend)
 }
 
-/// The closing calls that were answered within each window, by the beginning of that window.
+/// Groups the successful calls after the last fault by *window*, a period in which no weight changes. The key
+/// is the start of the window.
 fn windows<'c>(balancer: &Balancer, calls: &[&'c Call]) -> BTreeMap<u32, Vec<&'c Call>> {
     let ends = balancer.changes.iter().scan(0, |last, change| {
         *last = change.end.max(*last);
@@ -75,7 +80,7 @@ fn windows<'c>(balancer: &Balancer, calls: &[&'c Call]) -> BTreeMap<u32, Vec<&'c
     windows
 }
 
-/// The shares in one window. `calls` are all those of the balancer.
+/// Computes each backend's share of the calls in `window`. `calls` has all calls of the balancer.
 fn measure(number: u32, balancer: &Balancer, window: &[&Call], calls: &[&Call]) -> Vec<Share> {
     let spans = || window.iter().map(|call| call.sent);
     let time = Span {

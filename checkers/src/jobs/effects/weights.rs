@@ -14,14 +14,14 @@ use crate::recorder::{Findings, KeyTable};
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
-/// What a balancer promises about the shares.
+/// How a load balancer promises to distribute calls among its backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sharing {
     /// Each rotation gives each backend as many calls as its weight.
     Rotation,
-    /// Each call is an independent draw.
+    /// The backend of each call is chosen randomly by weight, independently of other calls.
     Random,
-    /// Only that a drained backend gets no calls.
+    /// The only promise is that a backend with weight 0 gets no calls.
     Other,
 }
 
@@ -45,9 +45,9 @@ pub(super) struct Period {
 
 #[derive(Debug, Default)]
 pub(super) struct Balancer {
-    /// Its promise, and the first reply with it.
+    /// How the balancer says it distributes calls, with the first reply that said so.
     promise: Option<(Sharing, Span)>,
-    /// For each backend. `finish` turns the requests into periods.
+    /// The `configure` requests for each backend. `finish` turns them into periods with a known weight.
     requests: BTreeMap<u32, Vec<Request>>,
     periods: BTreeMap<u32, Vec<Period>>,
     /// The times in which a weight may change, in the order of their beginnings.
@@ -116,7 +116,7 @@ impl Balancer {
 #[derive(Debug, Default)]
 pub(super) struct Weights {
     pub(super) balancers: BTreeMap<u32, Balancer>,
-    /// The event at which the closing phase began.
+    /// The index of the event that began the closing phase, in which all faults are healed.
     closing: Option<u32>,
     requests: usize,
 }

@@ -7,8 +7,9 @@ use super::records::{ByKey, Record, Records};
 use crate::jobs::report;
 use crate::recorder::Findings;
 
-/// Checks that the output is complete at a closing read. Returns false if the history lacks a closing record,
-/// in which case nothing is required.
+/// Checks that the output is complete at the end of the run. Clients end the input with *closing records*,
+/// which close the windows of all earlier records. Returns false if one of them was not sent before the read;
+/// the output need not be complete then.
 pub(super) fn check(
     Closing { read, ids }: &Closing,
     records: &Records,

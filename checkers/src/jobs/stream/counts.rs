@@ -1,4 +1,5 @@
-//! Whether the counts of a key number its records in a possible order of processing.
+//! Checks the running counts in the output. The records of a key must be numbered in an order in which the
+//! job can have processed them.
 
 use rustc_hash::FxHashMap;
 
@@ -7,7 +8,7 @@ use crate::jobs::{Span, report};
 use crate::recorder::Findings;
 use crate::sort::OrderBy;
 
-/// `records` are those of one key, in the order in which they were sent.
+/// Checks the counts of one key. `records` are the records of that key, in the order in which they were sent.
 pub(super) fn check(records: &[&Record], findings: &mut Findings) {
     let mut acknowledged: FxHashMap<u64, Vec<u32>> = FxHashMap::default();
     let mut by_end = records.to_vec();

@@ -1,5 +1,6 @@
-//! Reads of the output. A cursor is opaque and identifies the entries before it. Cursor 0 has none; any other
-//! has the entries of the reads that led to it.
+//! Compares the reads of a stream job's output with each other. Clients read the output in pages, starting at
+//! cursor 0, and each page returns an opaque cursor for the next. A cursor stands for all entries in the
+//! pages that led to it.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher};
@@ -71,7 +72,8 @@ impl fmt::Display for Entry {
     }
 }
 
-/// The first read that showed a record in the counts, or in a window or as late.
+/// The first appearance of a record in the output. A record can have two: one in the counts, and one in a
+/// window or among the late records.
 #[derive(Clone, Copy)]
 pub(super) struct Sighting {
     pub(super) id: u64,
@@ -91,7 +93,7 @@ struct Step {
     from: u64,
     read: Span,
     sightings: Vec<u32>,
-    /// The digest of all sightings before the cursor.
+    /// A hash of all output entries before the cursor.
     digest: u64,
 }
 
@@ -99,7 +101,7 @@ struct Step {
 #[derive(Default)]
 struct Prefix {
     cursor: u64,
-    /// The indices of their sightings, each with the read of this pass that showed it.
+    /// The entries as indices into the list of sightings, each with the read of this pass that showed it.
     shown: FxHashMap<u32, Span>,
     /// A hash of these positions that does not depend on their order.
     digest: u64,
@@ -122,11 +124,11 @@ impl Prefix {
 
 #[derive(Default)]
 pub(super) struct Reads {
-    /// In the order in which their reads ended.
+    /// The first appearance of each output entry, in the order in which the reads ended.
     pub(super) sightings: Vec<Sighting>,
-    /// The positions of the sightings, by id and by whether they are counts.
+    /// Maps a record id, and whether the entry is a count, to the index in `sightings`.
     positions: FxHashMap<(u64, bool), u32>,
-    /// By the cursor that they returned.
+    /// For each cursor, the first read that returned it.
     steps: FxHashMap<u64, Step>,
     /// The prefix at which the last read ended. The next read usually continues there.
     last: Prefix,

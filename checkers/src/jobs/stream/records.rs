@@ -17,14 +17,14 @@ const WINDOW: u64 = 100;
 /// A record that was not refused.
 pub(super) struct Record {
     pub(super) id: u64,
-    /// If `None`, the record's order in the input is unknown.
+    /// The input partition of the record. If `None`, the record's order in the input is unknown.
     pub(super) partition: Option<u64>,
     pub(super) key: u64,
     pub(super) time: u64,
     pub(super) emit: Span,
     pub(super) is_acknowledged: bool,
     pub(super) count: Option<Sighting>,
-    /// The sighting of the record in a window or as late.
+    /// The first output entry that put the record into a window, or reported it as late.
     pub(super) place: Option<Sighting>,
     /// The first read that showed this record or a later record of its partition.
     processed: Option<Span>,
@@ -43,7 +43,7 @@ impl Record {
         self.place.is_some_and(|place| place.entry == Entry::Late)
     }
 
-    /// The first read that showed it.
+    /// The first read that showed this record anywhere in the output.
     pub(super) fn seen(&self) -> Option<Span> {
         [self.count, self.place]
             .into_iter()
@@ -52,7 +52,8 @@ impl Record {
             .min_by_key(|read| read.ended)
     }
 
-    /// Its partition, if later records of that partition are known to follow it.
+    /// The partition of the record, if it was acknowledged. Only then are records that were sent later known
+    /// to follow it.
     pub(super) fn appended_to(&self) -> Option<u64> {
         self.partition.filter(|_| self.is_acknowledged)
     }
@@ -70,7 +71,8 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Returns `None` if the record is malformed, or has the id of another that was not refused.
+    /// Adds the record of an `emit`. Returns `None` if the record is malformed, or reuses the id of another
+    /// record that was not refused.
     pub(super) fn add(&mut self, pair: &Pair<'_>) -> Option<()> {
         let [id, partition, key, time] =
             ["id", "partition", "key", "time"].map(|field| pair.invoke.value[field].as_u64());

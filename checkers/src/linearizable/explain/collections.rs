@@ -6,7 +6,7 @@ use crate::linearizable::key_history::Operation;
 use crate::linearizable::{CollectionOp, ObjectType};
 
 impl Explainer<'_> {
-    /// The explanation of a known anomaly of a queue, a stack or a priority queue, if the core is one.
+    /// Explains the violation if it matches a known pattern of a queue, a stack or a priority queue.
     pub(super) fn queue(&self) -> Option<Explanation> {
         let inserted = match self.history.object.object_type() {
             ObjectType::Queue => "enqueued",
@@ -38,8 +38,8 @@ impl Explainer<'_> {
         }
     }
 
-    /// Explains a core in which a value was removed ahead of another value that should have come first, and
-    /// that was removed later or never.
+    /// Explains a violation in which a value was removed too early: another value should have come first, and
+    /// was removed later or never.
     fn out_of_order(&self) -> Option<Explanation> {
         let core = || self.core.iter().zip(self.ops.iter().copied());
         let inserts = || {
@@ -88,7 +88,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// The explanation of a core about one element of a set.
+    /// Explains the violation if all its operations concern the same element of a set.
     pub(super) fn set_element(&self) -> Option<Explanation> {
         use CollectionOp::Toggle;
         let element = self.ops.first()?.value();

@@ -1,4 +1,5 @@
-//! Selects the explanation of a minimal core, and the words that all explanations share.
+//! Chooses the explanation for a *core*, the few operations that prove a violation, and formats the phrases
+//! that all explanations share.
 
 use rashomon_core::history::Pair;
 use rashomon_core::{HistoryError, Kind};
@@ -51,7 +52,7 @@ pub(in crate::linearizable) fn explain(
 pub(super) struct Explainer<'a> {
     pub(super) excerpt: &'a Excerpt,
     pub(super) history: &'a KeyHistory,
-    /// The operations of the core in the order of their calls, and what they do to a collection.
+    /// The operations that prove the violation, in the order of their calls.
     pub(super) core: Vec<Operation>,
     pub(super) ops: Vec<CollectionOp>,
 }
@@ -61,12 +62,13 @@ impl<'a> Explainer<'a> {
         self.excerpt.pair(operation.call)
     }
 
-    /// `write 9 (op 790)`.
+    /// Names an operation in an explanation: `write 9 (op 790)`.
     pub(super) fn name(&self, operation: &Operation) -> String {
         format!("{} (op {})", describe(&self.pair(operation)), operation.call)
     }
 
-    /// `read -> 7 (op 812) on n3`, or `read -> 7 (op 812) by process 4` where the node is unknown.
+    /// Names an operation with its node, as in `read -> 7 (op 812) on n3`, or with its process if the node is
+    /// unknown.
     pub(super) fn full_name(&self, operation: &Operation) -> String {
         let pair = self.pair(operation);
         match node(&pair) {
@@ -79,7 +81,7 @@ impl<'a> Explainer<'a> {
         short(&self.history.object.show(state))
     }
 
-    /// `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`.
+    /// Lists operations in a sentence: `write 1 (op 0), write 2 (op 2) and read -> 3 (op 4)`.
     pub(super) fn list(&self, operations: &[Operation]) -> String {
         let names: Vec<String> =
             operations.iter().take(LISTED).map(|operation| self.name(operation)).collect();
@@ -92,7 +94,7 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// The explanation that fits every core.
+    /// The general explanation, for violations that match no known pattern.
     fn no_order(&self, attempt: &FarthestConfiguration) -> Explanation {
         let impossible = self.impossible().map(|operation| operation.ret);
         let end = if impossible == Some(attempt.blocking_return) {
@@ -103,14 +105,14 @@ impl<'a> Explainer<'a> {
         ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
     }
 
-    /// The operation that returned last. Without its result there would be an order, since the core is
-    /// minimal.
+    /// The operation to show as impossible: the one that returned last. The set of operations is minimal, so
+    /// the others would have a valid order without its result.
     fn impossible(&self) -> Option<&Operation> {
         self.core.iter().filter(|operation| operation.ret != NEVER).max_by_key(|operation| operation.ret)
     }
 
-    /// `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations explains their results:
-    /// ...`. `object` follows the word "operations".
+    /// Formats a sentence such as `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations
+    /// explains their results: ...`. `object` is inserted after the word "operations".
     pub(super) fn no_order_of(&self, object: &str) -> String {
         let impossible = self.impossible().map_or_else(String::new, |operation| self.full_name(operation));
         match self.core.len() {

@@ -10,7 +10,7 @@ use crate::linearizable::key_history::Operation;
 use crate::linearizable::{CollectionOp, ObjectType};
 
 impl<'a> Explainer<'a> {
-    /// The explanation of a known anomaly of a grow-only set or list, if the core is one.
+    /// Explains the violation if it matches a known pattern of a grow-only set or list.
     pub(super) fn grow_only(&self, archive: &dyn Archive) -> Result<Option<Explanation>, HistoryError> {
         let is_add = |op: &CollectionOp| matches!(op, CollectionOp::Append(_));
         let (adds, reads): (Vec<_>, Vec<_>) = self.core.iter().zip(&self.ops).partition(|(_, op)| is_add(op));
@@ -74,7 +74,8 @@ impl<'a> Explainer<'a> {
         Ok(None)
     }
 
-    /// A result lacks an earlier addition, or contains a later one.
+    /// Explains a read that lacks an element which was added before it, or has an element which was added
+    /// only after it.
     fn missing_or_early(&self, add: &Operation, read: &Operation) -> Option<Explanation> {
         let (read_name, add_name) = (self.full_name(read), self.name(add));
         let value = &self.pair(add).invoke.value;
@@ -88,7 +89,8 @@ impl<'a> Explainer<'a> {
         (read.ret < add.call).then(|| ("future-read".to_owned(), because))
     }
 
-    /// An element is *lost* if no read returned it. Otherwise the read that lacks it is stale.
+    /// Names the anomaly of a read that lacks the element of `add`. The element is *lost* if no read returned
+    /// it; otherwise the read is stale.
     fn name_of_missing(&self, add: &Operation) -> String {
         let object = &self.history.object;
         let op = self.history.operations.binary_search_by_key(&add.call, |operation| operation.call);

@@ -1,7 +1,8 @@
 //! Explains a lock with two holders by their two acquires.
 //!
-//! A minimal core is a poor explanation here. It lets all other releases happen at any time, so it may
-//! contain more operations than the two conflicting acquires, or different ones.
+//! The usual minimal set of contradicting operations explains this poorly. It is computed as if all other
+//! releases could happen at any time, so it may contain more operations than the two conflicting acquires, or
+//! different ones.
 
 use std::collections::{BTreeMap, VecDeque};
 

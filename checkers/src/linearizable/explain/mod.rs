@@ -1,4 +1,5 @@
-//! Explains in words why the operations of a minimal core have no order.
+//! Explains a violation of linearizability in words. The input is its *core*: a few operations that no order
+//! explains.
 //!
 //! Known patterns have a specific name and reason, such as a stale read or a duplicate dequeue. For
 //! everything else the explanation names the operations, and says where the longest possible order ends.

@@ -8,7 +8,7 @@ use crate::linearizable::Effect;
 use crate::linearizable::key_history::{NEVER, Operation};
 
 impl Explainer<'_> {
-    /// The explanation of a known register anomaly, if the core is one.
+    /// Explains the violation if it matches a known pattern of a register, such as a stale read.
     pub(super) fn register(&self, archive: &dyn Archive) -> Result<Option<Explanation>, HistoryError> {
         if self.history.operations.iter().any(|operation| operation.effect == Effect::Unknown) {
             // Any operation may have written any value.

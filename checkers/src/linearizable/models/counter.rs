@@ -36,7 +36,7 @@ fn integer(value: &Value) -> Result<i64, String> {
 }
 
 impl DataType for Counter {
-    /// Wide enough for the sum of all amounts in a history.
+    /// The count. The type is wide enough for the sum of all amounts in a history.
     type State = i128;
     type Action = CounterAction;
 

@@ -191,7 +191,8 @@ impl<C: Contents> DataType for Buffer<C> {
         if C::TYPE == ObjectType::PriorityQueue { self.values.integer(value) } else { 0 }
     }
 
-    /// Only a removal that found nothing requires one known state. The other effects depend on the contents.
+    /// A removal that found nothing is a read of the empty state. The effect of any other action depends on
+    /// the contents, and so is unknown.
     fn effect(&self, action: &CollectionOp) -> Effect<Arc<C>> {
         if *action == CollectionOp::FindEmpty { Effect::Read(Arc::default()) } else { Effect::Unknown }
     }

@@ -1,4 +1,5 @@
-//! Which moments of a stack's history are covered by values.
+//! Tracks, for each moment in a stack's history, how many values are certainly on the stack. Such a value
+//! *covers* the moment.
 
 /// A segment tree over moments. It counts how many values cover each moment, and finds those that no value
 /// covers any more. It also holds ranges with labels, and finds the ones that contain such a moment.
@@ -10,7 +11,8 @@ pub(super) struct CoverTree {
     nodes: Vec<Node>,
     /// The number of leaves, a power of two.
     leaves: usize,
-    /// A label, and the next entry of the same node, or [`END`].
+    /// The entries of the nodes' linked lists of labels. Each has a label, and the index of the next entry or
+    /// [`END`].
     labels: Vec<(u32, u32)>,
 }
 
@@ -20,7 +22,7 @@ struct Node {
     least: i32,
     /// What was added to all moments below this node.
     added: i32,
-    /// The first of its labels, or [`END`].
+    /// The index of the first entry in this node's list of labels, or [`END`].
     first_label: u32,
 }
 

@@ -17,7 +17,7 @@ use crate::linearizable::{CollectionOp, ObjectType};
 use crate::sort::OrderBy;
 use crate::values::ValueId;
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a grow-only set or list. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     if let Some(op) = history.collection_ops().position(|op| op == CollectionOp::Impossible) {
         return Ok(Err(Conflict::between([op as u32])));

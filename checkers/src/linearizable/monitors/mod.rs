@@ -1,4 +1,4 @@
-//! Near-linear algorithms for special cases.
+//! *Monitors*: algorithms that check linearizability in near-linear time, for special cases.
 //!
 //! Checking linearizability is hard in general because one value may be present many times. Where each value
 //! is inserted or written only once, each result determines *when* its operation could take effect, and
@@ -41,7 +41,7 @@ impl Conflict {
     }
 }
 
-/// An order of the operations that explains their results, or operations that have none.
+/// The result of a monitor: a valid order of the operations, or a few operations that have no valid order.
 pub(crate) type Decision = Result<Vec<u32>, Conflict>;
 
 /// Finds two positions in `order` that contradict real time: the second operation returned before the first
@@ -58,7 +58,7 @@ fn find_reversal(history: &KeyHistory, order: impl Iterator<Item = u32>) -> Opti
     None
 }
 
-/// One of the monitors.
+/// A near-linear algorithm for one type of object.
 struct Monitor {
     name: &'static str,
     /// The condition under which this monitor applies, for the verdict's statistics.

@@ -18,7 +18,7 @@ use super::{Conflict, Decision};
 use crate::linearizable::CollectionOp;
 use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP};
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a priority queue. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     let ops = OpsByValue::new(history)?;
     if !ops.pending_removals.is_empty() {
@@ -34,7 +34,8 @@ struct Sweep<'v> {
     partner: Vec<u32>,
     /// Whether the operation is in the order.
     is_placed: Vec<bool>,
-    /// The priority and the insert of each critical value. Stale entries are removed lazily.
+    /// The priority and the insert of each value that is certainly in the queue now. Stale entries are
+    /// removed lazily.
     critical: BinaryHeap<(i64, u32)>,
     /// The open polls that have not taken effect: priority and poll.
     polls: BinaryHeap<(i64, u32)>,
@@ -72,7 +73,7 @@ impl<'v> Sweep<'v> {
         value.map_or(i64::MIN, |value| self.history.object.priority(value))
     }
 
-    /// Places an operation unless it is placed already.
+    /// Appends an operation to the order, unless it is already there.
     fn place(&mut self, op: u32) {
         if !std::mem::replace(&mut self.is_placed[op as usize], true) {
             self.order.push(op);
@@ -143,8 +144,8 @@ impl<'v> Sweep<'v> {
         }
     }
 
-    /// The conflict of a poll that could not take effect: the poll, and the greater values whose critical
-    /// intervals cover it.
+    /// The operations which prove that `poll` is impossible: the poll itself, and those of the greater
+    /// values, of which one was certainly in the queue at every moment of the poll.
     fn conflict(&self, poll: u32) -> Conflict {
         let operations = &self.history.operations;
         let insert = self.partner[poll as usize];

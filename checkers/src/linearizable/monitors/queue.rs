@@ -33,12 +33,12 @@ const LATEST: u32 = NEVER / 2 - 1;
 #[derive(Clone, Copy, Debug)]
 struct Lifetime {
     enqueue_call: u32,
-    /// At most the return of the dequeue.
+    /// When the enqueue returned, or when the dequeue returned if that was earlier.
     enqueue_return: u32,
-    /// At least the call of the enqueue.
+    /// When the dequeue was called, or when the enqueue was called if that was later.
     dequeue_call: u32,
     dequeue_return: u32,
-    /// The operations, [`NO_OP`] where there is none.
+    /// The index of the enqueue operation, or [`NO_OP`] if there is none.
     enqueue: u32,
     dequeue: u32,
 }
@@ -83,7 +83,7 @@ impl Lifetime {
     }
 }
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a queue. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     let ops = OpsByValue::new(history)?;
     let is_too_late = |time: u32| time > LATEST && time != NEVER;

@@ -34,13 +34,13 @@ use crate::linearizable::key_history::{KeyHistory, NEVER, NO_OP, Operation};
 /// One value of the register.
 #[derive(Clone, Copy, Debug)]
 struct Version {
-    /// The write or cas that wrote it.
+    /// The write or cas that wrote this value.
     writer: u32,
-    /// The cas that replaced it.
+    /// The cas that replaced this value, if any.
     replaced_by: u32,
     /// The first of its reads in the order of their calls. The others follow in [`Versions::next_read`].
     first_read: u32,
-    /// The first return and the last call among the writer and the reads.
+    /// The earliest return among the operation that wrote this value and those that read it.
     first_return: u32,
     last_call: u32,
 }
@@ -51,20 +51,22 @@ const UNUSED: Version =
 /// The values of a register with their operations.
 struct Versions<'v> {
     history: &'v KeyHistory,
-    /// By the number of the state.
+    /// The values, indexed by their state numbers.
     list: Vec<Version>,
     /// For each read, the next read of the same version.
     next_read: Vec<u32>,
-    /// The pending operations that take effect, each with a definite operation that requires it.
+    /// Maps each operation without a response that must have taken effect to a completed operation whose
+    /// result requires it.
     required_by: FxHashMap<u32, u32>,
 }
 
-/// The operations between two writes: all values that followed each other by cas alone.
+/// A write, the chain of cas operations that replaced its value, and the reads of all these values. They are
+/// adjacent in any valid order.
 #[derive(Clone, Copy, Debug)]
 struct Cluster {
-    /// The first value.
+    /// The value with which the cluster begins.
     root: u32,
-    /// The ends of its zone.
+    /// The earliest return in the cluster. The cluster's *zone* is the interval between this and `last_call`.
     first_return: u32,
     last_call: u32,
 }
@@ -77,7 +79,7 @@ impl Cluster {
     }
 }
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a register. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     let mut versions = Versions::new(history)?;
     let order =

@@ -22,7 +22,8 @@ use crate::linearizable::key_history::{KeyHistory, NEVER};
 #[derive(Debug, Default)]
 struct Element {
     is_present: bool,
-    /// The open toggles that have not taken effect, by the value that they lead to: return and operation.
+    /// The adds and removes that were called and have not taken effect, as return index and operation. The
+    /// array index says whether they make the element present.
     toggles: [BTreeSet<(u32, u32)>; 2],
     /// The open reads that have not taken effect, by the value that they return.
     reads: [Vec<u32>; 2],
@@ -46,7 +47,7 @@ struct Sweep<'v> {
     order: Vec<u32>,
 }
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a set. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     let mut numbers: FxHashMap<u32, u32> = FxHashMap::default();
     let count = history.operations.len();
@@ -122,8 +123,9 @@ impl Sweep<'_> {
         Some(())
     }
 
-    /// The conflict of an operation that could not take effect: all operations on its element. That includes
-    /// those called later, because a relaxed toggle could have served earlier.
+    /// The operations which prove that `op` is impossible: all operations on its element. Later adds and
+    /// removes are included too, because an update that is omitted from a proof is assumed to be possible at
+    /// any time.
     fn conflict(&self, op: u32) -> Conflict {
         let element = self.ops[op as usize].element;
         let ops = (0..self.ops.len() as u32).filter(|op| self.ops[*op as usize].element == element);

@@ -33,7 +33,7 @@ use crate::linearizable::key_history::{KeyHistory, NO_OP};
 /// Number of remaining values that are tried as the start of a small conflict.
 const STARTS: usize = 16;
 
-/// Checks a key. The error says why it is left to the search.
+/// Checks one key of a stack. An error says why the key needs the general search instead.
 pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     let ops = OpsByValue::new(history)?;
     if !ops.pending_removals.is_empty() {
@@ -90,17 +90,18 @@ impl Moments {
 #[derive(Clone, Copy, Debug)]
 struct StackValue {
     push: u32,
-    /// [`NO_OP`] for a value that is never popped.
+    /// The index of the pop, or [`NO_OP`] if the value is never popped.
     pop: u32,
     push_range: (u32, u32),
-    /// For a value that is never popped, only the moment after all others.
+    /// The first and the last moment of the pop. For a value that is never popped, both are a moment after
+    /// all others.
     pop_range: (u32, u32),
     /// The moments at which the order pushes it and pops it.
     placed_at: (u32, u32),
 }
 
 impl StackValue {
-    /// The moments that it covers, if there are any.
+    /// The first and the last moment at which the value is certainly on the stack, if there is such a moment.
     fn covered(&self) -> Option<(u32, u32)> {
         let (first, last) = (self.push_range.1 + 1, self.pop_range.0.saturating_sub(1));
         (first <= last).then_some((first, last))
@@ -111,7 +112,8 @@ impl StackValue {
 const PUSH: u8 = 1;
 const POP: u8 = 2;
 
-/// The values of a stack while they are peeled off.
+/// The state of the algorithm, which removes (*peels*) values from the history, from the outermost push and
+/// pop to the innermost.
 #[derive(Debug)]
 struct Peeling<'m> {
     moments: &'m Moments,
@@ -120,7 +122,8 @@ struct Peeling<'m> {
     /// the label 2i for its push and 2i + 1 for its pop.
     tree: CoverTree,
     free: BTreeSet<u32>,
-    /// For each value, whether its push and its pop have a free moment.
+    /// For each value, whether its push and its pop have a moment at which no remaining value is certainly on
+    /// the stack.
     has_free_moment: Vec<u8>,
     /// The values that can be peeled, or have been, from the outermost to the innermost.
     peeled: Vec<u32>,
@@ -220,7 +223,8 @@ impl<'m> Peeling<'m> {
         if covering == self.peeled.len() { Ok(()) } else { Err(self.conflict()) }
     }
 
-    /// A conflict of remaining values: each has an operation whose moments the others cover.
+    /// Selects a few of the values that could not be peeled, as proof that there is no order. Each has a push
+    /// or pop during which one of the others is always on the stack.
     fn conflict(&self) -> Conflict {
         let is_left = |value: u32| self.has_free_moment[value as usize] != PUSH | POP;
         let cover = self.cover(is_left);

@@ -23,8 +23,8 @@ impl Search {
         }
     }
 
-    /// Records that others have to wait for the return of this node. With a later return there might have
-    /// been an order.
+    /// Records that the return of this operation kept the search from placing others before it. If it had
+    /// returned later, there might have been an order.
     pub(super) fn record_blocking_return(&mut self, node: u32) {
         if let Some(blockers) = &mut self.blockers {
             blockers.nodes[node as usize] = true;

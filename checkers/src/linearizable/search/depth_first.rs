@@ -80,8 +80,8 @@ impl FindOrder for Search {
 }
 
 impl Search {
-    /// Enters the configuration that the placed operations led to. Returns true when every definite operation
-    /// is placed.
+    /// Continues the search from the state to which the operations placed so far have led. Returns true if
+    /// the order is complete: it has every operation that returned.
     fn enter(
         &mut self,
         history: &mut KeyHistory,
@@ -139,7 +139,7 @@ impl Search {
         self.undo_to(self.frames.last().map_or(0, |frame| frame.placed));
     }
 
-    /// Tries the node at the cursor.
+    /// Tries to append the completed operation at the frame's cursor to the order, and advances the cursor.
     fn try_definite(&mut self, history: &mut KeyHistory, top: Frame) -> bool {
         let node = self.nodes[top.cursor as usize];
         let depth = self.frames.len() - 1;
@@ -168,7 +168,8 @@ impl Search {
         self.enter(history, next, NONE, fingerprint)
     }
 
-    /// Tries the next operation of a group of pending ones.
+    /// Tries to append a pending operation (one that never returned) to the order: the next unused one of
+    /// `group`.
     fn try_pending(&mut self, history: &mut KeyHistory, top: Frame, group: u32) -> bool {
         let effect = self.pending.effect(group);
         let Some(op) = self.pending.next(group, top.first_return) else { return false };

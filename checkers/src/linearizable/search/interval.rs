@@ -69,7 +69,7 @@ pub(super) fn intervals(history: &KeyHistory, ops: &[SearchOp]) -> Option<Vec<In
     is_supported.then_some(list)
 }
 
-/// Which intervals of a list are placed.
+/// The set of operations that the search has already *placed*, that is, appended to its order.
 ///
 /// An operation is placed only if it was called before the first return among the unplaced operations. So
 /// only a few operations before the last placed one are unplaced.
@@ -77,9 +77,9 @@ pub(super) fn intervals(history: &KeyHistory, ops: &[SearchOp]) -> Option<Vec<In
 pub(super) struct Placed {
     /// The intervals before the last placed one that are not placed, in order.
     skipped: Vec<u32>,
-    /// The index after the last placed one.
+    /// The index after the last operation that is placed.
     end: u32,
-    /// The exclusive or of the hashes of the placed ones.
+    /// A hash of this set: the exclusive or of the hashes of the placed operations.
     pub(super) fingerprint: u128,
 }
 
@@ -117,7 +117,7 @@ impl Placed {
         first
     }
 
-    /// The latest call of the placed ones, or 0.
+    /// The latest call among the placed operations, or 0 if there are none.
     pub(super) fn latest_call(&self, list: &[Interval]) -> u32 {
         self.end.checked_sub(1).map_or(0, |last| list[last as usize].call)
     }

@@ -55,7 +55,7 @@ pub(crate) use path::{FarthestConfiguration, Search};
 /// One step of the queue or stack search costs about this many steps of the general search.
 const COST: u64 = 16;
 
-/// A search for an order, which can run in slices.
+/// A search for a valid order of operations, which can be paused and resumed.
 pub(crate) trait FindOrder: Send {
     /// Continues for about `steps` steps.
     fn run(&mut self, history: &mut KeyHistory, steps: u64) -> Progress;
@@ -63,7 +63,7 @@ pub(crate) trait FindOrder: Send {
     /// The order found.
     fn order(&self, history: &KeyHistory) -> Vec<u32>;
 
-    /// The farthest configuration so far.
+    /// The partial order that has reached farthest into the history so far.
     fn farthest(&mut self, initial: u32) -> FarthestConfiguration;
 
     /// The work and memory that the search has used.

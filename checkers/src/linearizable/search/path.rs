@@ -6,7 +6,7 @@ use crate::linearizable::Effect;
 use crate::linearizable::key_history::{KeyHistory, NEVER, SearchOp};
 use crate::linearizable::states::StateSet;
 
-/// No node or no state: the end of a list.
+/// Sentinel for a missing node or state, as at the end of a list.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// How many of the placed operations [`FarthestConfiguration`] stores.
@@ -16,16 +16,16 @@ const LAST_PLACED: usize = 64;
 /// slow.
 const SMALL_SET: usize = 64;
 
-/// The configuration in which the search reached the latest return.
+/// The partial order with which the search got farthest into the history. It shows where the search is stuck.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FarthestConfiguration {
-    /// The return that no order found so far can pass.
+    /// The index of the first return whose operation the search could not place.
     pub(crate) blocking_return: u32,
     /// How many operations are placed.
     pub(crate) placed: usize,
-    /// The last of them, in order.
+    /// The last few placed operations, in order.
     pub(crate) last_placed: Vec<u32>,
-    /// The state they led to.
+    /// The state after the placed operations.
     pub(crate) state: u32,
     /// The operations that could come next in real time.
     pub(crate) candidates: Vec<u32>,
@@ -39,7 +39,7 @@ impl FarthestConfiguration {
     }
 }
 
-/// A definite operation, in a linked list of those that are not placed.
+/// An operation that has returned, as a node in the linked list of operations that are not in the order yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node {
     pub(super) call: u32,
@@ -53,7 +53,7 @@ pub(super) struct Node {
     pub(super) class: u32,
 }
 
-/// A placed operation.
+/// An operation that the search has appended to its order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Placed {
     pub(super) op: u32,
@@ -69,7 +69,7 @@ pub(super) enum Source {
     Pending(u32),
 }
 
-/// A configuration on the current path that may have untried choices.
+/// One frame of the depth-first search: a partial order, and the operations that remain to be tried after it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Frame {
     pub(super) fingerprint: u128,
@@ -92,11 +92,11 @@ pub(super) struct Frame {
 /// How the search recognizes dead ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Pruning {
-    /// Counts the operations that require each state and those that lead to it. Needs every effect to be
-    /// known.
+    /// Counts the operations that require each state and those that lead to it. This works only if the model
+    /// declares the effect of every operation.
     #[default]
     ByCounts,
-    /// Looks ahead at the next operations.
+    /// Checks whether the states that the next few operations require can still be reached.
     ByLookahead,
     /// No pruning.
     Off,
@@ -105,7 +105,7 @@ pub(super) enum Pruning {
 /// For each state, how many unplaced operations require it or lead to it. Empty unless every effect is known.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateCounts {
-    /// Definite operations that require the state.
+    /// For each state, the number of completed operations that require it.
     pub(super) definite_readers: Vec<i32>,
     /// All operations that require the state.
     pub(super) readers: Vec<i32>,
@@ -152,11 +152,12 @@ pub(super) struct Blockers {
     pub(super) first_return: u32,
 }
 
-/// A search, which can run in slices.
+/// The general search for a valid order of the operations on one key. It can be paused and resumed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Search {
     pub(super) seed: u64,
-    /// The definite operations in the order of their calls, then a sentinel that closes the ring.
+    /// The operations that have returned, in the order of their calls, and then the sentinel of their
+    /// circular linked list.
     pub(super) nodes: Vec<Node>,
     pub(super) sentinel: u32,
     pub(super) pending: PendingOps,
@@ -189,7 +190,8 @@ impl Search {
         search
     }
 
-    /// A search without pruning. It gets stuck where a person would, which makes it useful for explanations.
+    /// Creates a search that does not detect dead ends early. It gets stuck only at an operation that is
+    /// plainly impossible, which makes it useful for explanations.
     pub(crate) fn without_pruning(history: &KeyHistory, ops: &[SearchOp], seed: u64) -> Search {
         let mut search = Search::new(history, ops, seed);
         search.pruning = Pruning::Off;
@@ -256,7 +258,8 @@ impl Search {
         self.pending.group(effect);
     }
 
-    /// Sets the class of each node.
+    /// Gives equal operations with unknown effects the same class, so that the search need try only one of
+    /// them.
     fn find_equal_nodes(&mut self, history: &KeyHistory) {
         let is_unknown = |node: &Node| node.effect == Effect::Unknown;
         let ops: Vec<u32> = self.nodes.iter().filter(|node| is_unknown(node)).map(|node| node.op).collect();
@@ -316,7 +319,7 @@ impl Search {
         self.farthest.state = state;
     }
 
-    /// Places a definite operation.
+    /// Appends a completed operation to the order, and unlinks it from the list of remaining operations.
     pub(super) fn place_node(&mut self, index: u32) {
         let node = self.nodes[index as usize];
         self.nodes[node.previous as usize].next = node.next;
@@ -325,7 +328,7 @@ impl Search {
         self.counts.change(node.effect, true, -1);
     }
 
-    /// Places the next operation of a group of pending ones, which is `op`.
+    /// Appends the pending operation `op` to the order. It must be the next unused operation of `group`.
     pub(super) fn place_pending(&mut self, group: u32, op: u32) {
         self.pending.take(group);
         self.placed.push(Placed { op, from: Source::Pending(group) });

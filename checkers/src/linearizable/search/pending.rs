@@ -1,4 +1,5 @@
-//! The pending operations of a search, which may be placed or left out.
+//! The *pending* operations of a search: those that never returned. An order may include them or leave them
+//! out.
 
 use crate::linearizable::Effect;
 use crate::linearizable::key_history::SearchOp;
@@ -11,7 +12,7 @@ use crate::linearizable::states::StateSet;
 #[derive(Clone, Copy, Debug)]
 struct Group {
     effect: Effect<u32>,
-    /// The range of its unused members.
+    /// The index of the group's first unused member. The unused members are `unused..end`.
     unused: u32,
     end: u32,
 }
@@ -19,7 +20,8 @@ struct Group {
 /// All pending operations of a search.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PendingOps {
-    /// Sorted by the states that they lead to. Groups for which that is unknown come first.
+    /// The groups of equal operations, sorted by the states that they lead to. Groups with an unknown result
+    /// come first.
     groups: Vec<Group>,
     /// The members of all groups, group by group, each in the order of their calls.
     members: Vec<Member>,
@@ -36,8 +38,8 @@ struct Member {
 }
 
 impl PendingOps {
-    /// Replaces the operations. None of the new ones is read-only. `class` numbers equal actions whose effect
-    /// is unknown.
+    /// Replaces the pending operations by `ops`, none of which may be read-only. For operations with an
+    /// unknown effect, `class` must return the same number if they are equal.
     pub(super) fn fill(
         &mut self,
         ops: &[SearchOp],

@@ -38,9 +38,9 @@ struct Configuration {
 #[derive(Debug)]
 struct Frame {
     configuration: Configuration,
-    /// How many entries of the order lead to it.
+    /// The length of the order when the search reached this frame.
     placed: usize,
-    /// The pairs that could come next, the most promising one last.
+    /// The pairs of an enqueue and a dequeue that could come next, the most promising one last.
     choices: Vec<(u32, u32)>,
 }
 

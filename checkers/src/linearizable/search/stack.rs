@@ -20,7 +20,8 @@ use crate::values::ValueId;
 /// The level that begins with the empty stack.
 const BOTTOM: u32 = 0;
 
-/// What can happen on top of one value, from its push in one configuration to its pop.
+/// The part of the search between the push of one value and its pop. It does not depend on the values below,
+/// so it is searched once and reused.
 #[derive(Debug, Default)]
 struct Level {
     /// The value, which a pop may remove. `None` for the empty stack.
@@ -66,7 +67,7 @@ pub(super) struct StackSearch {
     paths: Vec<Path>,
     /// The level and the configuration of each path.
     reached: FxHashSet<(u32, u32)>,
-    /// The levels and the configurations after them.
+    /// The pairs of a level and a configuration in which the search has already popped that level's value.
     left: FxHashSet<(u32, u32)>,
     /// The paths to continue, the most promising one last.
     open: Vec<u32>,
@@ -115,7 +116,8 @@ impl StackSearch {
         self.number(placed)
     }
 
-    /// Records a path, and opens it if it is the first to this configuration.
+    /// Records a path and queues it for expansion, unless another path has already reached this configuration
+    /// in this level.
     fn reach(&mut self, level: u32, configuration: u32, last: LastStep) {
         if self.reached.insert((level, configuration)) {
             self.open.push(self.paths.len() as u32);

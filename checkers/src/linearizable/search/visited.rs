@@ -1,4 +1,5 @@
-//! The configurations that a search has visited.
+//! The *configurations* that a search has visited. Each is a set of already ordered operations, with the
+//! resulting state.
 
 use rustc_hash::FxHashSet;
 

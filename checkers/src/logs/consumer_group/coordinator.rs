@@ -17,7 +17,8 @@ pub(super) struct Subscription<'h> {
     pub(super) pair: Pair<'h>,
 }
 
-/// The highest number that operations had returned at each moment.
+/// The running maximum of a number that operations return, such as an epoch, in the order of their
+/// completion.
 pub(super) struct Highest<'h>(Vec<(u64, Pair<'h>)>);
 
 impl<'h> Highest<'h> {

@@ -42,9 +42,9 @@ use polls::Poll;
 /// - *wrong-offset*: a member does not resume right after the last commit; *wrong-epoch*: a new process gets
 ///   an old epoch.
 ///
-/// An indeterminate commit may have included its messages, so it excuses a gap but never counts as a
-/// duplicate. The verdict is *unknown* if no message was processed, or if the final polls miss an
-/// acknowledged message.
+/// A commit with an unknown outcome may have succeeded. So its messages are not reported as never processed,
+/// but neither does it count towards processing them twice. The verdict is *unknown* if no message was
+/// processed, or if the final polls miss an acknowledged message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ConsumerGroup;
 
@@ -97,14 +97,15 @@ type Sender<'h> = (&'h str, u64, Pair<'h>);
 #[derive(Debug, Default)]
 struct Facts<'h> {
     logs: BTreeMap<&'h str, Log<'h>>,
-    /// By message.
+    /// The sender of each message.
     senders: BTreeMap<u64, Sender<'h>>,
     /// The epochs that each producer got.
     epochs: BTreeMap<&'h str, Vec<(u64, Pair<'h>)>>,
     subscriptions: Vec<Subscription<'h>>,
     /// The generation of each successful commit.
     commits: Vec<(u64, Pair<'h>)>,
-    /// Whether a poll without a generation has found the end of its logs.
+    /// Whether a final poll, which reads outside any generation of the group, has reached the end of its
+    /// logs.
     has_final_poll: bool,
 }
 
@@ -178,7 +179,7 @@ impl<'h> Facts<'h> {
         Ok(facts)
     }
 
-    /// Returns the number of messages, or `None` if the result is malformed.
+    /// Records the result of a poll. Returns the number of messages, or `None` if the result is malformed.
     fn add_poll(&mut self, pair: Pair<'h>, result: &'h Value) -> Option<usize> {
         let [("poll", logs)] = <[(&str, BTreeMap<&str, Vec<(u64, u64)>>); 1]>::deserialize(result).ok()?
         else {
@@ -200,7 +201,8 @@ impl<'h> Facts<'h> {
     }
 }
 
-/// The parts of the only micro-op.
+/// Splits the value of an operation with a single step, such as `[["send", key, message]]`, into the three
+/// parts of that step.
 fn parts(value: &Value) -> Option<[&Value; 3]> {
     let [micro_op] = value.as_array()?.as_slice() else { return None };
     Some([micro_op.get(0)?, micro_op.get(1)?, micro_op.get(2)?])

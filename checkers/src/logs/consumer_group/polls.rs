@@ -1,4 +1,4 @@
-//! Whether polls show the logs that were sent, from the offsets that they ask for.
+//! Checks that polls return the messages that were sent, starting at the requested offsets.
 
 use std::collections::BTreeSet;
 

@@ -13,7 +13,7 @@ pub(super) struct LogEntry {
     pub(super) key: u32,
     pub(super) offset: u64,
     pub(super) message: u32,
-    /// The first transaction that shows it there.
+    /// The first transaction whose result shows the message at this offset.
     pub(super) shown_by: u32,
 }
 

@@ -18,7 +18,8 @@ type Position = (Entry, u32);
 /// A process as a consumer and as a producer.
 #[derive(Debug, Default)]
 struct Client {
-    /// Where it continues in each log, as far as that is known: after a position, or at the beginning.
+    /// Where the process's next poll of each log must continue, if known: after a message, or at the
+    /// beginning (`None`).
     positions: BTreeMap<u32, Option<Position>>,
     /// The last message that it sent to each log.
     sent: BTreeMap<u32, Position>,
@@ -57,7 +58,8 @@ pub(super) fn check(
     Ok(skipped)
 }
 
-/// Finds committed offsets that no commit has named. 0 also stands for a key without a commit.
+/// Reports an `assign` that returned a committed offset which no `commit` had sent. Offset 0 is always
+/// accepted, because it also stands for a key without a commit.
 pub(super) fn check_commits(transactions: &Transactions, findings: &mut Findings) {
     for &(key, offset, call, end) in &transactions.listed {
         if offset > 0 && transactions.commits.get(&(key, offset)).is_none_or(|commit| *commit > end) {
@@ -88,7 +90,7 @@ struct OffsetChecker<'a> {
     logs: &'a Logs,
     findings: &'a mut Findings,
     skips: Vec<i64>,
-    /// The messages of one transaction by key, in their order.
+    /// A reused buffer for the messages of one transaction, sorted by key.
     sorted: Vec<Entry>,
 }
 
@@ -221,7 +223,7 @@ impl OffsetChecker<'_> {
         self.report_skip(name, polls, self.logs.between(from, to), &start, to);
     }
 
-    /// Reports the messages at these places, if there are any.
+    /// Reports that a consumer skipped the log entries in the range `skipped`, unless that range is empty.
     fn report_skip(
         &mut self,
         name: &'static str,

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use crate::recorder::KeyTable;
 use crate::values::{ValueId, ValueTable};
 
-/// No index or number.
+/// Sentinel for a missing index or number.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Sentinel for an unknown offset.
@@ -22,7 +22,7 @@ pub(super) struct Entry {
     /// Its offset, unless that is not known: see [`Entry::has_offset`].
     pub(super) offset: u64,
     pub(super) key: u32,
-    /// Its number: see [`Transactions::messages`].
+    /// The index of the message in [`Transactions::messages`].
     pub(super) message: u32,
 }
 
@@ -63,13 +63,13 @@ pub(super) struct Transaction {
     pub(super) outcome: Kind,
     /// Whether it has a poll whose result is unknown.
     pub(super) has_unknown_poll: bool,
-    /// The starts of its sends and of its polls in the entries. The polls end where the next transaction
-    /// starts.
+    /// The index in the list of entries at which the transaction's sent messages start. Its polled messages
+    /// follow from `polls` on, up to the start of the next transaction.
     sends: u32,
     polls: u32,
 }
 
-/// The keys that a process polls from then on.
+/// A successful `assign` or `subscribe`, which sets the keys that a process polls from then on.
 #[derive(Debug)]
 pub(super) struct Assignment {
     /// The number of transactions that ended before it.

@@ -1,4 +1,4 @@
-//! The events of a store, as writes, ranges and watches show them together.
+//! Reconstructs the changes of an etcd-like store from the results of its writes, range reads and watches.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub(super) enum Change {
     Progress,
 }
 
-/// A part of what a stream delivered.
+/// One notification of a watch: a put, a delete, or a progress report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Notice {
     pub(super) revision: u64,
@@ -33,7 +33,7 @@ pub(super) struct Event {
     pub(super) notice: Notice,
     /// Whether a range or a watch showed the event, rather than the write that caused it.
     pub(super) is_read: bool,
-    /// The indices of its invocation and its completion.
+    /// The index of the operation's invocation.
     pub(super) call: u32,
     end: u32,
 }
@@ -44,13 +44,14 @@ pub(super) struct Stream {
     /// The index of its invocation.
     pub(super) call: u32,
     pub(super) from: u64,
-    /// What it delivered, in [`Log::notices`].
+    /// The notifications that the watch delivered, as a range of [`Log::notices`].
     pub(super) notices: std::ops::Range<usize>,
-    /// For a final watch: the latest answer before it began.
+    /// For a final watch: the highest revision returned before it began. The watch must deliver all events up
+    /// to there.
     pub(super) due: Option<Answer>,
 }
 
-/// A range that returned.
+/// A successful range read, which returns all keys of the store.
 #[derive(Clone, Debug)]
 pub(super) struct Range {
     /// The index of its invocation.
@@ -84,21 +85,21 @@ pub(super) struct Miss {
     pub(super) key: u32,
     /// The latest revision that had been returned before it began.
     pub(super) since: u64,
-    /// The indices of its invocation and its completion.
+    /// The index of the delete's invocation.
     pub(super) call: u32,
     pub(super) end: u32,
 }
 
-/// The facts that a history proves.
+/// Everything that the operations of a history show about the changes of the store.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// By revision and key, each once, after [`Log::explain`].
+    /// The puts and deletes. [`Log::explain`] sorts them by revision and key, and removes duplicates.
     pub(super) events: Vec<Event>,
     pub(super) notices: Vec<Notice>,
     pub(super) streams: Vec<Stream>,
     pub(super) ranges: Vec<Range>,
     pub(super) misses: Vec<Miss>,
-    /// By key and value.
+    /// The put requests, by key and value.
     puts: FxHashMap<(u32, ValueId), Put>,
     /// For each key the first delete without an answer, and how many there are. After [`Log::explain`],
     /// those that an event shows are not counted.
@@ -315,12 +316,12 @@ impl Log {
         (self.events, self.unanswered) = (events, unanswered);
     }
 
-    /// Whether a delete of this key has neither an answer nor an event.
+    /// Whether a delete of this key may have taken effect unseen: it got no reply, and no event shows it.
     pub(super) fn is_perhaps_deleted(&self, key: u32) -> bool {
         self.unanswered.get(&key).is_some_and(|(_, left)| *left > 0)
     }
 
-    /// The keys with a put that has neither an answer nor an event.
+    /// The keys with a put that may have taken effect unseen: it got no reply, and no event shows it.
     pub(super) fn perhaps_put(&self) -> BTreeSet<u32> {
         let unknown = self.puts.iter().filter(|(_, put)| !put.has_failed && put.revision.is_none());
         unknown.map(|((key, _), _)| *key).collect()

@@ -1,4 +1,4 @@
-//! The checkers `files` and `append-only`.
+//! Tests that the checkers `files` and `append-only` detect corrupted histories.
 
 use rashomon_core::Value;
 use rashomon_core::history::Pair;
@@ -9,7 +9,8 @@ use crate::corruption::{Change, Harmless, assert_catches_corruption, harmless, r
 
 const OF_ELEMENTS: &[Edit] = &[Increment, Decrement, Replace, Remove, Duplicate, Swap];
 
-/// Two entries: for the elements of a read, and for a new one at its end.
+/// Declares two kinds of corruption harmless if `condition` holds: changing the elements of a read, and
+/// adding an element at its end.
 fn of_reads(reason: &'static str, condition: fn(&Change<'_>) -> bool) -> [Harmless; 2] {
     [harmless("read/*", OF_ELEMENTS, reason), harmless("read", &[Insert], reason)]
         .map(|entry| entry.when(condition))

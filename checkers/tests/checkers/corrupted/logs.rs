@@ -1,4 +1,4 @@
-//! The checkers `kafka` and `consumer-group`.
+//! Tests that the checkers `kafka` and `consumer-group` detect corrupted histories.
 
 use super::{items, number};
 use crate::corruption::Edit::{

@@ -1,4 +1,4 @@
-//! The checker `watch`.
+//! Tests that the checker `watch` detects corrupted histories.
 
 use rashomon_core::Value;
 
