@@ -11,21 +11,21 @@ use serde_json::json;
 use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
-/// The workload that can prove the loss of a message, however many replies are lost.
+/// A queue workload that can prove the loss of a message, however many replies are lost.
 ///
-/// An indeterminate dequeue may have removed any element. Here only an `ack` removes one, and it names its
-/// element.
+/// With a plain queue, a dequeue whose reply was lost may have removed any element, which hides a real loss.
+/// Here only an `ack` removes an element, and the request says which one.
 #[derive(Debug)]
 pub struct AckQueue {
     keys: Keys,
     last_enqueued: i64,
-    /// The next operation of each thread that has received an element. A receipt may be valid only on its
-    /// connection.
+    /// The `ack` that each thread must send next, for the element that it has received. The same thread sends
+    /// it, because a receipt may be valid only on the connection that got it.
     acks: BTreeMap<usize, Invocation>,
 }
 
 impl AckQueue {
-    /// Its entry in the list of workloads.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "ack-queue",
         summary: "put unique elements into queues, receive them, and acknowledge each to remove it",

@@ -13,8 +13,8 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, exp
 
 /// Clients append values to some files, close them now and then, and read whole files.
 ///
-/// Each value is appended once. An `append` has the value, and returns `[offset, value]`. A `read` returns
-/// all values. At the end it names the replica that it reads.
+/// Each value is appended once. An `append` takes the value, and returns `[offset, value]`. A `read` returns
+/// all values. The reads at the end of a run each ask for a specific replica.
 #[derive(Debug, Default)]
 pub struct AppendOnly {
     appended: i64,
@@ -24,7 +24,7 @@ pub struct AppendOnly {
 const ACTIVE_FILES: usize = 4;
 
 impl AppendOnly {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "append-only",
         summary: "append values to files, flush them, and read the files",

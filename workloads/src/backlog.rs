@@ -5,18 +5,18 @@ use std::ops::Range;
 
 use rashomon_core::{Kind, NodeId, Op, Time, Value};
 
-/// This many writes in a row are not lost by chance.
+/// How many of the latest writes are tracked. If this many in a row stay invisible, that is not chance.
 const LATEST: usize = 5;
 
 /// The acknowledged writes that are not visible yet, such as jobs that wait in a queue.
 #[derive(Debug, Default)]
 pub struct Backlog {
-    /// Only keys with waiting writes are here.
+    /// The writes that no read has shown yet, by key. Keys without such writes have no entry.
     keys: BTreeMap<Option<String>, Waiting>,
     /// The key, the number and the time of the latest writes, the newest first.
     latest: VecDeque<(Option<String>, i64, Time)>,
     progress: Time,
-    /// The last sum of a counter that was read, and how much of the sum was given up.
+    /// For a counter: the sum that the last read returned.
     sum: i64,
     forgotten: i64,
     canary: Option<Canary>,
@@ -38,13 +38,13 @@ pub struct Canary {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// When each write was acknowledged, by a number that grows from write to write.
+    /// When each write was acknowledged. Writes are identified by numbers that increase.
     writes: BTreeMap<i64, Time>,
     last_read: Time,
 }
 
 impl Backlog {
-    /// The number of writes that wait.
+    /// The number of acknowledged writes that no read has shown yet.
     pub fn len(&self) -> usize {
         self.keys.values().map(|waiting| waiting.writes.len()).sum()
     }
@@ -59,7 +59,7 @@ impl Backlog {
         self.keys.values().filter_map(|waiting| waiting.writes.values().next()).min().copied()
     }
 
-    /// Whether there are writes after this time, and the latest of them all wait.
+    /// Whether writes were acknowledged after `since`, and no read has shown any of the latest few.
     pub fn has_only_waiting_since(&self, since: Time) -> bool {
         let mut latest = self.latest.iter().filter(|(.., at)| *at > since).peekable();
         let waits = |key, number| self.keys.get(key).is_some_and(|own| own.writes.contains_key(number));
@@ -71,7 +71,7 @@ impl Backlog {
         self.latest.front().map(|(.., at)| *at)
     }
 
-    /// Makes the latest write the canary, which each of these nodes must show.
+    /// Requires each of `nodes` to show the latest write, which becomes the *canary*.
     pub fn set_canary(&mut self, nodes: Vec<NodeId>) {
         self.canary = self.latest.front().map(|(key, number, _)| {
             let waits = self.keys.get(key).is_some_and(|own| own.writes.contains_key(number));
@@ -79,7 +79,7 @@ impl Backlog {
         });
     }
 
-    /// The canary, until all its nodes have shown it.
+    /// The write that every node must show. `None` if there is none, or once all nodes have shown it.
     pub fn canary(&self) -> Option<&Canary> {
         self.canary.as_ref().filter(|canary| !canary.nodes.is_empty())
     }
@@ -93,12 +93,14 @@ impl Backlog {
         self.progress
     }
 
-    /// The time from the oldest write that the latest read has missed until that read. Each is returned once.
+    /// How long the oldest write that the latest read missed had been invisible: from its acknowledgement
+    /// until that read. Each period is returned only once.
     pub fn take_wait(&mut self) -> Option<Range<Time>> {
         self.wait.take()
     }
 
-    /// The key with waiting writes whose last read is the oldest, after the time of that read.
+    /// Chooses the key to read next: the least recently read key with invisible writes. Returns the time of
+    /// its last read, and the key.
     pub fn next_read(&self) -> Option<(Time, Option<&String>)> {
         self.keys.iter().map(|(key, waiting)| (waiting.last_read, key.as_ref())).min()
     }

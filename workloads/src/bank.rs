@@ -15,8 +15,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 ///
 /// Operations look like those of Jepsen's bank, with two additions. Each transfer has an `id`, and a read
 /// returns the transfers of each account beside its balance. So a checker knows for every transfer whether a
-/// read saw it on both accounts; with totals alone, two errors could cancel out. Each key is a bank of its
-/// own; keys retire so that a read stays small.
+/// read saw it on both accounts; with totals alone, two errors could cancel out. Each key is a separate bank.
+/// Keys are regularly replaced by new ones, so that reads stay small.
 ///
 /// A bank exists as soon as a request names it. It has [`ACCOUNTS`](Bank::ACCOUNTS) accounts, numbered from
 /// 0, each with an initial balance of [`OPENING`](Bank::OPENING). A system that serves the workload must know
@@ -31,14 +31,14 @@ const ACTIVE_KEYS: usize = 3;
 /// The largest amount of a transfer.
 const MAX_MOVED: i64 = 5;
 impl Bank {
-    /// The accounts of a bank.
+    /// The number of accounts in a bank.
     pub const ACCOUNTS: u32 = 6;
     /// The initial balance of each account.
     pub const OPENING: i64 = 20;
-    /// The operations on a bank before it retires.
+    /// The number of operations on a bank before a new bank replaces it.
     pub const OPS: u64 = 150;
 
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "bank",
         summary: "transfer money between accounts and read all accounts, each in one transaction",

@@ -21,15 +21,16 @@ pub struct Consensus {
 /// How many keys are in use at a time: fewer than clients, so that proposals compete.
 const ACTIVE_KEYS: usize = 3;
 
-/// The operations on a key before it retires. The first few decide it; the others test that decision.
+/// The number of operations on a key before a new key replaces it. The first few decide its value; the others
+/// test that decision.
 const MAX_OPS: u64 = 10;
 
-/// How many old keys operations return to, and how often: one in so many operations.
+/// How many replaced keys are remembered, so that some operations can return to them.
 const REMEMBERED_KEYS: usize = 16;
 const RETURN_ONE_IN: u8 = 4;
 
 impl Consensus {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "consensus",
         summary: "propose values for keys and learn which value is decided",

@@ -15,9 +15,9 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// Clients send messages to some logs, and process the messages of these logs as members of one group.
 ///
-/// What a member does with its messages takes effect together with its commit, as in a transaction. So each
+/// A member's processing of messages takes effect together with its commit, as in a transaction. So each
 /// message must be in exactly one successful commit. A client that does not know the outcome of an operation
-/// is replaced by a new one, which takes over its name as a producer.
+/// is replaced by a new client, which takes over its producer name.
 ///
 /// The operations are `init` with the producer's name; `subscribe` with all logs, which returns those of this
 /// member; `send` and `poll` as in [`Kafka`]; and `commit` with the generation and the first and last offset
@@ -29,19 +29,20 @@ pub struct ConsumerGroup {
     clients: BTreeMap<usize, Client>,
 }
 
-/// The process of a client.
+/// The state of one client, as a producer and as a member of the group.
 #[derive(Debug, Default)]
 struct Client {
     /// Its epoch as a producer, once it has one.
     epoch: Option<u64>,
-    /// Its generation as a consumer; none before it subscribes, and after it was refused.
+    /// The generation of the group that the client has joined. `None` before it subscribes, and after a
+    /// refusal.
     generation: Option<u64>,
     consumer: Consumer,
     /// The first offset of each log that it has processed since the last commit.
     first: Offsets,
 }
 
-/// The logs.
+/// The names of the logs that clients use.
 const LOGS: [&str; 4] = ["0", "1", "2", "3"];
 
 fn producer(thread: usize) -> String {
@@ -49,7 +50,7 @@ fn producer(thread: usize) -> String {
 }
 
 impl ConsumerGroup {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "consumer-group",
         summary: "send messages to logs, and process each message once as members of a group",
@@ -95,7 +96,7 @@ impl ConsumerGroup {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// A fresh workload.
+    /// Creates the workload for one run.
     pub fn new() -> ConsumerGroup {
         ConsumerGroup { kafka: Kafka::new(), last_sent: 0, clients: BTreeMap::new() }
     }
@@ -265,7 +266,7 @@ mod tests {
 
     use super::*;
 
-    /// The next invocation of thread 0 with this name. Others are dropped.
+    /// Generates invocations for thread 0 until one has the name `f`, and returns it.
     fn next(group: &mut ConsumerGroup, f: &str) -> Invocation {
         let mut rng = Seed(5).rng();
         for _ in 0..1000 {

@@ -11,7 +11,8 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 /// The counter workload: every read lies between the adds that certainly happened before it and those that
 /// may have.
 ///
-/// Counters start at 0. Keys retire, so that few adds of unknown outcome widen the bounds of each.
+/// Counters start at 0. Each add with an unknown outcome widens the range of legal reads, which weakens the
+/// check. So counters are regularly replaced by new ones.
 #[derive(Debug, Default)]
 pub struct Counter;
 
@@ -19,7 +20,7 @@ pub struct Counter;
 const ACTIVE_KEYS: usize = 3;
 
 impl Counter {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "counter",
         summary: "add amounts to counters and read them",

@@ -13,7 +13,7 @@ pub struct Echo {
 }
 
 impl Echo {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "echo",
         summary: "send numbers that must come back unchanged, which measures the harness alone",

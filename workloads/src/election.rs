@@ -26,14 +26,15 @@ pub struct Election {
     numbers: Numbers,
     /// The clients that have a node.
     candidates: BTreeMap<usize, Candidate>,
-    /// The client that got the latest successful answer, unless it waits or has just resigned. Other clients
-    /// should see the end of a primary before it joins again.
+    /// The client that got the latest successful reply, which is preferred for the next operation. A waiting
+    /// client is not preferred. Nor is a primary that has just resigned, so that others see its end before it
+    /// joins again.
     busy: Option<usize>,
 }
 
 #[derive(Debug)]
 struct Candidate {
-    /// Its node.
+    /// The path of the znode that represents this candidate.
     path: String,
     step: Step,
 }
@@ -43,7 +44,7 @@ struct Candidate {
 enum Step {
     /// It lists the candidates.
     List,
-    /// It sets a watch on this node, which is the one before its own.
+    /// It sets a watch on this znode, which belongs to the candidate before it.
     Watch(String),
     /// It waits for an event.
     Wait,
@@ -52,7 +53,7 @@ enum Step {
 }
 
 impl Election {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "election",
         summary: "elect a primary among themselves, with ZooKeeper's recipe of sequential nodes and watches",
@@ -107,7 +108,8 @@ impl Election {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// Prefers the busy client. So elections complete even if the rate is too low to keep all sessions alive.
+    /// Chooses the client for the next operation, and prefers the one in `busy`. So elections complete even
+    /// if the rate is too low to keep all sessions alive.
     fn choose_thread(&self, context: &mut GeneratorContext<'_>) -> usize {
         match self.busy {
             Some(thread) if context.free.contains(&thread) && context.rng.random_bool(0.8) => thread,

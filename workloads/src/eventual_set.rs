@@ -12,12 +12,12 @@ use crate::{Backlog, Field};
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
 ///
 /// The final reads are invoked with the value `"final"`, and only they must show every acknowledged element.
-/// As the set grows during the whole run, its reads become rarer: a run has few elements in reads for each
-/// one that it adds.
+/// The set grows during the whole run, so reads become rarer over time. That keeps the size of the history
+/// proportional to the number of adds.
 #[derive(Debug)]
 pub struct EventualSet {
     last_added: i64,
-    /// The name of the operation that adds, and of the field with the element.
+    /// The name of the operation that adds an element.
     add: &'static str,
     element: &'static str,
     backlog: Option<Backlog>,
@@ -43,7 +43,7 @@ impl EventualSet {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// The same with the requests of Maelstrom's `broadcast`.
+    /// A set, with the requests of Maelstrom's `broadcast`.
     pub const BROADCAST: WorkloadInfo = WorkloadInfo {
         name: "broadcast",
         summary: "send unique messages to single nodes, which all nodes must show in the end",

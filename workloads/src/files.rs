@@ -14,26 +14,27 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// Clients write regions of some files, append records to others, and read whole files.
 ///
-/// The contents of a block are the number of the operation that wrote it. A `write` has the value
-/// `[offset, length, number]`. An `append` has `[length, number]`, and returns the offset before them. A
-/// `read` returns the contents of all blocks. At the end it names the replica that it reads. Before that, a
-/// third of the reads have the value `{"fresh": true}` and must not be stale.
+/// Each block contains the number of the operation that wrote it. A `write` has the value `[offset, length,
+/// number]`. An `append` has `[length, number]`, and returns `[offset, length, number]`. A `read` returns the
+/// contents of all blocks. The reads at the end of a run each ask for a specific replica. Of the earlier
+/// reads, a third have the value `{"fresh": true}` and must not be stale.
 #[derive(Debug, Default)]
 pub struct Files {
     written: i64,
-    /// Whether each file that a person has changed has records.
+    /// For each file that a user has changed in `rashomon shell`, whether it gets appends and not writes at
+    /// offsets.
     typed: BTreeMap<Option<String>, bool>,
 }
 
 /// How many files are in use at a time.
 const ACTIVE_FILES: usize = 4;
-/// The length of a file whose regions are written.
+/// The length, in blocks, of a file that clients write at chosen offsets.
 const REGIONS: u32 = 24;
-/// The longest region.
+/// Maximum length of a write, in blocks.
 const LONGEST_REGION: u32 = 6;
-/// The longest record.
+/// Maximum length of an appended record, in blocks.
 const LONGEST_RECORD: u32 = 3;
-/// The replicas that are read at the end.
+/// How many replicas of each file are read at the end of a run.
 const REPLICAS: u32 = 3;
 
 /// Whether clients append records to this file. They write regions of the others.
@@ -62,7 +63,7 @@ pub(crate) fn read_every_replica(keys: &Keys) -> Vec<Invocation> {
 }
 
 impl Files {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "files",
         summary: "write regions of files, append records to others, and read them",

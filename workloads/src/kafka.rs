@@ -41,11 +41,11 @@ pub(crate) type Offsets = BTreeMap<String, u64>;
 const ACTIVE_KEYS: usize = 4;
 /// The most keys that a consumer polls.
 const MAX_ASSIGNED: usize = 3;
-/// The logs that a consumer polls together at the end.
+/// How many logs a consumer polls in one request at the end of a run.
 const LOGS_AT_ONCE: usize = 4;
 
 impl Kafka {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "kafka",
         summary: "send unique messages to logs, and poll the logs from committed offsets on",
@@ -80,7 +80,7 @@ impl Kafka {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// A fresh workload.
+    /// Creates the workload for one run.
     pub fn new() -> Kafka {
         Kafka { keys: Keys::new(ACTIVE_KEYS), last_sent: 0, consumers: BTreeMap::new() }
     }
@@ -100,13 +100,14 @@ pub(crate) fn poll(offsets: &Offsets) -> Invocation {
     invocation("poll", json!([["poll", null, offsets]]))
 }
 
-/// The field of a reply with the offsets of keys.
+/// Parses an object that maps keys to offsets.
 pub(crate) fn offsets(value: &Value) -> Option<Offsets> {
     let offset = |(key, offset): (&String, &Value)| Some((key.clone(), offset.as_u64()?));
     by_key(value)?.iter().map(offset).collect()
 }
 
-/// The entries of an object that are not `null`. Go writes that for an empty list, and for an empty object.
+/// The entries of a JSON object, without those that are `null`. Programs in Go may write `null` for an empty
+/// list or object, so `null` itself counts as an empty object.
 fn by_key(value: &Value) -> Option<Body> {
     let mut entries = if value.is_null() { Body::new() } else { value.as_object()?.clone() };
     entries.retain(|_, entry| !entry.is_null());
@@ -124,7 +125,7 @@ fn last_polled(completion: &Op) -> Offsets {
 }
 
 impl Consumer {
-    /// Moves on behind what a poll returned.
+    /// Advances the consumer's offsets past the messages that a poll returned.
     pub(crate) fn advance(&mut self, polled: &Op) {
         for (key, last) in last_polled(polled) {
             self.next.insert(key.clone(), last.saturating_add(1));
@@ -179,7 +180,8 @@ impl Generator<Invocation> for Kafka {
     }
 }
 
-/// The keys of an assignment. One that goes back to the beginning is an object.
+/// The keys in the value of an `assign`. That value is a list of keys, or an object with `keys` if the
+/// consumer seeks to the beginning.
 fn assigned(value: &Value) -> &Value {
     value.get("keys").unwrap_or(value)
 }
@@ -245,7 +247,8 @@ impl Workload for Kafka {
         self.keys.all().chunks(LOGS_AT_ONCE).map(assign).collect()
     }
 
-    /// Polls from the beginning on, until there is nothing more.
+    /// Continues the final reads: polls the assigned logs from offset 0, until a poll returns no more
+    /// messages.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         if completion.kind != Kind::Ok {
             return Some(invocation.clone());
@@ -296,7 +299,7 @@ mod tests {
         }
     }
 
-    /// The next invocation of thread 0 with this name. Others are dropped.
+    /// Generates invocations for thread 0 until one has the name `f`, and returns it.
     fn next(kafka: &mut Kafka, f: &str) -> Invocation {
         let mut rng = Seed(5).rng();
         loop {

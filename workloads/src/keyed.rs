@@ -34,7 +34,8 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
         Ok(())
     }
 
-    /// The workload for one run. It retires keys with many indeterminate operations.
+    /// Creates the workload for one run. It replaces a key once many operations on it have an unknown
+    /// outcome.
     fn over(keys: Keys) -> Box<dyn Workload> {
         Box::new(Keyed { keys, inner: Self::default(), backlog: None })
     }

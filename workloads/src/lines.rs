@@ -1,4 +1,4 @@
-//! The lines that the records of a stream carry for the user's functions, and the output of those.
+//! Supplies the lines of text that a stream job with a user's functions processes, and collects its output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -18,9 +18,10 @@ pub type FlatMap = fn(&str) -> Result<Vec<(String, String)>, String>;
 pub(crate) struct Lines {
     flat_map: FlatMap,
     text: Vec<String>,
-    /// The record and the position of each pair whose output was not read yet.
+    /// The outputs that were not read yet, each as a record id and the position of a key-value pair in that
+    /// record.
     awaited: BTreeSet<(u64, u64)>,
-    /// By key and number.
+    /// The outputs read so far, by key and by their number within that key.
     outputs: BTreeMap<(String, u64), String>,
 }
 
@@ -38,7 +39,8 @@ impl Lines {
         Lines { flat_map, text, awaited: BTreeSet::new(), outputs: BTreeMap::new() }
     }
 
-    /// Fails if a record cannot carry this line.
+    /// Counts the key-value pairs that the user's `flat_map` makes of a line. Fails if the line is too long
+    /// for a record, or if the function fails.
     fn count_pairs(&self, line: &str) -> Result<u64, String> {
         if json!(line).to_string().len() > MAX_LINE {
             return Err(format!("a line has at most {MAX_LINE} bytes"));
@@ -54,7 +56,8 @@ impl Lines {
         if self.text.is_empty() { Err("the text has no line".to_owned()) } else { Ok(()) }
     }
 
-    /// The line of a new record. After the last line, the text begins again.
+    /// Returns the line for the new record `id`, and starts waiting for its outputs. After the last line, the
+    /// text begins again.
     pub(crate) fn take(&mut self, id: u64) -> &str {
         let line = &self.text[(id - 1) as usize % self.text.len()];
         let pairs = self.count_pairs(line).unwrap_or(0);
@@ -62,7 +65,7 @@ impl Lines {
         line
     }
 
-    /// Waits for the output of a record whose line was typed.
+    /// Starts waiting for the outputs of a record whose line a user entered in `rashomon shell`.
     pub(crate) fn adopt(&mut self, id: u64, line: &str) -> Result<(), String> {
         self.awaited.extend((0..self.count_pairs(line)?).map(|position| (id, position)));
         Ok(())

@@ -25,7 +25,7 @@ pub struct Lock {
 const ACTIVE_KEYS: usize = 3;
 
 impl Lock {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "lock",
         summary: "work under locks, so that critical sections must not overlap",

@@ -18,7 +18,7 @@ pub struct Lookup;
 const KEYS: u32 = 32;
 
 impl Lookup {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "lookup",
         summary: "ask all nodes which node owns a key; in the end, all must name the right one",

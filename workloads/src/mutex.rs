@@ -18,10 +18,10 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// more than a lock with a lease can promise to a client that stops for long. The workload `lock` checks the
 /// other half: whether the work that the lock protects overlaps at a resource, which must cooperate.
 ///
-/// Each acquisition has an owner of its own, so a service can ignore a release that comes late. After a
-/// failed release, or an acquire of unknown outcome, a lock may stay taken for ever. So its key retires after
-/// some operations that did not succeed. It does not retire at once: a lock that was lost shows when another
-/// client acquires it.
+/// Each acquisition has a unique owner, so a service can ignore a release that arrives late. After a failed
+/// release, or an acquire with an unknown outcome, a lock may stay taken forever. So a new key replaces it
+/// after several unsuccessful operations. The key is not replaced at once, because a lost lock shows only
+/// when another client acquires it.
 #[derive(Debug)]
 pub struct Mutex {
     keys: Keys,
@@ -31,14 +31,14 @@ pub struct Mutex {
     has_tokens: bool,
 }
 
-/// A lock in the hands of a client.
+/// A lock that a client holds or waits for.
 #[derive(Debug)]
 struct Lock {
     key: String,
     owner: Value,
     /// When the client releases it.
     until: Time,
-    /// Whether the client has it, and does not only wait for it.
+    /// True if the client holds the lock, and false while it waits for it.
     is_acquired: bool,
 }
 
@@ -49,7 +49,8 @@ const HELD_ONE_IN: u32 = 2;
 
 /// How many locks are in use at a time: few, so that clients compete for them.
 const ACTIVE_KEYS: usize = 3;
-/// The operations on a lock before it retires: the order of fencing tokens is found by search.
+/// The number of operations on a lock before a new lock replaces it. Histories must be short, because
+/// checking fencing tokens needs a search.
 const MAX_OPS: u64 = 60;
 
 impl Mutex {
@@ -163,7 +164,7 @@ impl Workload for Mutex {
         }
     }
 
-    /// None: a lock may still be held by a client that is gone.
+    /// The keys of the locks.
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
     }

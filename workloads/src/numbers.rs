@@ -32,7 +32,7 @@ impl Numbers {
         self.take(shorter.filter(|zeros| self.has_room(*zeros)).unwrap_or(MAX_DIGITS - 1))
     }
 
-    /// The smallest unused number from 10 to the power of `zeros` on.
+    /// Takes the smallest unused number that is at least 10 to the power of `zeros`.
     fn take(&mut self, zeros: usize) -> i64 {
         let zeros = (zeros..MAX_DIGITS).find(|zeros| self.has_room(*zeros)).unwrap_or(MAX_DIGITS - 1);
         self.used[zeros] += 1;

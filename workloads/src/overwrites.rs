@@ -16,15 +16,17 @@ use rashomon_core::{Kind, Rng};
 
 /// Number of recently written keys that are read after a crash.
 const RECENT: usize = 32;
-/// The same for writes with an unknown outcome. Such a write may be torn, or be visible and then lost.
+/// Number of keys that are read after a crash because a recent write to them had an unknown outcome. Such a
+/// write may be torn, or be visible and then lost.
 const INDETERMINATE: usize = 8;
 /// Maximum number of keys that wait for a read.
 const MAX_UNREAD: usize = 256;
-/// The first write-once key. If ordinary keys ever get this far, a key merely has both uses.
+/// The first of the keys that are written only once. If the ordinary keys ever reach this number, a key
+/// serves both purposes, which does no harm.
 const FIRST_WRITE_ONCE: u64 = 100_000;
 /// One of this many operations uses a write-once key.
 const WRITE_ONCE_RATIO: u32 = 16;
-/// Maximum number of write-once keys that are drawn between two crashes.
+/// Maximum number of writes between two crashes that are randomly redirected to a write-once key.
 const MAX_DRAWN: u32 = 32;
 /// Number of write-once keys that are kept for later reads. Each costs a final read at every node.
 const MAX_KEPT: usize = 64;
@@ -51,28 +53,31 @@ impl Access {
     }
 }
 
-/// Replaces some of the keys that a workload draws. See the module.
+/// Replaces some of the keys that a workload chooses, so that a new write does not hide the loss of an
+/// earlier one.
 #[derive(Debug, Default)]
 pub(crate) struct OverwriteGuard {
     /// The open operation of each thread. Reads from before the last crash are left out.
     open: BTreeMap<usize, Access>,
     /// The keys of the last acknowledged writes, the latest first.
     recent: VecDeque<u64>,
-    /// The same for unknown outcomes. An outage has many, which must not displace the acknowledged writes.
+    /// The keys of the last writes with an unknown outcome. They have their own list because an outage causes
+    /// many such writes, which must not displace the acknowledged ones.
     indeterminate: VecDeque<u64>,
-    /// The keys that wait for a read, the latest write first.
+    /// The keys that must be read before they are written again, the latest write first.
     unread: VecDeque<u64>,
     /// The unread keys that the next reads use.
     due: VecDeque<u64>,
     /// Write-once keys with an acknowledged write: a sample that favours the latest.
     kept: Vec<u64>,
-    /// Number of write-once keys so far, and of those drawn since the last crash.
+    /// The number of write-once keys so far.
     created: u64,
     drawn: u32,
 }
 
 impl OverwriteGuard {
-    /// The key to read instead of `drawn`.
+    /// Chooses the key for a read: either `drawn`, which the workload chose, or a key that may show a lost
+    /// write.
     pub(crate) fn key_to_read(&mut self, drawn: String, keys: &Keys, rng: &mut Rng) -> String {
         // Reading a drawn key that waits lets its writes continue, even if crashes keep the queue long.
         if self.is_unread(&drawn) && rng.random_bool(0.5) {
@@ -85,7 +90,8 @@ impl OverwriteGuard {
         other.map_or(drawn, |key| name(key, keys))
     }
 
-    /// A new key to write instead of `drawn`, or `None` if `drawn` is written.
+    /// Returns a new write-once key to write instead of `drawn`, which the workload chose. `None` keeps
+    /// `drawn`.
     pub(crate) fn key_to_write(&mut self, drawn: &str, keys: &Keys, rng: &mut Rng) -> Option<String> {
         if !self.is_unread(drawn) {
             if self.drawn == MAX_DRAWN || !rng.random_ratio(1, WRITE_ONCE_RATIO) {
@@ -131,7 +137,7 @@ impl OverwriteGuard {
         }
     }
 
-    /// Makes the recently written keys wait for a read.
+    /// After a crash, holds back writes to the recently written keys until each has been read.
     pub(crate) fn observe_crash(&mut self) {
         // The acknowledgement of an open write may already be on its way.
         let open = self.open.values().flat_map(|access| &access.writes);

@@ -11,9 +11,10 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// The workloads of queues. They differ in what they expect of the order, and of elements that come out
 /// twice.
 ///
-/// A dequeue of unknown outcome may have taken an element, whose client never got it. So for each of them one
-/// element may be missing at the end; more are lost. Keys retire, which bounds the number of such dequeues in
-/// each queue. At the end of a run every queue is emptied through every node.
+/// A dequeue with an unknown outcome may have taken an element that its client never got. So one element may
+/// be missing at the end for each such dequeue; any more count as lost. Queues are regularly replaced by new
+/// ones, which limits the number of such dequeues in each. At the end of a run, every queue is emptied
+/// through every node.
 #[derive(Debug)]
 pub struct Queue {
     keys: Keys,
@@ -22,8 +23,8 @@ pub struct Queue {
 
 /// How many queues are in use at a time.
 const ACTIVE_KEYS: usize = 3;
-/// The operations on a queue before it retires, and those of unknown outcome. The order of a queue is hard to
-/// check where some dequeues found it empty and others have no answer, so its history stays short.
+/// The number of operations on a queue before a new queue replaces it. Histories must be short, because the
+/// order is hard to check if some dequeues found the queue empty and others got no reply.
 const MAX_OPS: u64 = 60;
 const MAX_INFOS: u64 = 3;
 
@@ -52,7 +53,7 @@ impl Queue {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// The same in the order in which the elements were put in: first in, first out.
+    /// Every element comes out exactly once, and in the order in which the elements were put in.
     pub const FIFO: WorkloadInfo = WorkloadInfo {
         name: "fifo-queue",
         summary: "put unique elements into queues, and take each out exactly once, in their order",
@@ -70,7 +71,7 @@ impl Queue {
         ..Queue::INFO
     };
 
-    /// A fresh workload.
+    /// Creates the workload for one run.
     pub fn new() -> Queue {
         Queue { keys: Keys::with_limits(ACTIVE_KEYS, MAX_OPS, MAX_INFOS), last_enqueued: 0 }
     }

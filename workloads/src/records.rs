@@ -1,4 +1,4 @@
-//! Records with ids that the server makes, as in a REST API. A record may be a job that must finish.
+//! Records whose ids the server assigns, as in a REST API. A record may also be a job that must finish.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +22,7 @@ pub struct Records {
     created: i64,
     /// The acknowledged records.
     by_value: BTreeMap<i64, Record>,
-    /// The records of the backlog that clients fetch next.
+    /// The records that were not seen complete yet, in the order in which clients fetch them.
     due: VecDeque<i64>,
     backlog: Backlog,
 }
@@ -31,12 +31,13 @@ pub struct Records {
 struct Record {
     id: Value,
     acknowledged: Time,
-    /// Whether a fetch has found it complete. Otherwise it is in the backlog, or the run has given up on it.
+    /// Whether a fetch has found the record complete. If not, the run is still waiting for it, or has given
+    /// up.
     is_seen: bool,
 }
 
 impl Records {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "records",
         summary: "create records with unique values, and fetch them by the ids that the server has made",
@@ -152,7 +153,7 @@ impl Workload for Records {
         "fetch"
     }
 
-    /// A crash most likely loses the latest records, so the next checkpoint must see them again.
+    /// A crash most likely loses the latest records, so the next recovery check must fetch them again.
     fn observe_crash(&mut self) {
         for (number, record) in self.by_value.iter_mut().rev().take(RECENT) {
             if std::mem::take(&mut record.is_seen) {

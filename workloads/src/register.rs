@@ -15,8 +15,8 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// The register workload.
 ///
 /// Written values are unique, so a read identifies the write that it saw. A `cas` expects the last value that
-/// the generator saw on its key, so that many of them succeed. Keys retire, which bounds the open `info`
-/// operations that a checker must consider.
+/// the generator saw on its key, so that many of them succeed. Keys are regularly replaced by new ones, which
+/// limits how many operations with an unknown outcome a checker must consider per key.
 #[derive(Debug)]
 pub struct Register {
     keys: Keys,
@@ -33,7 +33,7 @@ pub struct Register {
 const ACTIVE_KEYS: usize = 5;
 
 impl Register {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "register",
         summary: "read, write and compare-and-set registers",
@@ -69,7 +69,7 @@ impl Register {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// The same for systems without compare-and-set.
+    /// Registers with only reads and writes, for systems without compare-and-set.
     pub const READ_WRITE: WorkloadInfo = WorkloadInfo {
         name: "read-write",
         summary: "read and write registers, without compare-and-set",
@@ -91,7 +91,7 @@ impl Register {
         ..Register::INFO
     };
 
-    /// The same with so many keys that a lost write is read before the next one hides it.
+    /// Registers with so many keys that a lost write is read before the next write hides it.
     pub const MANY: WorkloadInfo = WorkloadInfo {
         name: "many-registers",
         summary: "read and write 200 registers, so that a value must last for a long time",
@@ -100,7 +100,7 @@ impl Register {
         ..Register::READ_WRITE
     };
 
-    /// The same for replicas that may be behind, as long as no client notices that from its own operations.
+    /// Registers whose replicas may be stale, as long as no client can notice that from its own operations.
     pub const SESSIONS: WorkloadInfo = WorkloadInfo {
         name: "session-register",
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
@@ -112,7 +112,7 @@ impl Register {
         ..Register::READ_WRITE
     };
 
-    /// A fresh workload.
+    /// Creates the workload for one run.
     pub fn new() -> Register {
         Register {
             keys: Keys::new(ACTIVE_KEYS),
@@ -124,7 +124,8 @@ impl Register {
         }
     }
 
-    /// The same with integers as keys in requests: programs for Maelstrom may accept nothing else.
+    /// Creates the workload with integer keys in its requests, since programs for Maelstrom may accept
+    /// nothing else.
     pub fn with_integer_keys() -> Register {
         Register { has_integer_keys: true, ..Register::new() }
     }
@@ -207,8 +208,9 @@ impl Workload for Register {
         }
     }
 
-    /// Such a `cas` shows that the register had another value. But many systems never find `null` equal to a
-    /// missing value.
+    /// Records a `cas` whose comparison failed as `false`, which tells the checker that the register had
+    /// another value. A `cas` from `null` is an exception, because many systems never treat `null` as equal
+    /// to a missing value.
     fn mismatch(&self, invocation: &Invocation) -> Option<Value> {
         (invocation.f == "cas" && !invocation.value[0].is_null()).then_some(Value::Bool(false))
     }

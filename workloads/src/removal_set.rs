@@ -20,7 +20,7 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 #[derive(Debug)]
 pub struct RemovalSet {
     keys: Keys,
-    /// Gives requests and replies, which are those of sets that only grow.
+    /// The workload of grow-only sets, which builds the requests and parses the replies for this one too.
     set: Set,
     last_added: i64,
     /// The elements of each set whose add was acknowledged, and which no operation removes yet.
@@ -31,7 +31,7 @@ pub struct RemovalSet {
 const ACTIVE_KEYS: usize = 3;
 
 impl RemovalSet {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "or-set",
         summary: "add unique elements to sets and remove them again; all nodes must agree in the end",

@@ -11,7 +11,8 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, exp
 
 /// The set workload: an acknowledged element must be in every later read.
 ///
-/// Keys retire so that a read of a whole set stays small. The final reads cover all keys.
+/// Sets are regularly replaced by new ones, so that a read of a whole set stays small. The final reads cover
+/// all sets.
 #[derive(Debug, Default)]
 pub struct Set {
     last_added: i64,
@@ -21,7 +22,7 @@ pub struct Set {
 const ACTIVE_KEYS: usize = 2;
 
 impl Set {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "set",
         summary: "add unique elements to sets and read whole sets",

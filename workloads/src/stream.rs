@@ -19,9 +19,9 @@ const KEYS: u64 = 8;
 const STEP: u64 = 10;
 /// The time of the last records, which close all other windows.
 const END_OF_TIME: u64 = 1 << 40;
-/// Clients slow down while so many records have no count.
+/// Clients slow down while this many records have not appeared in the job's counts.
 const MAX_BACKLOG: usize = 200;
-/// The least time between two operations, and between two that wait for something.
+/// The minimum time between two operations.
 const PACE: Duration = Duration::from_millis(15);
 const POLL: Duration = Duration::from_millis(50);
 /// How long the same partitions get records. The others become idle.
@@ -40,16 +40,19 @@ pub struct Stream {
     due: Time,
     /// The first partition that gets records, how many do, and until when.
     active: (usize, usize, Time),
-    /// The ids that were sent and not yet read: in the counts, and in a window or as late.
+    /// The ids of the records that were sent but are not in the output yet. The first set waits for a
+    /// record's count, and the second for its window or its report as late.
     awaited: [BTreeSet<u64>; 2],
-    /// The indeterminate records that no read has shown, each with the ids that were still awaited for it.
+    /// The records whose `emit` had an unknown outcome and that no read has shown, each with the entries that
+    /// it had in `awaited`.
     indeterminate: BTreeMap<u64, [Option<u64>; 2]>,
-    /// The cursor of each pass over the output. The first follows it during the run, and the second reads it
-    /// again.
+    /// The cursors of the two passes over the output. The first pass follows the output during the run, and
+    /// the second reads it again from the start.
     cursors: [u64; 2],
-    /// The thread that reads, and its pass.
+    /// The thread that is reading the output, and the index of its pass.
     reader: Option<(usize, usize)>,
-    /// Whether the output has grown since the last rescaling. A job that only restarts would show nothing.
+    /// Whether the output has grown since the job was last rescaled. A job that is restarted all the time
+    /// would produce no output to check.
     has_progressed: bool,
     /// Whether each of the [`CONTROLS`] has succeeded.
     has_controlled: [bool; 2],
@@ -58,20 +61,21 @@ pub struct Stream {
     lines: Option<Lines>,
 }
 
-/// The closing phase emits a last record to each partition, waits for all output, and reads it again.
+/// The state of the closing phase, after all faults are healed. The phase emits a last record to each
+/// partition, waits for all output, and then reads the output again.
 #[derive(Debug, Default)]
 struct Closing {
     timeout: Duration,
     step: usize,
     deadline: Option<Time>,
-    /// The id of the last record of each partition so far, and how many of them were acknowledged.
+    /// The ids of the last records that were sent so far, one per partition.
     last: Vec<u64>,
     acknowledged: usize,
     has_reread: bool,
 }
 
 impl Stream {
-    /// Its entry in the list of workloads.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "stream",
         summary: "emit records, read their counts and windows, and rescale the job",
@@ -112,7 +116,8 @@ impl Stream {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// What the workloads of [`Stream::of_lines`] have in common. Each sets `name`, `checkers` and `make`.
+    /// The template for workloads that run a user's functions with [`Stream::of_lines`]. Each such workload
+    /// sets its own `name`, `checkers` and `make`.
     pub const LINES: WorkloadInfo = WorkloadInfo {
         summary: "emit the lines of a text, and read what the job makes of them",
         notes: "Each record carries a line for the functions of the job. `processed` has their results as `[key, n, id, \
@@ -141,7 +146,8 @@ impl Stream {
         ..Stream::INFO
     };
 
-    /// A stream whose records carry the lines of a text, for a job with this first function.
+    /// Creates a stream whose records carry the lines of a text. `flat_map` is the user's function that turns
+    /// a line into key-value pairs.
     pub fn of_lines(flat_map: FlatMap) -> Stream {
         Stream { lines: Some(Lines::new(flat_map)), ..Stream::default() }
     }
@@ -363,8 +369,8 @@ impl Workload for Stream {
         vec![self.results(1)]
     }
 
-    /// A read continues at the cursor of this run. It is not a closing one, since a schedule does not wait
-    /// for the output.
+    /// Adapts a read from another run, so that it continues at this run's cursor. It does not require
+    /// complete output, because a replayed schedule does not wait for the job.
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         match pass_of(&invocation.value) {
             Some(pass) => Invocation { node: invocation.node, ..self.results(pass) },

@@ -1,4 +1,4 @@
-//! Operations that a person types, such as `write x 1`.
+//! Parses the operations that a user enters in `rashomon shell`, such as `write x 1`.
 //!
 //! The syntax follows from the request examples of a workload: the name of the operation, and then the fields
 //! of its request, in their order and with their types. A workload only declares the [`Field`]s that differ
@@ -12,16 +12,16 @@ use rashomon_core::{Value, unknown};
 
 use crate::{Workload, WorkloadInfo};
 
-/// The largest number in a typed request, unless its field says otherwise. Sums of such numbers do not
+/// The largest number that a user may enter, unless the field has its own limit. Sums of such numbers do not
 /// overflow.
 const MAX_NUMBER: i64 = 1_000_000_000;
 /// Maximum length of a key. System files put keys into commands, queries and URLs.
 const MAX_KEY: usize = 64;
 
-/// How a field of a request is typed.
+/// How a user enters one field of a request in the shell: whether it is required, and which values it allows.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
-    /// The name of the field, or `operation.field` for that of one operation.
+    /// The name of the field. The form `operation.field` applies to only one operation.
     name: &'static str,
     source: Source,
     range: (i64, i64),
@@ -31,14 +31,14 @@ pub struct Field {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
     Required,
-    /// The text is the default, as it would be typed.
+    /// The user may omit the field. The text is its default, as the user would enter it.
     Optional(&'static str),
     Unique,
     Client,
 }
 
 impl Field {
-    /// A field that must be typed. A number must not be negative.
+    /// A field that the user must enter. If it is a number, it must not be negative.
     pub const fn required(name: &'static str) -> Field {
         Field { name, source: Source::Required, range: (0, MAX_NUMBER), is_nullable: false }
     }
@@ -54,12 +54,12 @@ impl Field {
         Field { source: Source::Unique, ..Field::required(name) }.within(1, MAX_NUMBER)
     }
 
-    /// A field that is never typed: [`Workload::adopt`] fills it in from the state of the client.
+    /// A field that the user never enters: [`Workload::adopt`] fills it in from the state of the client.
     pub const fn of_client(name: &'static str) -> Field {
         Field { source: Source::Client, ..Field::required(name) }
     }
 
-    /// Limits a number.
+    /// Allows only numbers from `least` to `most`.
     pub const fn within(self, least: i64, most: i64) -> Field {
         Field { range: (least, most), ..self }
     }
@@ -98,9 +98,9 @@ enum Shape {
 pub struct Syntax {
     /// The name of the operation.
     pub name: String,
-    /// The request and the reply that show it.
+    /// An example of the operation's request and reply.
     pub example: Option<RequestExample<'static>>,
-    /// In the order of the request.
+    /// The arguments, in the order of the fields in the example request.
     arguments: Vec<Argument>,
     /// The position of the argument that is the key of the operation, and no part of its value.
     key: Option<usize>,
@@ -121,8 +121,9 @@ impl Syntax {
         Syntax { name: name.to_owned(), example: None, arguments, key: None, shape: Shape::Object }
     }
 
-    /// Searches for the operation that the workload turns into this example. If there is none, the value is
-    /// an object, which [`Workload::adopt`] must convert.
+    /// Derives the syntax from an example request, by searching for an operation that the workload turns into
+    /// that request. If there is none, the operation's value is an object, which [`Workload::adopt`] must
+    /// convert.
     fn derive(
         info: &WorkloadInfo,
         workload: &dyn Workload,
@@ -163,8 +164,8 @@ impl Syntax {
         Invocation { f: self.name.clone().into(), key, value, node: None }
     }
 
-    /// The arguments that can be typed, in that order, with their positions in the request. A list takes all
-    /// remaining words, so the arguments after it need their names.
+    /// The arguments in the order in which a user enters them, each with its position in the request. A list
+    /// takes all remaining words, so any argument after it must be given by name.
     fn typed(&self) -> Vec<(usize, &Argument)> {
         let mut typed: Vec<_> = self.arguments.iter().enumerate().collect();
         typed.retain(|(_, argument)| argument.field.source != Source::Client);
@@ -189,7 +190,7 @@ impl Syntax {
         })
     }
 
-    /// The command for the request example, without what has a default.
+    /// The shell command that sends the example request. Most optional arguments are left out.
     pub fn sample(&self) -> Option<String> {
         self.example?;
         Some(self.line(|Argument { example, field, .. }| match (field.source, example) {
@@ -205,8 +206,8 @@ impl Syntax {
         [self.name.clone()].into_iter().chain(words).collect::<Vec<_>>().join(" ")
     }
 
-    /// Parses the words after the name. `used` has the unique numbers so far, and gets those of this
-    /// operation.
+    /// Parses the words after the operation's name. `used` holds the numbers that unique fields have had so
+    /// far, and the numbers of this operation are added to it.
     pub fn parse(&self, words: &[String], used: &mut BTreeSet<i64>) -> Result<Invocation, String> {
         let typed = self.typed();
         let (mut values, mut unnamed) = (vec![None; self.arguments.len()], Vec::new());
@@ -288,12 +289,12 @@ impl Argument {
     }
 }
 
-/// JSON, or else a string.
+/// Parses a word as JSON, or takes it as a string if it is not JSON.
 fn any(word: &str) -> Value {
     word.parse().unwrap_or_else(|_| word.into())
 }
 
-/// A value as it is typed.
+/// Formats a value as a user would enter it in the shell.
 fn words(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -312,7 +313,7 @@ mod tests {
     use super::*;
     use crate::{all, by_name};
 
-    /// The request of the last line, each of which goes through the workload.
+    /// Passes each line to the workload as a shell command, and returns the request of the last.
     fn request(workload: &str, lines: &[&str]) -> Result<Value, String> {
         let info = by_name(workload).unwrap();
         let (mut workload, mut used, mut last) = ((info.make)(), BTreeSet::new(), Value::Null);

@@ -29,9 +29,9 @@ pub struct Transactions {
     guard: Option<OverwriteGuard>,
     /// The name of the micro-op that writes.
     write: &'static str,
-    /// The most micro-ops of one transaction.
+    /// Maximum number of reads and writes in one transaction.
     longest: usize,
-    /// The keys and values of the writes that a person has typed.
+    /// The keys and values of the writes that a user has entered in `rashomon shell`.
     typed: BTreeSet<(u64, i64)>,
 }
 
@@ -40,10 +40,10 @@ pub struct Transactions {
 pub struct Contention {
     /// How many keys are in use at a time.
     pub keys: usize,
-    /// How often a key is written on average before another one replaces it. Every read returns all appends
-    /// to its list.
+    /// How often a key is written on average before a new key replaces it. This limits the size of reads,
+    /// which return all appends to their list.
     pub writes_per_key: u64,
-    /// The most micro-ops of one transaction.
+    /// Maximum number of reads and writes in one transaction.
     pub longest: usize,
 }
 

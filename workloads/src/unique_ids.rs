@@ -11,7 +11,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 pub struct UniqueIds;
 
 impl UniqueIds {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "unique-ids",
         summary: "ask for ids that must all be different",
@@ -40,7 +40,7 @@ impl Generator<Invocation> for UniqueIds {
 }
 
 impl Workload for UniqueIds {
-    /// An id that is never used does no harm, so a request may be repeated.
+    /// Marks the request as read-only, so that a client may repeat it: an id that is never used does no harm.
     fn request(&self, _invocation: &Invocation) -> Request {
         Request::new("generate", []).read_only()
     }

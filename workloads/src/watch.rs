@@ -14,10 +14,10 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The watch workload: every client writes and deletes keys, reads all of them, and watches them.
 ///
-/// A watch is a stream that is cut as soon as it has shown the revision that was current when it began. The
-/// next watch of the same client resumes it, usually through another node. From time to time, a client
-/// removes the events before the last delete that all clients have seen or see next. The last watches of a
-/// run begin with that delete.
+/// A watch is a stream of changes, which the client closes once it has shown the revision that was current
+/// when it began. The client's next watch resumes from there, usually through another node. From time to
+/// time, a client compacts the store up to the last delete that all clients have seen or will see next. The
+/// last watches of a run begin with that delete.
 #[derive(Debug, Default)]
 pub struct Watch {
     numbers: Numbers,
@@ -35,7 +35,7 @@ const KEYS: u8 = 5;
 const LAST_REVISIONS: u64 = 5_000;
 
 impl Watch {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "watch",
         summary: "write keys of a store with revisions, and watch every change",

@@ -16,9 +16,9 @@ use crate::{
 /// A request body, and whether the request only reads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
-    /// Its JSON object, with `type`.
+    /// The request as a JSON object, with its `type`.
     pub body: Body,
-    /// Whether running it changes nothing.
+    /// Whether the request leaves the state of the system unchanged.
     pub read_only: bool,
 }
 
@@ -31,14 +31,14 @@ impl Request {
         Request { body, read_only: false }
     }
 
-    /// The same, known to change nothing.
+    /// Marks this request as one that changes nothing.
     pub fn read_only(self) -> Request {
         Request { read_only: true, ..self }
     }
 }
 
-/// The operations of the clients in one run. It generates them without end: the plan sets the pace and the
-/// end.
+/// Generates the operations of the clients in one run, and translates them to requests and from replies. A
+/// workload can generate operations forever; the plan sets their rate and when they end.
 pub trait Workload: Generator<Invocation> {
     /// The request that carries out an invocation.
     fn request(&self, invocation: &Invocation) -> Request;
@@ -47,8 +47,9 @@ pub trait Workload: Generator<Invocation> {
     /// malformed, which is a violation. The verdict shows the reply itself.
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String>;
 
-    /// The value of the `ok` event if the system answers that the precondition of the request does not hold.
-    /// By default, such an operation is a `fail`, which shows nothing.
+    /// The result to record as `ok` if the system replies that the request's precondition does not hold, as
+    /// in a compare-and-set. With the default, `None`, the operation is recorded as `fail`, from which a
+    /// checker learns nothing about the state.
     fn mismatch(&self, _invocation: &Invocation) -> Option<Value> {
         None
     }
@@ -59,17 +60,20 @@ pub trait Workload: Generator<Invocation> {
         !self.request(invocation).read_only
     }
 
-    /// A read that should see this write, if any client may send one at any time.
+    /// A read that should show the effect of this write. `None` unless any client may send such a read at any
+    /// time.
     fn read_back(&self, _write: &Invocation) -> Option<Invocation> {
         None
     }
 
-    /// Adapts the workload to a program with its own storage, before the first operation. A workload that
-    /// overwrites values then draws numbers of mixed length, and keeps overwrites from hiding a lost write.
+    /// Called before the first operation if the system is a program with its own storage. A workload that
+    /// overwrites values then writes numbers of varying length, and chooses keys so that overwrites do not
+    /// hide a lost write.
     fn test_storage(&mut self) {}
 
-    /// Begins to keep a [`backlog`](Self::backlog), if writes may take a while to become visible. For some
-    /// workloads, only a system's `settle` says that they may.
+    /// Starts tracking the [`backlog`](Self::backlog), if writes may take a while to become visible.
+    /// `has_settle` says whether the system declares a `settle` time; some workloads allow such a delay only
+    /// then.
     fn track_backlog(&mut self, _has_settle: bool) {}
 
     /// The acknowledged writes that no read has shown yet.
@@ -77,15 +81,16 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
-    /// The operation that shows the writes of one key of the backlog.
+    /// The name of the operation that reads one key, to see whether its acknowledged writes have become
+    /// visible.
     fn backlog_operation(&self) -> &'static str {
         "read"
     }
 
-    /// Learns that a node may just have crashed or restarted. One crash can cause several calls.
+    /// Called when a node may just have crashed or restarted. One crash can cause several calls.
     fn observe_crash(&mut self) {}
 
-    /// Learns which nodes serve each type of request, before the first operation.
+    /// Called before the first operation. `serving` returns the nodes that serve a given type of request.
     fn set_nodes(&mut self, _serving: &dyn Fn(&str) -> Vec<NodeId>) {}
 
     /// Whether an operation asks a node about itself. Its client then tries no other node.
@@ -96,9 +101,10 @@ pub trait Workload: Generator<Invocation> {
     /// Begins the *closing phase*, or returns false if the workload has none. All faults are healed, and the
     /// system has settled.
     ///
-    /// Workloads with long work use this phase to wait for that work, and to submit some that must succeed.
-    /// They wait at most `timeout` for each step, and their checker reports what is stuck. The phase ends
-    /// when the generator is done. It comes before the final reads, and replaces the new write after them.
+    /// A workload with long-running jobs uses this phase to wait for them, and to submit some more that must
+    /// succeed. It waits at most `timeout` for each step, and its checker reports the jobs that are stuck.
+    /// The phase ends when the generator is done. It comes before the final reads, and replaces the write
+    /// with which a run otherwise checks that the system works again.
     fn close(&mut self, _timeout: Duration) -> bool {
         false
     }
@@ -106,10 +112,11 @@ pub trait Workload: Generator<Invocation> {
     /// A read of every key, for the end of a run when all faults are healed. Each is done through every node.
     fn final_reads(&self) -> Vec<Invocation>;
 
-    /// What follows a final operation that ended like this, through the same node; `None` if nothing does.
+    /// Given how one of the final reads ended, returns the next operation for the same node, or `None` if it
+    /// is done.
     ///
-    /// By default it is repeated until it succeeds. A workload whose objects cannot be read at once continues
-    /// here, for example until a queue is empty.
+    /// By default, the read is repeated until it succeeds. A workload that needs several operations to read
+    /// an object continues here, for example until a queue is empty.
     fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
     }
@@ -131,20 +138,23 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
-    /// Its keys, if it replaces them by new ones from time to time. A plan can then change their sizes.
+    /// The workload's keys, if it replaces them by new ones from time to time. A plan can then change their
+    /// sizes.
     fn keys(&mut self) -> Option<&mut Keys> {
         None
     }
 
-    /// What a thread asks when it repeats an operation of another run. By default that is the same.
+    /// Adapts an operation that was recorded in another run, so that `thread` can replay it. By default it is
+    /// unchanged.
     ///
-    /// A workload whose requests carry what the client has learned replaces that: in this run it has learned
-    /// something else.
+    /// Override this if requests carry state from earlier replies, such as a session or a cursor. That state
+    /// may be different in this run.
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         invocation
     }
 
-    /// Takes over an operation that a person has typed for this thread, in place of a generated one.
+    /// Prepares an operation that a user has entered in `rashomon shell` for this thread, in place of a
+    /// generated one.
     ///
     /// The workload fills in the [fields of the client](Field::of_client), and remembers what its closing
     /// phase and final reads must cover. It refuses an operation that its checkers would misread, and says
@@ -167,7 +177,8 @@ pub struct WorkloadInfo {
     pub ops: &'static [&'static str],
     /// An example of each request with its reply. A system must serve them to run the workload.
     pub requests: &'static [RequestExample<'static>],
-    /// The fields of its requests that are not simply typed as in these examples, in `rashomon shell`.
+    /// How users enter request fields in `rashomon shell`. Lists only the fields whose syntax does not follow
+    /// from the examples in `requests`.
     pub fields: &'static [Field],
     /// The names of the checkers for its histories.
     pub checkers: &'static [&'static str],
@@ -177,19 +188,20 @@ pub struct WorkloadInfo {
     pub allows_failover: bool,
     /// The meaning of `settle` for this workload, if a system file must set it.
     pub needs_settle: Option<&'static str>,
-    /// Workloads that use a subset of its requests. A plan may name them for any system that serves this one.
+    /// The workloads that use a subset of this workload's requests. Any system that serves this one can run
+    /// them too.
     pub implies: &'static [&'static str],
-    /// How many written values a reply can have. `None` if `value-size` does not apply: the system must
-    /// understand the values, or a reply can have any number of them.
+    /// How many written values one reply can contain. `None` if the plan's `value-size` cannot be used with
+    /// this workload, because the system must interpret the values or a reply can have any number of them.
     pub values_per_reply: Option<ValuesPerReply>,
 }
 
 /// The largest number of written values in one reply.
 #[derive(Clone, Copy, Debug)]
 pub enum ValuesPerReply {
-    /// So many values.
+    /// A reply has at most this many values.
     Fixed(u64),
-    /// All values that were written to so many [keys](Workload::keys).
+    /// A reply can have all values that were written to this many [keys](Workload::keys).
     OfKeys(u64),
 }
 
@@ -277,8 +289,8 @@ pub(crate) fn is_integers(value: &Value) -> bool {
     value.as_array().is_some_and(|items| items.iter().all(Value::is_u64))
 }
 
-/// The list in a field of a reply, if all elements are as `expected` describes them. `null` is the empty
-/// list, as Go writes it.
+/// Extracts the list in a field of a reply, and checks each element with `fits`. `expected` describes the
+/// elements for the error message. `null` counts as an empty list, since programs in Go write it so.
 pub(crate) fn list(
     reply: &Body,
     field: &str,

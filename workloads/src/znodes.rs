@@ -14,26 +14,28 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 
 /// The workload: every client has a session, in which it changes a few nodes, reads them, and watches them.
 ///
-/// Each request carries what the client knows of its session. A client whose request may or may not have an
-/// effect is replaced by a new one. That begins a session of its own, and ends the former one.
+/// Each request carries the client's session state. If the outcome of a request is unknown, a new client
+/// replaces the old one. The new client begins its own session, and ends the old session.
 #[derive(Debug, Default)]
 pub struct Znodes {
     numbers: Numbers,
     clients: BTreeMap<usize, Client>,
-    /// When the operations of another run are repeated: the thread that had each of its sessions.
+    /// For replaying the operations of another run: maps each session id of that run to the thread that had
+    /// it.
     repeated: BTreeMap<u64, usize>,
-    /// The paths that a person has created.
+    /// The paths that a user has created in `rashomon shell`.
     typed: BTreeSet<String>,
 }
 
-/// What a client knows.
+/// The session state of one client.
 #[derive(Debug, Default)]
 struct Client {
     /// Its last session.
     session: Option<u64>,
-    /// Whether it must begin another one.
+    /// Whether the session has ended, so that the client must begin a new one.
     is_over: bool,
-    /// The state and the connection number of the last answer.
+    /// The ZooKeeper transaction id (zxid) in the last reply, which identifies the state that the client has
+    /// seen.
     zxid: u64,
     connection: u64,
     /// The paths that it watches.
@@ -45,7 +47,7 @@ struct Client {
 }
 
 impl Client {
-    /// What each request carries; null without a session.
+    /// The session state that the client sends with each request; null without a session.
     fn known(&self) -> Value {
         self.session.map_or(Value::Null, |session| {
             json!({
@@ -58,7 +60,7 @@ impl Client {
 /// How many nodes there are of each kind that are not sequential.
 const NODES: u8 = 4;
 
-/// The end of the error of a session that has ended.
+/// The suffix of the error text which says that a session has expired.
 const EXPIRED: &str = "(14)";
 
 pub(crate) fn invocation(f: &'static str, value: Value) -> Invocation {
@@ -70,7 +72,7 @@ fn is_strings(value: &Value) -> bool {
 }
 
 impl Znodes {
-    /// What the harness needs to know.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "znodes",
         summary: "create, change, watch and delete the nodes of a tree like ZooKeeper's, some of them ephemeral",
@@ -128,7 +130,7 @@ impl Znodes {
         ..WorkloadInfo::DEFAULT
     };
 
-    /// What the next request of a client carries; `None` if it must connect first.
+    /// The session state for the client's next request; `None` if it must connect first.
     pub(crate) fn session(&self, thread: usize) -> Option<Value> {
         self.clients
             .get(&thread)
@@ -310,7 +312,7 @@ mod tests {
 
     use super::*;
 
-    /// The next invocation of thread 0 with this name. Others are dropped.
+    /// Generates invocations for thread 0 until one has the name `f`, and returns it.
     fn next(znodes: &mut Znodes, f: &str) -> Invocation {
         let mut rng = Seed(5).rng();
         for _ in 0..1000 {

@@ -1,4 +1,4 @@
-//! The entries in the list of workloads.
+//! The descriptions of the batch workloads, for the list of all workloads.
 
 use super::{Batch, jobs};
 use crate::Field;
@@ -92,7 +92,8 @@ impl Batch {
         ..Batch::INFO
     };
 
-    /// What the workloads of [`Batch::of_lines`] have in common. Each sets `name`, `checkers` and `make`.
+    /// The template for workloads that run a user's functions with [`Batch::of_lines`]. Each such workload
+    /// sets its own `name`, `checkers` and `make`.
     pub const LINES: WorkloadInfo = WorkloadInfo {
         summary: "upload a text, and run the functions of the job on its lines, one job after the other",
         notes: "Each line of a part begins with its number and a tab. `[\"functions\", n]` runs the job with n partitions \

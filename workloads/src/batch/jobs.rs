@@ -11,10 +11,10 @@ use super::SerialRun;
 
 const MAX_TEXT: usize = 1 << 20;
 const MAX_PARTS: usize = 64;
-/// The most bytes of JSON that a node takes in a request, and sends in a reply.
+/// Maximum size of the JSON of a request to a node, in bytes.
 const MAX_REQUEST: usize = 60_000;
 const MAX_REPLY: usize = 1_000_000;
-/// `[:space:]` of the C locale.
+/// The characters that separate words: `[:space:]` of the C locale.
 const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
 
 /// A job with one shuffle.
@@ -24,7 +24,7 @@ pub(super) fn map_and_reduce(rng: &mut Rng) -> Value {
     job(&steps, rng)
 }
 
-/// A job with several stages. It may join one of these jobs.
+/// Generates a random job with several stages. It may join its rows with the result of a job in `joinable`.
 pub(super) fn dag(joinable: &[usize], rng: &mut Rng) -> Value {
     let mut steps = vec![key(rng)];
     match (rng.random_range(0..5), joinable.choose(rng)) {
@@ -39,7 +39,7 @@ pub(super) fn dag(joinable: &[usize], rng: &mut Rng) -> Value {
     job(&steps, rng)
 }
 
-/// A job that reads the text with this step.
+/// Generates a job that reads `parts` parts of the uploaded text, and has `step` as its only step.
 pub(super) fn of_text(step: &str, parts: usize, rng: &mut Rng) -> Value {
     json!({"file": 0, "splits": parts, "steps": [wide(step, rng)]})
 }
@@ -66,7 +66,8 @@ pub(crate) fn sample_text() -> Vec<String> {
     parts.map(str::to_owned).into()
 }
 
-/// Cuts a text into parts after these characters. `piece` says what is between them.
+/// Splits a text into parts for uploading, and cuts only after one of the `separators`. `piece` is what error
+/// messages call the text between two separators, such as `word`.
 fn split(text: &str, separators: &[char], piece: &str) -> Result<Vec<String>, String> {
     if text.len() > MAX_TEXT {
         return Err(format!("the text has more than {MAX_TEXT} bytes"));

@@ -17,11 +17,11 @@ use crate::workload::{Request, Workload, expect_type, is_integers, list};
 
 /// The time between two requests for one job.
 const POLL: Duration = Duration::from_millis(80);
-/// The most outputs that are read again at the end.
+/// Maximum number of job outputs that are read again at the end of a run.
 const FINAL_READS: usize = 100;
-/// A job with more ids is not joined, so that chains of joins stay small.
+/// Other jobs may join with a job only if it has at most this many ids, so that chains of joins stay small.
 const MAX_JOINED: u64 = 100;
-/// A text gets the whole timeout for each so many parts.
+/// A job over a longer text gets more time: one timeout for each this many parts.
 const PARTS_PER_TIMEOUT: usize = 8;
 
 /// Computes the keys and values of the user's job from the parts of a text, each as JSON text.
@@ -31,9 +31,9 @@ pub type SerialRun = fn(&[&str]) -> Result<Vec<(String, String)>, String>;
 #[derive(Debug, Default)]
 pub struct Batch {
     has_dags: bool,
-    /// The parts of the text; empty if jobs have numbered rows.
+    /// The parts of the input text. Empty if the jobs process generated rows instead.
     text: Vec<String>,
-    /// The functions that read the text, unless its words are counted.
+    /// The user's functions that process the text. `None` if the jobs count its words.
     functions: Option<SerialRun>,
     uploaded: usize,
     open: Vec<Job>,
@@ -51,7 +51,7 @@ struct Job {
     id: usize,
     description: Value,
     phase: Phase,
-    /// The thread that has a request for it.
+    /// The client thread that has a request for this job in progress.
     thread: Option<usize>,
     due: Time,
 }
@@ -61,12 +61,13 @@ enum Phase {
     New,
     Running,
     Succeeded,
-    /// Its last request is on its way.
+    /// The job has missed its deadline, and the last request for its status is in progress.
     Overdue,
     Ended,
 }
 
-/// The closing phase waits for the open jobs, and then for a last one, which must succeed.
+/// The state of the closing phase, after all faults are healed. The phase waits for the unfinished jobs, and
+/// then submits one last job, which must succeed.
 #[derive(Debug)]
 struct Closing {
     timeout: Duration,
@@ -275,8 +276,9 @@ impl Workload for Batch {
         true
     }
 
-    /// A schedule does not wait for jobs or for the end of faults, so none of its operations is a closing
-    /// one.
+    /// Removes the marks that tell the checker that an operation belongs to the closing phase. A replayed
+    /// schedule waits neither for jobs nor for the end of faults, so the guarantees of that phase do not
+    /// apply.
     fn repeat(&mut self, _thread: usize, mut invocation: Invocation) -> Invocation {
         match &mut invocation.value {
             Value::Object(fields) => drop(fields.remove("closing")),

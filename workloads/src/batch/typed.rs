@@ -1,4 +1,5 @@
-//! Jobs and texts that a person types. The closing phase waits for these jobs as for its own.
+//! Jobs and texts that a user enters in `rashomon shell`. At the end, the run waits for these jobs as it does
+//! for generated ones.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ const MAX_TEXT: usize = 5_000;
 pub(super) struct Typed {
     /// The jobs that the system may have.
     jobs: BTreeSet<usize>,
-    /// Whether typed parts have replaced the sample text.
+    /// Whether text that the user entered has replaced the sample text.
     has_text: bool,
 }
 

@@ -1,5 +1,6 @@
-//! The closing phase: each step applies some apps, and reads the cluster in rounds until it shows the goal or
-//! time is up.
+//! The closing phase, which tests the scheduler after all faults are healed. Each step applies some apps. It
+//! then repeatedly reads the whole cluster (one *round*), until the cluster reaches the step's goal or time
+//! is up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use super::{FILLER, Knowledge, LARGE, Subject, WAITING_TASKS};
 
 /// The pause between two rounds, and before a retry.
 const PAUSE: Duration = Duration::from_millis(130);
-/// The most replicas of an app that should fill the cluster.
+/// Maximum number of replicas of the app that is meant to fill the cluster.
 const MAX_REPLICAS: u64 = 256;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,7 +22,7 @@ enum Step {
     /// The tasks end, and each other app has two replicas.
     #[default]
     Settle,
-    /// These apps get a new version.
+    /// The remaining apps get a new version, which the scheduler must roll out.
     Roll,
     /// All apps are removed, and a new one fills the cluster with small replicas.
     Fill,
@@ -41,16 +42,17 @@ pub(super) struct Closing {
     is_overdue: bool,
     /// The number of the next operation.
     number: u64,
-    /// When it is due; `None` while one is open.
+    /// When to send the next operation; `None` while an operation is in progress.
     due: Option<Time>,
-    /// The rest of the round.
+    /// The operations that remain to be sent in this round.
     queue: VecDeque<Subject>,
     /// The replies of the round: the lists, and then the inspections.
     replies: Vec<Value>,
     usage: Usage,
     /// Whether the first step is the only one.
     is_short: bool,
-    /// For each app, the least [distance](Round::distance) in any round of that step.
+    /// For each app, the fewest replicas that still had to start or stop in any round so far: see
+    /// [`Round::distance`].
     closest: BTreeMap<usize, u64>,
 }
 
@@ -61,7 +63,8 @@ impl Closing {
         closing
     }
 
-    /// Only waits until the cluster runs the apps that a person has applied, and their tasks have ended.
+    /// The short closing phase for `rashomon shell`. It only waits until the cluster runs the apps that the
+    /// user has applied, and their tasks have ended.
     pub(super) fn of_typed(timeout: Duration, knowledge: &mut Knowledge, apps: &BTreeSet<usize>) -> Closing {
         knowledge.generation += 1;
         knowledge.apps.iter_mut().filter(|app| app.kind == "task").for_each(|app| app.replicas = 0);
@@ -159,7 +162,8 @@ impl Closing {
         self.replies.clear();
     }
 
-    /// Continues after a pause. The first try after the deadline is the last.
+    /// Schedules another attempt after a pause. If the previous attempt was already past the deadline, ends
+    /// the phase.
     fn retry(&mut self, now: Time) {
         if self.is_overdue {
             self.step = Step::Done;

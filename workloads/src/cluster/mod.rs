@@ -27,7 +27,7 @@ struct App {
     /// The CPUs and gigabytes of a replica.
     size: [u64; 2],
     priority: u64,
-    /// The most replicas before the closing phase.
+    /// Maximum number of replicas that clients request before the closing phase.
     most: u64,
     replicas: u64,
     version: u64,
@@ -37,7 +37,8 @@ const fn app(tenant: u64, kind: &'static str, size: [u64; 2], priority: u64, mos
     App { tenant, kind, size, priority, most, replicas: 0, version: 1 }
 }
 
-/// Together they need about 12 CPUs. The last five are for the closing phase.
+/// The apps of the workload, which together need about 12 CPUs. The last five are used only in the closing
+/// phase, after all faults are healed.
 const APPS: [App; 10] = [
     app(0, "stateful", [1, 2], 2, 3),
     app(1, "service", [1, 3], 1, 4),
@@ -55,7 +56,7 @@ const LARGE: usize = 6;
 const URGENT_TASKS: usize = 7;
 const WAITING_TASKS: usize = 9;
 
-/// What an operation is about.
+/// What an operation changes or reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     App(usize),
@@ -64,7 +65,8 @@ enum Subject {
     Worker(usize),
 }
 
-/// A subject has one operation at a time, so a dead node holds up only one client.
+/// Schedules the operations on one subject, such as a worker. Only one is in progress at a time, so a dead
+/// node blocks only one client.
 #[derive(Debug)]
 struct Turn {
     subject: Subject,
@@ -72,12 +74,13 @@ struct Turn {
     thread: Option<usize>,
 }
 
-/// What the clients have asked and learned.
+/// The clients' shared view of the cluster: the apps that they have requested, and what replies have shown.
 #[derive(Debug)]
 struct Knowledge {
     apps: [App; APPS.len()],
     generation: u64,
-    /// Each worker, with the number of its first run that is new, or is a task whose end was not seen.
+    /// Each worker, with the run number from which the next `inspect` reads: the first run that is new, or
+    /// that is a task whose end was not seen yet.
     workers: Vec<(NodeId, u64)>,
 }
 
@@ -125,12 +128,12 @@ pub struct Cluster {
     knowledge: Knowledge,
     turns: Vec<Turn>,
     closing: Option<Closing>,
-    /// The apps that a person has applied.
+    /// The apps that a user has applied in `rashomon shell`.
     typed: BTreeSet<usize>,
 }
 
 impl Cluster {
-    /// Its entry in the list of workloads.
+    /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "cluster",
         summary: "scale and update apps, list their instances, and ask each worker what it runs",

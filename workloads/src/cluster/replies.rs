@@ -1,4 +1,4 @@
-//! The form of the replies.
+//! Validates the replies of a cluster scheduler.
 
 use rashomon_core::Value;
 use rashomon_core::generator::Invocation;
@@ -19,7 +19,7 @@ const STATES: &[&str] = &[
     "conflict",
 ];
 
-/// The value of the `ok` event.
+/// Checks the form of a reply, and extracts the value that the history records for it.
 pub(super) fn parse(invocation: &Invocation, reply: &Body) -> Result<Value, String> {
     expect_type(reply, &format!("{}_ok", invocation.f))?;
     let field = |name: &str| reply.get(name).cloned().unwrap_or_default();

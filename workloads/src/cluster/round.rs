@@ -1,6 +1,8 @@
-//! The replies of one round, and whether they show the goal of a closing step.
+//! Decides from one *round* of reads, of all lists and workers, whether the cluster has reached the goal of
+//! the current step in the closing phase.
 //!
-//! This decides only when to go on. The checker examines the same rounds by itself.
+//! The result only tells the workload when to go on. The verdict comes from the checker, which examines the
+//! same replies independently.
 
 use rashomon_core::Value;
 
@@ -9,7 +11,7 @@ use super::{App, TENANTS, URGENT_TASKS, WAITING_TASKS, rows};
 
 /// The fewest rounds over which usage is measured.
 const USAGE_ROUNDS: u64 = 10;
-/// The percentage of its due that a tenant or an app must get.
+/// The percentage of its promised share that a tenant or an app must get.
 const TOLERANCE: u128 = 75;
 
 /// CPUs and gigabytes.
@@ -31,7 +33,8 @@ fn running(worker: &Value) -> impl Iterator<Item = &Value> + Clone {
     rows(worker, "runs").filter(|run| run["state"] == "running")
 }
 
-/// The least that must stop, the smallest replicas first, to make room on a worker.
+/// The resources that are freed by stopping replicas, smallest first, until `needed` fits on the worker.
+/// `None` if stopping all that `may_stop` allows is not enough.
 fn to_free(worker: &Value, needed: Size, may_stop: impl Fn(&Value) -> bool) -> Option<Size> {
     let victims = running(worker).filter(|run| run["kind"] != "master" && may_stop(run));
     let mut sizes: Vec<Size> = victims.map(size).collect();
@@ -43,13 +46,14 @@ fn to_free(worker: &Value, needed: Size, may_stop: impl Fn(&Value) -> bool) -> O
 
 pub(super) struct Round<'a> {
     apps: &'a [App],
-    /// The list of each tenant.
+    /// The reply to `list` for each tenant.
     lists: &'a [Value],
     workers: &'a [Value],
 }
 
 impl<'a> Round<'a> {
-    /// The lists come first among the replies.
+    /// Splits `replies`, which has the `list` reply of each tenant and then the `inspect` reply of each
+    /// worker.
     pub(super) fn new(apps: &'a [App], replies: &'a [Value]) -> Round<'a> {
         let (lists, workers) = replies.split_at(replies.len().min(TENANTS as usize));
         Round { apps, lists, workers }
@@ -87,7 +91,8 @@ impl<'a> Round<'a> {
         sum(self.runs().filter(|run| self.belongs(run, tenant)).map(size))
     }
 
-    /// The largest fraction that this is of a resource, times the product of both capacities.
+    /// The dominant share of these resources: the larger of their fractions of the cluster's CPUs and memory.
+    /// It is multiplied by both capacities, so that it is an integer.
     fn load(&self, [cpu, mem]: Size) -> u128 {
         let [cpus, memory] = self.capacity().map(u128::from);
         (u128::from(cpu) * memory).max(u128::from(mem) * cpus)
@@ -101,7 +106,7 @@ impl<'a> Round<'a> {
         self.workers.iter().any(|worker| to_free(worker, app.size, &may_stop).is_some())
     }
 
-    /// Whether preemption must make room for another replica.
+    /// Whether the scheduler must stop other replicas to make room for one more replica of this app.
     fn has_claim(&self, app: &App) -> bool {
         if !self.has_shares() {
             return self
@@ -127,7 +132,8 @@ impl<'a> Round<'a> {
         self.lists.iter().flat_map(|list| rows(list, "instances"))
     }
 
-    /// Whether an app has its replicas in its version, as far as there is room.
+    /// Whether an app runs the requested number of replicas in the requested version, as far as the workers
+    /// have room.
     fn is_complete(&self, number: usize, app: &App) -> bool {
         let counts = |run: &&Value| run["app"] == number && (run["kind"] != "master" || app.replicas == 0);
         let count = self.runs().filter(counts).count() as u64;
@@ -146,7 +152,7 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// Whether lists and workers agree, and each app is complete.
+    /// Whether the control plane's lists agree with the workers, and each app has its requested replicas.
     pub(super) fn is_settled(&self) -> bool {
         let mut placed =
             self.listed().filter(|row| is_among(&row["state"], &["running", "terminating", "unreachable"]));
@@ -162,9 +168,9 @@ impl<'a> Round<'a> {
 pub(super) struct Usage {
     rounds: u64,
     has_finished_task: bool,
-    /// What each tenant has had, and a hundred times the least that it must have had.
+    /// For each tenant, its total usage, and 100 times the minimum that it was entitled to.
     tenants: [(u128, u128); TENANTS as usize],
-    /// The urgent tasks, and those that should have waited for them.
+    /// The number of high-priority tasks, and of lower-priority tasks that should have waited for them.
     rivals: (u128, u128),
 }
 

@@ -1,12 +1,12 @@
-//! Apps that a person types. They take the places of the apps that the generator would change.
+//! Apps that a user enters in `rashomon shell`. They replace the apps that the workload would generate.
 
 use rashomon_core::generator::Invocation;
 
 use super::{App, Cluster, Subject, TENANTS};
 use crate::Field;
 
-/// The sizes are those that every worker has room for. A new app is a service of tenant 0, with 1 CPU and 1
-/// GB.
+/// The fields of a request in the shell. Sizes are limited so that a replica fits on every worker. By
+/// default, a new app is a service of tenant 0, with 1 CPU and 1 GB.
 pub(super) const FIELDS: &[Field] = &[
     Field::required("app").within(0, 4),
     Field::required("replicas").within(0, 64),

@@ -10,14 +10,15 @@ use serde_json::json;
 
 use super::{Cluster, closing, invocation, position};
 
-/// The time between two changes of a weight. Most weights then stay while their backend fails and recovers.
+/// The time between two changes of a weight. It is long enough that most weights stay the same while their
+/// backend fails and recovers.
 const RECONFIGURE: Duration = Duration::from_secs(1);
-/// The calls for each backend by which the shares of a balancer are measured, once before and once after it
+/// How many calls per backend are sent to measure a balancer's distribution, once before and once after it
 /// drains a backend. That is about 16 rotations, however many backends there are.
 const MEASURED: usize = 40;
-/// A weight is set to the value that it has after so many of these calls.
+/// During that measurement, a weight is set again to its current value after every this many calls.
 const RELOAD_EVERY: usize = 4;
-/// The most closing operations at a time. They must not overload the system.
+/// Maximum number of concurrent operations in the closing phase, which must not overload the system.
 const AT_ONCE: usize = 4;
 
 /// What clients know about the weight of one backend at one balancer.
@@ -26,25 +27,28 @@ enum Weight {
     Unknown,
     Changing,
     Known(u64),
-    /// An earlier request may change it at any time until the faults are over.
+    /// A request with an unknown outcome may still change the weight, at any time until the faults are over.
     InDoubt,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Balanced {
-    /// The weights at the first balancer, then at the second. It grows as they are first set.
+    /// The weight of each backend at the first balancer, then at the second, and so on. The list grows as the
+    /// weights are first set.
     weights: Vec<Weight>,
-    /// It counts from the first call after a change, so that there are calls at any rate.
+    /// When to change a weight next. The delay starts with the first call after a change, so that there are
+    /// calls between changes even at a low rate.
     next_change: Option<Time>,
-    /// The rest of the closing phase. `None` waits for all open operations.
+    /// The remaining operations of the closing phase. An entry `None` means waiting for all operations in
+    /// progress.
     script: VecDeque<Option<Invocation>>,
-    /// How long the script may take, and when that time ends. A few slow clients measure fewer calls.
+    /// How long the operations of `script` may take. If clients are few and slow, fewer calls are measured.
     budget: Duration,
     deadline: Option<Time>,
 }
 
 impl Cluster {
-    /// `pair` numbers the backends of all balancers.
+    /// A request that sets the weight of a backend at a balancer. `pair` is `balancer * backends + backend`.
     fn configure(&self, pair: usize, weight: u64) -> Invocation {
         let (balancer, backend) = (pair / self.backends.len(), pair % self.backends.len());
         let value = json!({"backend": self.backends[backend], "weight": weight});
@@ -93,8 +97,8 @@ impl Balanced {
         }
     }
 
-    /// Plans the closing phase. Known weights are not set again, which could repair what a fault has left
-    /// behind.
+    /// Plans the operations after all faults are healed. Known weights are not set again first, because that
+    /// could repair, and so hide, the damage of a fault.
     pub(super) fn close(&mut self, cluster: &mut Cluster, timeout: Duration) {
         self.budget = 15 * timeout;
         let backends = cluster.backends.len();

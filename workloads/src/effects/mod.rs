@@ -1,4 +1,5 @@
-//! Calls with side effects, which the ledgers of the backends show: through a load balancer, or as sagas.
+//! Calls with side effects, either through a load balancer or as sagas. Each backend records the calls that
+//! it applied in a *ledger*, which clients read.
 
 mod balanced;
 mod sagas;
@@ -16,7 +17,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 use balanced::Balanced;
 use sagas::Sagas;
 
-/// A read with fewer entries has reached the end of the ledger.
+/// The page size of ledger reads. A read that returns fewer entries has reached the end of the ledger.
 const PAGE: usize = 500;
 
 const LEDGER: RequestExample<'_> = RequestExample {
@@ -40,7 +41,7 @@ enum Calls {
     Sagas(Sagas),
 }
 
-/// What both kinds of calls need.
+/// The state that load-balanced calls and sagas both need, such as the nodes of each role.
 #[derive(Debug)]
 struct Cluster {
     balancers: Vec<NodeId>,
@@ -59,7 +60,7 @@ fn invocation(f: &'static str, value: Value, node: Option<NodeId>) -> Invocation
     Invocation { f: f.into(), key: None, value, node }
 }
 
-/// Marks an operation as one that no fault disturbs.
+/// Marks an operation as sent after all faults were healed, so that the checker can require it to succeed.
 fn closing(mut invocation: Invocation) -> Invocation {
     invocation.value["closing"] = true.into();
     invocation
@@ -274,7 +275,8 @@ impl Workload for Effects {
         page(completion).filter(|(length, _)| *length >= PAGE).map(|(_, end)| ledger(end, None))
     }
 
-    /// With fewer calls a ledger is shorter, and a read must not skip entries.
+    /// Adapts a ledger read from another run, so that it starts no later than the first unread entry. This
+    /// run may have fewer calls and so a shorter ledger, and the read must not skip entries.
     fn repeat(&mut self, _thread: usize, invocation: Invocation) -> Invocation {
         let backend = self.cluster.backends.iter().position(|backend| Some(*backend) == invocation.node);
         match backend.zip(invocation.value["from"].as_u64()) {

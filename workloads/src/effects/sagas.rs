@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{Cluster, closing, invocation};
 
-/// With so many sagas whose end they have not seen, clients only poll.
+/// While this many sagas have not been seen to end, clients start no new sagas and only poll.
 const MAX_PENDING: usize = 64;
 /// The time between two polls of a saga.
 const POLL: Duration = Duration::from_millis(150);
@@ -19,12 +19,12 @@ const CLOSING_SAGAS: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Sagas {
-    /// The sagas to poll, each with its time.
+    /// The id of each unfinished saga, with the time of its next poll.
     pending: VecDeque<(u64, Time)>,
     /// Sagas that the system did not know. Their calls may still arrive, so the closing phase polls them
     /// again.
     unknown: Vec<u64>,
-    /// The saga that each thread asks about, unless that is the last poll.
+    /// The saga for which each thread has a request in progress, unless the saga will not be polled again.
     open: BTreeMap<usize, u64>,
     timeout: Duration,
     /// When the sagas that the closing phase waits for are overdue.
