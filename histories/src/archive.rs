@@ -42,7 +42,7 @@ impl Archive for History {
 /// Ranges of events, by their indices.
 #[derive(Clone, Debug, Default)]
 pub struct EventRanges {
-    /// The first and the last event of each range: in order, and apart from each other.
+    /// The first and the last event of each range. The ranges are sorted and do not overlap.
     list: Vec<(u64, u64)>,
 }
 
@@ -74,7 +74,7 @@ impl EventRanges {
     }
 }
 
-/// A few operations of a history, by their invocations.
+/// A few operations of a history, which can be looked up by the index of their invocation.
 #[derive(Clone, Debug, Default)]
 pub struct Excerpt {
     operations: BTreeMap<u32, (Op, Option<Op>)>,
@@ -95,7 +95,7 @@ impl Excerpt {
         }
     }
 
-    /// The operation that an event invoked: one of those that were read.
+    /// The operation whose invocation has the index `call`. It must be one of those given to `new`.
     pub fn pair(&self, call: u32) -> Pair<'_> {
         let (invoke, completion) = &self.operations[&call];
         Pair { invoke, completion: completion.as_ref() }

@@ -17,17 +17,17 @@ macro_rules! named_enum {
         }
 
         impl $Enum {
-            /// All of them, in order.
+            /// All values of this enum, in order.
             pub const ALL: [$Enum; [$($name),*].len()] = [$($Enum::$Value),*];
 
-            /// Its name.
+            /// The name of this value on the command line and in JSON.
             pub fn name(self) -> &'static str {
                 match self {
                     $($Enum::$Value => $name,)*
                 }
             }
 
-            /// What it is, in a few words.
+            /// A description of this value in a few words.
             pub fn summary(self) -> &'static str {
                 match self {
                     $($Enum::$Value => $summary,)*

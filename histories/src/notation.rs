@@ -65,11 +65,11 @@ pub fn parse(text: &str) -> Result<History, HistoryError> {
     History::with_lines(ops, &lines)
 }
 
-/// The history that the text describes, which is known to be right.
+/// Like [`parse`], for a text that is known to be well formed.
 ///
 /// # Panics
 ///
-/// When it is not.
+/// Panics if the text is malformed.
 pub fn history(text: &str) -> History {
     match parse(text) {
         Ok(history) => history,

@@ -1,4 +1,5 @@
-//! A fast parser for one event in JSON or EDN: one pass over the text, without a value in between.
+//! A fast parser for one event in JSON or EDN. It makes one pass over the text, and builds no intermediate
+//! tree.
 //!
 //! It parses the usual spelling of events and returns `None` for any other, which the general parsers then
 //! read. So it affects only the speed.
@@ -14,9 +15,9 @@ pub enum Notation {
     Edn,
 }
 
-/// Parses an op of a client into `op`; `None` if anything is unusual, and then `op` may be partly
-/// overwritten. Returns whether the text contains an index, and whether a time: if not, those of `op` have no
-/// meaning.
+/// Parses a client's event into `op`. Returns whether the text has an index, and whether it has a time; a
+/// missing one is meaningless in `op`. Returns `None` if the spelling is unusual, and `op` may then be partly
+/// overwritten.
 pub fn op(text: &[u8], notation: Notation, op: &mut Op) -> Option<(bool, bool)> {
     let event = event(text, notation, |scanner, _| scanner.value(&mut op.value, 0))?;
     let OpHeader { index, time, kind, process, f } = event.header;
@@ -45,7 +46,7 @@ pub fn op(text: &[u8], notation: Notation, op: &mut Op) -> Option<(bool, bool)> 
 /// An event without its value.
 #[derive(Clone, Copy, Debug)]
 pub struct Event<'t> {
-    /// The fields that most writers put first.
+    /// The index, time, type, process and name of the event.
     pub header: OpHeader<'t>,
     /// Its key, error and node.
     strings: [Option<&'t str>; 3],
@@ -81,7 +82,8 @@ pub fn event<'t>(
     scanner.is_at_end().then_some(Event { header, strings, has_value })
 }
 
-/// The fields that most writers put first. An op has each of them at most once.
+/// The index, time, type, process and name of an event, which most tools write before its other fields. Each
+/// may occur only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpHeader<'t> {
     /// The index.
@@ -108,7 +110,8 @@ impl<'t> OpHeader<'t> {
         Some((OpHeader::default(), true))
     }
 
-    /// All fields in their usual order, without spaces in between, and the place after them.
+    /// The fastest path: parses a JSON header with all fields in their usual order and without spaces. Also
+    /// returns a scanner for the rest of the event.
     fn usual(mut scanner: Scanner<'t>) -> Option<(OpHeader<'t>, Scanner<'t>)> {
         scanner.literal(b"{\"index\":")?;
         let index = Some(scanner.count()?);
@@ -145,7 +148,7 @@ impl<'t> OpHeader<'t> {
 /// Lists nested deeper are left to the general parsers.
 const MAX_DEPTH: usize = 4;
 
-/// A position in a text. Methods that return `Option` fail with `None` and then leave the position anywhere.
+/// A cursor in a text. If a method fails by returning `None`, the position is unspecified afterwards.
 #[derive(Clone, Copy, Debug)]
 pub struct Scanner<'t> {
     text: &'t [u8],
@@ -154,7 +157,7 @@ pub struct Scanner<'t> {
 }
 
 impl<'t> Scanner<'t> {
-    /// The start of a text.
+    /// Creates a scanner at the start of `text`.
     pub fn new(text: &'t [u8], notation: Notation) -> Scanner<'t> {
         Scanner { text, at: 0, notation }
     }
@@ -241,7 +244,7 @@ impl<'t> Scanner<'t> {
         Some(false)
     }
 
-    /// The name of a field; the position is then that of its value.
+    /// Parses the name of a field, and moves to its value.
     pub fn field_name(&mut self) -> Option<&'t [u8]> {
         let name = match self.notation {
             Notation::Json => {
@@ -342,7 +345,7 @@ impl<'t> Scanner<'t> {
         Some(if negative { -integer } else { integer })
     }
 
-    /// The null of the notation.
+    /// Skips `null` in JSON, or `nil` in EDN.
     #[inline]
     pub fn null(&mut self) -> Option<()> {
         let word: &[u8] = match self.notation {

@@ -14,8 +14,9 @@ pub trait EventSink {
     /// a copy. Indices are dense from 0.
     fn push(&mut self, line: usize, op: &mut Op);
 
-    /// Receives the next event as text, if this sink can parse that faster; `None` if it needs
-    /// [`push`](EventSink::push). Without `index`, the text names the index of the event.
+    /// Offers the next event as text, for a sink that can parse it faster itself. Returns `None` if the
+    /// caller must use [`push`](EventSink::push) instead. If `index` is `None`, the text must contain the
+    /// event's index.
     fn push_text(
         &mut self,
         _line: usize,
@@ -30,9 +31,9 @@ pub trait EventSink {
 /// What a sink found in the text of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParsedEvent {
-    /// Its index, if it names one.
+    /// The index of the event, if the text has one.
     pub index: Option<u64>,
-    /// Its time in nanoseconds, if it names one.
+    /// The time of the event in nanoseconds, if the text has one.
     pub time: Option<u64>,
     /// Its type.
     pub kind: Kind,
@@ -47,7 +48,7 @@ pub trait EventBatch: EventSink + Send {
 /// How much was read into batches.
 #[derive(Debug)]
 pub struct BatchesRead {
-    /// The number of batches, from the first on, that hold all events up to some place.
+    /// How many batches, counted from the first, were filled with consecutive events.
     pub count: usize,
     /// Whether more events follow, or the error that follows these batches.
     pub more: Result<bool, HistoryError>,

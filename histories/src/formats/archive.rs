@@ -11,13 +11,13 @@ use super::source::HistorySource;
 use crate::archive::{Archive, EventRanges};
 use crate::stream::EventSink;
 
-/// A file that was read to its end before.
+/// A history file that was already read once, with an index for reading parts of it again.
 pub struct FileArchive<'s> {
     pub(super) source: &'s dyn HistorySource,
     pub(super) format: Format,
     /// Positions from which the file can be read, in order.
     pub(super) starts: Vec<Position>,
-    /// Invocations without a completion, in order: all, or some of them.
+    /// The sorted indices of invocations that are known to have no completion. The list may be incomplete.
     pub(super) pending: Vec<u64>,
 }
 
@@ -63,11 +63,12 @@ impl Archive for FileArchive<'_> {
     }
 }
 
-/// Pairs completions with their invocations, and visits the operations that matter.
+/// Pairs completions with their invocations, and visits the operations that began within the requested
+/// ranges.
 struct Pairing<'v> {
-    /// The open invocations that matter, by process.
+    /// The requested invocations whose completions were not read yet, by process.
     open: FxHashMap<u64, Op>,
-    /// The invocations that matter.
+    /// The indices of the requested invocations.
     ranges: &'v EventRanges,
     /// Invocations that are known to have no completion.
     pending: &'v [u64],

@@ -22,7 +22,7 @@ pub(super) const BLOCK_SIZE: u64 = 1 << 17;
 /// Some whole lines of a file.
 pub(super) struct Block {
     pub(super) text: Vec<u8>,
-    /// Its start; the indices in it are not known.
+    /// Where the block starts in the file. The event indices in this position are not known yet.
     start: Position,
 }
 
@@ -92,16 +92,16 @@ impl<'s> BlockReader<'s> {
 /// Reads a file into batches.
 pub struct BatchReader<'s> {
     blocks: BlockReader<'s>,
-    /// The blocks that were read, but whose events were not accepted.
+    /// The blocks that were read from the file, but must still be parsed or parsed again.
     waiting: Vec<Block>,
     /// Buffers of former blocks, to be reused.
     buffers: Vec<Vec<u8>>,
     /// The position after the last accepted event.
     next: Position,
-    /// How many blocks are parsed at the same time: one after a block that had to be parsed again, and then
-    /// more.
+    /// How many blocks are parsed at once. It drops to one when a block had to be parsed again, and then
+    /// grows.
     parallel: usize,
-    /// What was counted so far.
+    /// The statistics of the events read so far.
     counts: EventCounts,
     /// The starts of the accepted blocks.
     starts: Vec<Position>,
@@ -132,9 +132,10 @@ impl<'s> BatchReader<'s> {
         })
     }
 
-    /// What was counted, and access to the operations that were read; `None` if the file must be read as a
-    /// whole, since an event in one of Jepsen's formats depends on other lines than its own. `source` is the
-    /// same file, and `pending` are the invocations that are known to have no completion, in order.
+    /// Ends the reading, and returns the event counts and an archive for reading operations again. Returns
+    /// `None` if the file cannot be streamed, because an event in one of Jepsen's formats depends on other
+    /// lines. `source` must be the same file. `pending` has the sorted indices of invocations that are known
+    /// to have no completion.
     pub fn finish(
         self,
         source: &dyn HistorySource,
@@ -210,7 +211,7 @@ mod tests {
     use crate::scan::Notation;
     use crate::stream::{BatchesRead, EventBatch, EventSink, SingleThread};
 
-    /// The events that it was given, with their lines.
+    /// A test sink that collects events with their line numbers.
     #[derive(Debug, Default, PartialEq)]
     struct Collected(Vec<(usize, Op)>);
 
@@ -229,7 +230,7 @@ mod tests {
     /// The events of a text, the notes, and the error; `None` for a text that must be read as a whole.
     type Outcome = (Vec<(usize, Op)>, Vec<String>, Result<(), Option<String>>);
 
-    /// Reads a text in blocks of that size. The rest of it can be read from the start of each block.
+    /// Reads a text in blocks of `size` bytes, and checks that reading can resume at the start of each block.
     fn in_blocks(format: Format, text: &str, size: u64, count: usize) -> Outcome {
         let source = text.as_bytes();
         let mut reader = BatchReader::with_block_size(&source, format, size).unwrap();
@@ -265,8 +266,8 @@ mod tests {
         ops.collect()
     }
 
-    /// A line of a file; `what` selects a usual or an odd one. The event has this index and a name of this
-    /// length.
+    /// Generates a test line. `what` selects a normal or an unusual spelling, and `length` the length of the
+    /// operation's name.
     fn line(format: Format, what: u8, index: &mut u64, length: usize) -> String {
         let here = *index;
         *index += u64::from(what > 4);

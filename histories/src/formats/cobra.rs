@@ -1,4 +1,5 @@
-//! The binary logs of Cobra, one for each session. A record is a letter and big-endian integers of 64 bits.
+//! Reads the binary logs of the serializability checker Cobra, which has one log per session. A record is a
+//! letter followed by big-endian 64-bit integers.
 //!
 //! `S id` begins a transaction, `C id` commits it and `A id` aborts it. `W write key value` and
 //! `R transaction write key value` are its accesses. The number of a write is unique and identifies its
@@ -10,7 +11,7 @@ use rashomon_core::{HistoryError, Kind, Value};
 
 use super::sessions::{Sessions, Transaction, access};
 
-/// The numbers that stand, as a write or as a transaction, for the value before the first write.
+/// The special write or transaction ids with which a read says that it saw the initial value.
 const INITIAL: [i64; 2] = [0xdead_beef, 0xbebe_ebee];
 
 /// The log of one session.
@@ -29,9 +30,9 @@ pub fn is_cobra(bytes: &[u8]) -> bool {
 
 /// Reads the logs of all sessions of a history.
 ///
-/// Errors name the log, the byte at which a record begins, and the reason. A log is missing if others read
-/// from its transactions. That is an error, since these reads would look like reads of values that were never
-/// written.
+/// Errors name the log, the byte at which a record begins, and the reason. If a read refers to a transaction
+/// that is in none of the logs, a log is missing. That is an error, because the read would otherwise be
+/// reported as returning a value that was never written.
 pub(super) fn read(logs: &[CobraLog<'_>]) -> Result<Sessions, HistoryError> {
     let mut sessions = Sessions::new();
     let mut ids = BTreeSet::new();

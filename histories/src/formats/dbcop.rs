@@ -139,7 +139,8 @@ impl<'a> Binary<'a> {
         }
     }
 
-    /// The length of a list or a text, whose parts take a byte or more each.
+    /// Reads the length of a list or a string. Each element takes at least one byte, so a length greater than
+    /// the rest of the file is an error.
     fn length(&mut self) -> Result<usize, HistoryError> {
         let length = self.number()?;
         let left = self.bytes.len() - self.at;
@@ -165,7 +166,7 @@ fn add_transaction(events: Vec<(Value, bool)>, is_committed: bool, into: &mut Ve
     into.push(Transaction { kind: if is_committed { Kind::Ok } else { Kind::Fail }, micro_ops });
 }
 
-/// The access of an event, and whether it succeeded.
+/// Parses a JSON event into a read or a write, and whether it succeeded.
 fn event(described: &Value) -> Option<(Value, bool)> {
     let number = |value: &Value| value.as_u64().map(Value::from);
     let read = |key: &Value, version: &Value| {

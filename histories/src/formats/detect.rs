@@ -69,7 +69,7 @@ impl Format {
     }
 }
 
-/// The name of the checker whose operations these are, as the crate `rashomon-checkers` knows it.
+/// Guesses from the operations of a history which checker fits, and returns its name in `rashomon-checkers`.
 pub(super) fn detect_checker(history: &History) -> Option<&'static str> {
     let operations = Operations::of(history);
     if operations.invoked.is_empty() {
@@ -118,7 +118,7 @@ impl<'h> Operations<'h> {
     }
 }
 
-/// A checker whose operations have a shape of their own.
+/// Recognizes the workloads that have a dedicated checker, by the names and values of their operations.
 fn special_checker(operations: &Operations<'_>) -> Option<&'static str> {
     let only = |names: &[&str]| operations.are_only(names);
     let any = |name: &str| operations.include(name);
@@ -188,7 +188,7 @@ fn has_plain_balances(value: &Value) -> bool {
     value.as_object().is_some_and(|accounts| accounts.values().any(Value::is_i64))
 }
 
-/// A checker of transactions or of a data type, by the names of its operations.
+/// Recognizes transactions and common data types by their operations, and returns the name of their checker.
 fn data_type_checker(operations: &Operations<'_>) -> Option<&'static str> {
     let only = |names: &[&str]| operations.are_only(names);
     let mut results =

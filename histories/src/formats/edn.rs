@@ -35,7 +35,7 @@ pub(super) enum Edn {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("line {line}: {reason}")]
 pub(super) struct EdnError {
-    /// Counted from 1.
+    /// The 1-based line number.
     pub(super) line: usize,
     /// What is wrong there.
     pub(super) reason: String,
@@ -251,7 +251,7 @@ impl<'a> EdnReader<'a> {
         Ok(Edn::Text(character.to_string()))
     }
 
-    /// What follows `#`: a set, a tag and its value, or something else that Clojure prints.
+    /// Parses a value that begins with `#`: a set, a tagged value, or another form that Clojure prints.
     fn dispatch(&mut self, depth: usize) -> Result<Edn, EdnError> {
         self.bump();
         match self.peek() {

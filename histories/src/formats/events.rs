@@ -21,16 +21,17 @@ pub(super) struct Position {
     pub(super) lines: usize,
     /// The index of the next event.
     pub(super) next_index: u64,
-    /// The last index that an event before it names. In Jepsen's formats, indices grow but may have gaps.
+    /// The last explicit index of an event before this position. In Jepsen's formats, indices grow but may
+    /// have gaps.
     pub(super) last_index: Option<u64>,
-    /// Whether the events are in one sequence.
+    /// Whether the file wraps all its events in one pair of brackets.
     pub(super) is_in_sequence: bool,
 }
 
-/// Why a line has no event.
+/// Why a line cannot be parsed into an event.
 #[derive(Debug)]
 pub(super) enum LineError {
-    /// The history is wrong.
+    /// The file is malformed or cannot be read.
     Wrong(HistoryError),
     /// In one of Jepsen's formats, the meaning of this line depends on other lines. So the file must be read
     /// as a whole.
@@ -140,8 +141,8 @@ impl LineParser {
         if self.format == Format::JepsenEdn { Notation::Edn } else { Notation::Json }
     }
 
-    /// Parses an event of any spelling into `op`. Returns the index that it names, and whether it names a
-    /// time.
+    /// The slow path for an event that the fast parser does not handle. Parses it into `self.op`, and returns
+    /// its explicit index, if any, and whether it has a time.
     fn parse_unusual(&mut self, text: &[u8]) -> Result<(Option<u64>, bool), LineError> {
         let (line, notation) = (self.position.lines, self.notation());
         if self.format == Format::Jsonl {
@@ -159,7 +160,7 @@ impl LineParser {
         Ok((entry.index, entry.has_time))
     }
 
-    /// Checks the index that an event names.
+    /// Checks that the explicit index of an event, if it has one, can follow the previous index.
     fn check_index(&mut self, index: Option<u64>) -> Result<(), LineError> {
         let Some(index) = index else { return Ok(()) };
         let Position { lines, next_index, last_index, .. } = &mut self.position;
@@ -188,7 +189,7 @@ fn trim(line: &[u8]) -> &[u8] {
     &line[start..end]
 }
 
-/// What was counted while events were read.
+/// Statistics of a history, collected while its events are read.
 #[derive(Clone, Debug, Default)]
 pub struct EventCounts {
     /// The number of operations.
@@ -229,7 +230,7 @@ impl EventCounts {
         }
     }
 
-    /// Adds what was counted in the text that follows.
+    /// Adds the statistics of the next part of the same file.
     pub(super) fn append(&mut self, next: EventCounts) {
         self.ops += next.ops;
         self.ok += next.ok;

@@ -35,12 +35,14 @@ impl Format {
         matches!(self, Format::JepsenEdn | Format::JepsenJson | Format::JepsenText | Format::JepsenLog)
     }
 
-    /// Whether a read that answered `null` may have read anything: so in Knossos and Jepsen.
+    /// Whether a read that returned `null` may have read any value. That is the convention of Jepsen and its
+    /// checker Knossos.
     pub fn nil_reads_anything(self) -> bool {
         self.is_jepsen()
     }
 
-    /// Whether any process may release a mutex: so in Knossos.
+    /// Whether any process may release a mutex, and not only its holder. That is the convention of Jepsen's
+    /// checker Knossos.
     pub fn any_may_release(self) -> bool {
         self.is_jepsen()
     }
@@ -52,7 +54,7 @@ impl Format {
     }
 }
 
-/// A note about so many ops, if there are any.
+/// Formats a note of the form `COUNT WHAT`, or returns `None` if the count is zero.
 pub(super) fn counted(count: u64, what: &str) -> Option<String> {
     (count > 0).then(|| format!("{count} {what}"))
 }

@@ -26,7 +26,7 @@ pub struct Recording {
     pub checker: Option<&'static str>,
     /// What a reader of the verdict should know about how the file was interpreted.
     pub notes: Vec<String>,
-    /// What the file contains and a history has no place for, such as unknown fields of ops.
+    /// Descriptions of the data in the file that a history cannot store, such as unknown fields of events.
     pub left_out: Vec<String>,
 }
 
@@ -62,8 +62,8 @@ impl Recording {
         Recording { history, format, has_times, checker, notes, left_out }
     }
 
-    /// The history in the order of its times; `None` if that is the order of its lines. The error says why
-    /// the times are no order.
+    /// Sorts the events by time. Returns `None` if they are already in that order, and an error if their
+    /// times give no valid history.
     pub fn in_time_order(&self) -> Result<Option<History>, TimeOrderError> {
         let clients = || self.history.ops().iter().filter(|op| op.process != Process::Nemesis);
         if !self.has_times {
@@ -140,7 +140,8 @@ pub struct Preview {
     pub checker: Option<&'static str>,
 }
 
-/// What the first few dozen kilobytes of a file say; `None` if the file must be read as a whole.
+/// Guesses the checker from `start`, the beginning of a file. Returns `None` if the file cannot be streamed
+/// and must be read as a whole.
 pub fn preview(format: Format, start: &str) -> Option<Preview> {
     let lines = match format {
         Format::Jsonl | Format::JepsenJson | Format::JepsenEdn => &start[..=start.rfind('\n')?],

@@ -13,7 +13,7 @@ use super::jepsen::without_results;
 /// A note for readers of the verdict.
 pub(super) const NO_REAL_TIME: &str = "the file has no real time: only the order of each session is known";
 
-/// What other formats cannot express of such a history.
+/// Names the fact that is lost when such a history is converted to a format with real time.
 pub(super) const LOST_ORDER: &str = "that the order of its events is not that of real time";
 
 /// One transaction of a session.

@@ -1,17 +1,17 @@
-//! Files that are recognised and not read.
+//! Recognizes files that users may mistake for readable histories, to give a helpful error.
 
 use thiserror::Error;
 
 /// A kind of file that is not read. Its message says what to use instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unsupported {
-    /// `test.jepsen`.
+    /// Jepsen's binary file `test.jepsen`.
     #[error("this is Jepsen's binary test.jepsen, which is not read; {BESIDE}")]
     JepsenTest,
     /// `test.fressian` of older versions of Jepsen.
     #[error("this is Jepsen's binary test.fressian, which is not read; {BESIDE}")]
     Fressian,
-    /// `results.edn`.
+    /// Jepsen's `results.edn`, which has the verdict and not the history.
     #[error("this is Jepsen's results.edn, which has a verdict and no history; {BESIDE}")]
     JepsenResults,
     /// The folder of a report of etcd's robustness tests, or a file in it.

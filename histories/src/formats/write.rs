@@ -22,7 +22,7 @@ named_enum! {
 }
 
 impl EventFormat {
-    /// The same as one of all formats.
+    /// Converts this to the general [`Format`].
     pub fn format(self) -> Format {
         match self {
             EventFormat::Jsonl => Format::Jsonl,
@@ -39,7 +39,7 @@ pub struct EventWriter<W> {
 }
 
 impl<W: Write> EventWriter<W> {
-    /// Writes what precedes the first event.
+    /// Creates the writer, and writes the header if the format has one.
     pub fn new(mut sink: W, format: EventFormat) -> io::Result<EventWriter<W>> {
         if format == EventFormat::Jsonl {
             writeln!(sink, "{HEADER}")?;
@@ -65,10 +65,10 @@ impl<W: Write> EventWriter<W> {
 
 /// Writes a recording in another format. Returns what that format cannot express, in sentences.
 ///
-/// Ops keep their meaning. Where the formats differ in what an op claims, it is written as one that claims as
-/// much; the notes name those for which there is none. An op that the format cannot express at all is an
-/// error of kind [`InvalidData`](io::ErrorKind::InvalidData), and a format that cannot be written is one of
-/// kind [`Unsupported`](io::ErrorKind::Unsupported).
+/// Operations keep their meaning. If the target format would interpret an operation differently, it is
+/// rewritten as an equivalent one; the notes list the cases without an equivalent. An operation that the
+/// format cannot express at all is an error of kind [`InvalidData`](io::ErrorKind::InvalidData). A format
+/// that cannot be written is an error of kind [`Unsupported`](io::ErrorKind::Unsupported).
 pub fn convert<W: Write>(recording: &Recording, to: Format, mut sink: W) -> io::Result<(W, Vec<String>)> {
     let left_out = recording.left_out.iter().map(|what| format!("left out: {what}"));
     let (sink, notes) = match to {

@@ -21,15 +21,15 @@ pub(super) enum RemovalOrder {
 
 /// A collection with half insertions of unique values and half removals.
 ///
-/// A removal that stays open may have taken any value. Near-linear algorithms can check such histories only
-/// of a queue that is never found empty, and no search can check a long one otherwise. So in a stack or
-/// priority queue no removal stays open, and a queue with open removals is never emptied.
+/// A removal that never returns may have taken any value. The fast algorithms can check such a history only
+/// for a queue that is never found empty, and the general search is too slow for a long one. So removals from
+/// a stack or a priority queue always return, and a queue with removals that never return is never emptied.
 pub(super) struct Collection {
     order: RemovalOrder,
     clients: u64,
-    /// Whether no removal may find it empty.
+    /// Whether the generator must keep removals from finding the collection empty.
     is_never_empty: bool,
-    /// In the order of removal.
+    /// The values in the collection, in the order in which they will be removed.
     values: VecDeque<i64>,
     inserted: i64,
     /// The last value that was returned to a client.
@@ -68,7 +68,7 @@ impl Collection {
         }
     }
 
-    /// With more values than this, some were inserted long before.
+    /// The size above which the collection has values that were inserted well before the current operations.
     fn many(&self) -> usize {
         self.clients as usize * 2
     }
@@ -127,7 +127,7 @@ impl Object for Collection {
     }
 }
 
-/// After so many adds a new set takes the place of a set.
+/// After this many adds, a new set replaces the current one.
 const MAX_ELEMENTS: usize = 32;
 
 /// Sets under keys with half adds and half reads of the whole set. One set is in use at a time.
@@ -136,7 +136,7 @@ pub(super) struct GrowOnlySets {
     sets: VecDeque<Vec<i64>>,
     /// How many sets were dropped.
     dropped: usize,
-    /// How many sets are kept for slow clients.
+    /// How many sets are kept, because operations of slow clients may still use them.
     kept: usize,
     /// The adds to the current set that were invoked.
     adds: usize,

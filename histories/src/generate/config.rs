@@ -13,11 +13,11 @@ pub struct HistoryConfig {
     pub clients: u64,
     /// How many of a thousand operations never return.
     pub open_per_mille: u64,
-    /// Determines everything else.
+    /// The seed of all random choices.
     pub seed: Seed,
 }
 
-/// Small random numbers. Each is a split of the seed.
+/// A source of small random numbers, each derived from the seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RandomNumbers {
     seed: Seed,
@@ -36,7 +36,7 @@ impl RandomNumbers {
 }
 
 named_enum! {
-    /// A violation that an operation shows, at 95% of the length of a history.
+    /// A violation that the generator can insert into a history, by default at 95% of its length.
     pub enum Violation: "a violation that can be generated" {
         StaleRead = "stale-read", "A read returns a value that was replaced long before.";
         Garbage = "garbage", "A read or a removal returns a value that was never written.";
@@ -56,8 +56,8 @@ named_enum! {
 }
 
 impl Violation {
-    /// Whether it may be no violation if some operations never return: an open removal may have taken the
-    /// missing value.
+    /// Whether this violation is certain only if all operations return. Otherwise a removal that never
+    /// returned may have taken the missing value.
     pub fn needs_complete_operations(self) -> bool {
         matches!(self, Violation::Reordered | Violation::FalseEmpty)
     }

@@ -14,7 +14,7 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
-    /// On an object without keys.
+    /// Creates an invocation without a key.
     pub(super) fn new(f: &'static str, value: impl Into<Value>) -> Invocation {
         Invocation { f, value: value.into(), key: None }
     }
@@ -56,8 +56,9 @@ pub(super) trait Object {
         self.apply(op);
     }
 
-    /// Applies an operation with an outcome that shows the violation, or that fails and prepares it. `None`
-    /// if this operation cannot do so, and then it is not applied.
+    /// Tries to use this operation for the violation: gives it a wrong result, or lets it fail so that a
+    /// later operation can show the violation. Returns `None`, without applying the operation, if it is
+    /// unsuitable.
     fn violate(&mut self, _violation: Violation, _op: &Op) -> Option<Outcome> {
         None
     }
@@ -75,7 +76,7 @@ pub struct HistoryGenerator {
     config: HistoryConfig,
     object: Box<dyn Object>,
     violation: Option<Violation>,
-    /// How many operations show the violation so far, and how many are to show it.
+    /// How many operations have shown the violation so far.
     shown: u64,
     times: u64,
     random: RandomNumbers,

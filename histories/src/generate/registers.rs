@@ -21,7 +21,7 @@ fn stale_after(clients: u64) -> usize {
 pub(super) struct UniqueRegister {
     /// The last values, the newest at the back.
     log: VecDeque<Value>,
-    /// The values that a cas with an answer replaced recently.
+    /// The values that acknowledged cas operations have replaced recently.
     swapped: VecDeque<Value>,
     stale_after: usize,
     written: u64,

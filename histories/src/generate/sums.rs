@@ -6,7 +6,7 @@ use serde_json::json;
 use super::config::{RandomNumbers, Violation};
 use super::generator::{Invocation, Object, Outcome};
 
-/// The accounts of the workload `bank`, and the balance of each before the first transfer.
+/// The number of accounts, as in the workload `bank`.
 const ACCOUNTS: u64 = 6;
 const BALANCE: i64 = 20;
 

@@ -9,8 +9,7 @@ use super::config::{RandomNumbers, Violation};
 use super::generator::{Invocation, Object, Outcome};
 use super::registers::GARBAGE;
 
-/// The keys in use at a time, the micro-ops of a transaction, and the writes after which a new key replaces a
-/// key.
+/// How many keys are in use at a time.
 const KEYS: u64 = 10;
 const MICRO_OPS: u64 = 4;
 const WRITES: u64 = 32;
@@ -31,7 +30,7 @@ pub(super) struct Database {
     active: Vec<(u64, u64)>,
     next_key: u64,
     kept: usize,
-    /// A write of a failed transaction, which another is to read.
+    /// The key and value of a failed transaction's write, which a later transaction will wrongly read.
     aborted: Option<(u64, i64)>,
 }
 
@@ -54,7 +53,8 @@ impl Database {
         }
     }
 
-    /// Executes a transaction. A wrong read returns a key as if it had other values than were written.
+    /// Executes a transaction. If `wrong` is given, reads of its key return what its function makes of the
+    /// written values.
     fn execute(&mut self, op: &Op, wrong: Option<(u64, &WrongRead)>) -> Outcome {
         let mut done = Vec::new();
         for micro_op in op.value.as_array().into_iter().flatten() {

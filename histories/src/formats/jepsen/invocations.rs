@@ -60,7 +60,8 @@ fn is_one_process_for_all(entries: &[Entry]) -> bool {
         && 2 * entries.iter().filter(|entry| begins(entry)).count() == entries.len()
 }
 
-/// A process with a name is a client, unless all its ops are `info`, like those of a nemesis.
+/// Gives numbers to the clients that the file identifies by name. A named process whose events are all `info`
+/// is taken for a nemesis, and not for a client.
 fn number_named_processes(entries: &mut [Entry], notes: &mut Vec<String>) {
     let is_named = |entry: &Entry| matches!(entry.process, ProcessField::Name(_));
     let clients = entries.iter().filter(|entry| is_named(entry) && entry.op.kind != Kind::Info);
@@ -77,8 +78,8 @@ fn number_named_processes(entries: &mut [Entry], notes: &mut Vec<String>) {
     notes.push("processes with names were numbered in the order of their names".to_owned());
 }
 
-/// Gives an invocation a free process, and a completion that of the first open op like it. Returns the number
-/// of processes.
+/// Invents processes for a history that has none. An invocation gets a free process, and a completion gets
+/// the process of the first open operation that matches it. Returns the number of processes.
 fn assign_processes(entries: &mut [Entry]) -> Result<usize, HistoryError> {
     let mut open: Vec<Option<(String, Value)>> = Vec::new();
     for Entry { op, line, .. } in entries.iter_mut().filter(|entry| entry.is_client()) {
@@ -103,9 +104,9 @@ fn assign_processes(entries: &mut [Entry]) -> Result<usize, HistoryError> {
     Ok(open.len())
 }
 
-/// Adds missing invocations, and returns their number. Each is as early as its process allows, so nothing is
-/// claimed about real time that the file does not say. Only a final read is known to begin after the
-/// operations before it.
+/// Adds an invocation for each completion that lacks one, and returns how many it added. Each is placed as
+/// early as its process allows, so that the history implies no real-time order that the file does not state.
+/// Only a final read is known to begin after the operations before it.
 fn add_invocations(entries: &mut Vec<Entry>, has_invocations: bool) -> usize {
     let mut last: BTreeMap<Process, usize> = BTreeMap::new();
     let mut added: Vec<(usize, Entry)> = Vec::new();

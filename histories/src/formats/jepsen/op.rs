@@ -15,7 +15,7 @@ const MAX_UNKNOWN_FIELDS: usize = 64;
 /// The fields of an op.
 pub(in crate::formats) struct OpFields {
     pub(in crate::formats) map: Map<String, Value>,
-    /// Whether its value has the tag of a pair of a key and a value.
+    /// Whether the value is tagged as Jepsen's `[key value]` tuple.
     pub(in crate::formats) is_tuple: bool,
 }
 
@@ -94,7 +94,8 @@ impl<'t> OpReader<'t> {
     }
 }
 
-/// The reason of a JSON error without its place within the op, which means nothing in the file.
+/// The message of a JSON error without its line and column, which are relative to one event and would
+/// mislead.
 fn reason_of(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.rsplit_once(" at line ").map_or(text.clone(), |(reason, _)| reason.to_owned())
@@ -113,7 +114,8 @@ fn edn_fields(value: Edn, line: usize) -> Result<OpFields, HistoryError> {
 }
 
 impl Notation {
-    /// What precedes a name in error messages, so that they look like the file.
+    /// The prefix of field names in this notation, such as `:` in EDN, so that error messages spell them as
+    /// the file does.
     pub(in crate::formats) fn prefix(self) -> &'static str {
         match self {
             Notation::Edn => ":",
@@ -122,18 +124,18 @@ impl Notation {
     }
 }
 
-/// An op, and what else its text says.
+/// A parsed event, with the details of its text that are needed to infer what the file leaves out.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate field of the file")]
 pub(in crate::formats) struct Entry {
     pub(in crate::formats) op: Op,
-    /// The index that it names.
+    /// The index that the file gives for the event, if any.
     pub(in crate::formats) index: Option<u64>,
-    /// Whether it names a time. If not, its position replaces the time.
+    /// Whether the file gives a time for the event. If not, the event's position is used as its time.
     pub(in crate::formats) has_time: bool,
     pub(super) line: usize,
     pub(super) process: ProcessField,
-    /// Whether its value has the tag of a pair of a key and a value.
+    /// Whether the value is tagged as Jepsen's `[key value]` tuple.
     pub(super) is_tuple: bool,
     /// Whether it belongs to the reads at the end of a test.
     pub(super) is_final: bool,
@@ -146,9 +148,10 @@ pub(in crate::formats) struct Entry {
 pub(super) enum ProcessField {
     /// A number, or the nemesis.
     Known,
-    /// Another name. The op belongs to the nemesis until it gets a number.
+    /// A name other than `nemesis`. The event counts as the nemesis's unless the name later gets a client
+    /// number.
     Name(Box<str>),
-    /// Nothing. The op belongs to process 0 until it gets another number.
+    /// The event has no process. It counts as process 0 until a process is inferred for it.
     Missing,
 }
 
@@ -157,16 +160,16 @@ impl Entry {
         self.op.process != Process::Nemesis
     }
 
-    /// Whether its meaning is independent of other ops.
+    /// Whether the event can be interpreted without the other events of the file, as streaming requires.
     pub(in crate::formats) fn is_self_contained(&self) -> bool {
         self.process == ProcessField::Known && !self.is_tuple
     }
 }
 
-/// Makes ops of their fields.
+/// Converts the parsed fields of Jepsen's events into Rashomon's events.
 pub(in crate::formats) struct OpParser {
     notation: Notation,
-    /// The fields that an op has no place for, and how many ops had each.
+    /// The fields that Rashomon's events cannot store, each with the number of events that had it.
     unknown_fields: BTreeMap<String, u64>,
 }
 

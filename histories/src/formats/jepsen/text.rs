@@ -25,14 +25,14 @@ const RECOVERY: &str = "Waiting for recovery...";
 /// The options of a test that say how to check its history. Jepsen prints them at the start of `jepsen.log`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestOptions {
-    /// The checker, for workloads whose operations do not show it.
+    /// The name of the checker, for workloads where it cannot be guessed from the operations.
     pub checker: Option<String>,
     /// Elle's names of the isolation levels that were expected.
     pub consistency_models: Vec<String>,
 }
 
 impl TestOptions {
-    /// The options in the start of a log.
+    /// Parses the options from the start of `jepsen.log`.
     pub fn of_log(log: &str) -> TestOptions {
         let option = |name: &str| {
             let (_, rest) = log.split_once(&format!("\n :{name}"))?;
@@ -47,7 +47,7 @@ impl TestOptions {
     }
 }
 
-/// The format of a text whose first line with content is `first`, if it is one of this module's.
+/// Detects whether `text` is Jepsen's `history.txt` or a log. `first` is its first line with content.
 pub(in crate::formats) fn detect_text(first: &str, text: &str) -> Option<Format> {
     let is_logged =
         |line: &str| line.contains("INFO") && line.contains(" jepsen.") || logged_op(line).is_some();
@@ -67,7 +67,7 @@ fn is_op(text: &str) -> bool {
         && words.next().is_some_and(|kind| kind.starts_with(':'))
 }
 
-/// The op in a line of a log.
+/// Extracts the text of an event from a log line, if the line has one.
 fn logged_op(line: &str) -> Option<&str> {
     let (_, rest) =
         LOGGERS.iter().filter_map(|logger| line.split_once(logger)).min_by_key(|(start, _)| start.len())?;

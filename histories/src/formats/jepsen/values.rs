@@ -42,14 +42,14 @@ fn is_short_read(micro_op: &[Value]) -> bool {
     micro_op.len() == 2 && micro_op[0] == "r"
 }
 
-/// Elle takes `[:r k]` as `[:r k nil]`.
+/// Expands `[:r k]` to `[:r k nil]`, which is how Jepsen's checker Elle interprets it.
 pub(super) fn extend_short_reads(value: &mut Value) {
     if is_transaction(value) {
         micro_ops(value).filter(|parts| is_short_read(parts)).for_each(|read| read.push(Value::Null));
     }
 }
 
-/// Gives the values the shape that checkers read.
+/// Converts values from the conventions of Jepsen and Maelstrom to the form that Rashomon's checkers expect.
 pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<String>) {
     let mut clients: Vec<&mut Entry> = entries.iter_mut().filter(|entry| entry.is_client()).collect();
     if split_keys(&mut clients) {
@@ -130,8 +130,8 @@ fn split_keys(entries: &mut [&mut Entry]) -> bool {
     any
 }
 
-/// Whether every read is invoked with `[key nil]`; without reads, whether every cas is invoked with
-/// `[key [from to]]`.
+/// Guesses whether values are `[key value]` pairs although they have no tag. They are if every read is
+/// invoked with `[key nil]`, or, without reads, if every cas is invoked with `[key [from to]]`.
 fn has_untagged_pairs(entries: &[&mut Entry]) -> bool {
     let invoked = |f: &'static str| {
         entries.iter().map(|entry| &entry.op).filter(move |op| op.kind == Kind::Invoke && op.f == f)
