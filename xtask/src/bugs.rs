@@ -14,7 +14,7 @@ pub(crate) struct Arguments {
     /// Runs of each bug.
     #[arg(long, default_value_t = 10)]
     runs: u64,
-    /// Runs at a time.
+    /// How many runs execute at once.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
     /// Only these bugs, or those of these systems.

@@ -14,7 +14,7 @@ pub(crate) struct Arguments {
     /// The number of runs.
     #[arg(long, default_value_t = 50)]
     runs: u64,
-    /// Runs at a time.
+    /// How many runs execute at once.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
     /// The first seed.

@@ -34,7 +34,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// The time includes starts, checks and reports.
+/// Measures how many crashes a search of SQLite injects per minute. The time includes starts, checks and
+/// reports.
 fn crashes_per_minute() -> Result<f64> {
     let out = tempfile::tempdir()?;
     let words = ["sqlite", "--nemesis=kill,power-off", "--budget=1m", "--seed=1"].map(str::to_owned);

@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     /// `5m`.
     #[arg(long, value_name = "BUDGET")]
     explore: Option<String>,
-    /// Findings at a time.
+    /// How many findings are measured at once.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
     /// Replace the results in `docs/systems/findings.md`.
@@ -184,7 +184,8 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
     Ok(Measurement { lines, problem })
 }
 
-/// Searches the system of a finding. `isolation` is the level that its user expects.
+/// Runs `rashomon explore` on the system of a finding, without the plan that was written for it. The
+/// finding's `isolation` is the level that users of the system expect.
 fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Measurement> {
     let system = field(finding, "test")?.split(' ').next().unwrap_or_default();
     let mut words = vec![
@@ -199,7 +200,7 @@ fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Me
     Ok(search_result(run.exit, &run.verdict, run.wall, budget))
 }
 
-/// Describes how a search ended. It is a miss only if all its runs were valid.
+/// Describes how a search ended. It counts as having missed the bug only if all its runs were valid.
 fn search_result(exit: i32, suite: &Value, wall: Duration, budget: &str) -> Measurement {
     let cases: Vec<&Value> = suite["cases"].as_array().into_iter().flatten().collect();
     let valid = cases.iter().filter(|case| case["valid"] == "valid").count();

@@ -14,7 +14,7 @@ use crate::runs;
 
 /// After this time, what still exists counts as left behind.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Every process of a run inherits this variable, also daemons.
+/// The environment variable that identifies the processes of a run. They all inherit it, even daemons.
 const MARK: &str = "RASHOMON_KILL_TEST";
 
 #[derive(Debug, Args)]

@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     /// Operations a second; 0: as many as possible.
     #[arg(long, default_value_t = 0)]
     rate: u32,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     #[arg(long, default_value_t = 64)]
     concurrency: u32,
     /// More arguments for `rashomon test`.
@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// A measurement from the status of a process.
+/// Reads a memory field of `/proc/PID/status`, in megabytes.
 fn megabytes(pid: u32, field: &str) -> Option<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let rest = status.lines().find_map(|line| line.strip_prefix(field))?;

@@ -1,4 +1,5 @@
-//! Counts the seeded bugs that the search and random faults find in black boxes, in the same virtual time.
+//! Compares the adaptive nemesis with random faults: counts the seeded bugs that each finds in the same
+//! simulated time, without looking inside the nodes.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,8 @@ const SLOWDOWN: u64 = 4;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Families, systems or bugs. Tune the search on `consensus` only, so that the others stay a test of it.
+    /// Only these families, systems or bugs. Tune the search on `consensus` only, so that the other families
+    /// remain an independent test.
     #[arg(long, value_delimiter = ',', default_value = "consensus,storage,compute,services")]
     only: Vec<String>,
     /// `search`, or the interval of random faults.
@@ -39,7 +41,7 @@ pub(crate) struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Runs at a time.
+    /// How many runs execute at once.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
     /// Another `rashomon` to measure, such as that of an earlier commit.
@@ -169,7 +171,8 @@ fn simulate<'a>(binary: &Path, variant: Variant<'a>, seed: u64, plan: &Value) ->
     })
 }
 
-/// The cells of a row. Only the controls give the rate of faults, since a bug may end its run.
+/// Formats the results as a table row. The rate of faults comes only from the runs without a bug, since a bug
+/// may end its run early.
 fn summary(outcomes: &[Outcome<'_>]) -> String {
     let (bugs, controls): (Vec<_>, Vec<_>) = outcomes.iter().partition(|run| run.variant.bug.is_some());
     let found: Vec<_> = bugs.iter().copied().filter(|run| run.is_invalid).collect();

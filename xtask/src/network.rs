@@ -25,11 +25,11 @@ pub(crate) struct Arguments {
 /// One of the two programs that exchange messages.
 #[derive(Debug, Args)]
 pub(crate) struct PeerArguments {
-    /// 1 answers, and 2 measures.
+    /// The role: peer 1 answers, and peer 2 measures.
     index: u32,
-    /// The address of the other.
+    /// The address of the other peer.
     other: String,
-    /// Go on after measuring, as a node must.
+    /// Keep running after the measurement, as a node of a test must.
     #[arg(long)]
     stay: bool,
 }
@@ -96,7 +96,8 @@ fn nodes_on_tun(nodes: u32, command: &str, ready: &str, nemesis: &str) -> Result
     Ok(folder)
 }
 
-/// The peers measure before they are ready, and so before any fault of the nemesis.
+/// Measures TCP between two nodes on the `tun` fabric. They measure before they report that they are ready,
+/// and so before any fault.
 fn on_tun(nemesis: &str) -> Result<Measurements> {
     let command = format!("{} peer {{index}} {{peers}} --stay", std::env::current_exe()?.display());
     let folder = nodes_on_tun(2, &command, "serving|round trip", nemesis)?;

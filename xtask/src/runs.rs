@@ -43,7 +43,7 @@ impl Run {
         self.finding_of(|_| true)
     }
 
-    /// The same among the anomalies with certain names.
+    /// Like `finding`, but only among the anomalies whose names `is_wanted` accepts.
     pub(crate) fn finding_of(&self, is_wanted: impl Fn(&str) -> bool) -> Option<(String, String, Duration)> {
         let checkers = self.verdict["checkers"].as_array()?;
         checkers
@@ -82,7 +82,7 @@ pub(crate) fn test(binary: &Path, arguments: &[String], out: &Path) -> Result<Ru
     command(binary, "test", arguments, out)
 }
 
-/// The same for any command.
+/// Runs `rashomon VERB` with these arguments, and with `out` as the folder for its runs.
 pub(crate) fn command(binary: &Path, verb: &str, arguments: &[String], out: &Path) -> Result<Run> {
     let begun = Instant::now();
     let output = Command::new(binary)

@@ -12,7 +12,7 @@ use super::rival::cpu_time;
 pub(super) struct Measurement {
     pub(super) name: String,
     pub(super) verdict: String,
-    /// 0 if the whole file was checked while it was read.
+    /// The time for reading the file; 0 if it was checked while it was read.
     pub(super) reading: f64,
     pub(super) checking: f64,
     pub(super) memory: f64,

@@ -93,7 +93,8 @@ struct Bench<'a> {
     binary: &'a Path,
     folder: &'a Path,
     limits: Limits,
-    /// The rivals that exceeded a limit, each with the row.
+    /// The other checkers that exceeded a limit, each with the history on which it did. They skip longer ones
+    /// of that kind.
     stopped: Vec<(&'static str, Row)>,
     /// Verdicts that are not the expected ones, and contradictions between checkers.
     errors: Vec<String>,
@@ -204,7 +205,7 @@ impl Bench<'_> {
     }
 }
 
-/// The cells for Rashomon.
+/// Formats Rashomon's measurements for one history as cells of a Markdown table.
 fn cells_of(row: &Row, measured: &Measurement) -> String {
     let reading = if measured.reading > 0.0 { seconds(measured.reading) } else { "with checking".to_owned() };
     format!(

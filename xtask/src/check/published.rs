@@ -10,7 +10,8 @@ use super::{Bench, seconds};
 
 const TITLE: &str = "Published transaction histories";
 
-/// What the other checkers call serializability keeps the order of each session.
+/// The level that Rashomon checks. It matches what the other checkers call serializability, which also
+/// respects the order within each session.
 const PROMISED: [&str; 2] = ["--isolation", "strong-session-serializable"];
 
 /// Prints a row for each folder of histories. A history is a file, or a folder with the logs of Cobra.

@@ -35,7 +35,8 @@ const ETCD: Set = Set {
 };
 const KV: Set = Set { folder: "porcupine/kv", model: "kv", kind: "porcupine-kv", ..ETCD };
 
-/// For an invalid history, Rashomon also computes a minimal core, and Porcupine does not.
+/// The sets of histories to measure. For an invalid history, Rashomon does more work than Porcupine: it also
+/// finds the few operations that prove the violation.
 const SETS: [Set; 6] = [
     ETCD,
     Set { name: "etcd, valid files", contains: |file| file.verdict == "valid", aim: "", ..ETCD },

@@ -17,7 +17,7 @@ use super::seconds;
 /// The interval at which a rival's memory is measured.
 const INTERVAL: Duration = Duration::from_millis(2);
 
-/// The limit of real time, in limits of CPU time.
+/// The limit on another checker's real time, as a multiple of its limit on CPU time.
 const MAX_WAIT: u32 = 20;
 
 /// Another checker, and the command that runs it.
@@ -27,7 +27,7 @@ pub(crate) struct Rival {
     command: Vec<String>,
 }
 
-/// A checker whose kinds of histories are known.
+/// Another checker that this benchmark knows, with the kinds of history that it can check.
 #[derive(Debug)]
 struct Supported {
     name: &'static str,
@@ -114,7 +114,8 @@ impl Rival {
         self.checker.format
     }
 
-    /// Runs it once. If it exceeds a limit, it is stopped with all processes that it started.
+    /// Runs the other checker on one file. If it exceeds a limit, it is stopped with all processes that it
+    /// started.
     pub(super) fn check(&self, kind: &str, file: &Path, limits: &Limits) -> Result<RivalResult> {
         let (begun, processor) = (Instant::now(), cpu_time());
         let mut child = Command::new(&self.command[0])
@@ -180,7 +181,8 @@ fn children(process: u32) -> Vec<u32> {
     list.unwrap_or_default().split_whitespace().filter_map(|id| id.parse().ok()).collect()
 }
 
-/// The sum of some of four times of a process: its own as a user and in the system, and both of its children.
+/// Sums CPU times from `/proc/PID/stat`, in seconds. `fields` selects among four: the user and system time of
+/// the process, and those of its ended children.
 fn ticks(process: &str, fields: Range<usize>) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     // They are the fields from 14 on, in hundredths of a second. The second field may contain spaces.
@@ -223,8 +225,8 @@ impl RivalResult {
         matches!(self.outcome, Outcome::TimedOut(_) | Outcome::OutOfMemory(_))
     }
 
-    /// Verdict, times and memory. The last numbers are the ratios of its times to `ours`: the seconds that
-    /// Rashomon needed, and those of CPU time.
+    /// Formats the other checker's verdict, times and memory, and the ratios of its times to Rashomon's.
+    /// `ours` has Rashomon's real time and CPU time in seconds.
     pub(super) fn describe(&self, ours: [f64; 2]) -> String {
         let memory = format!("{:.0} MB", self.memory / 1e6);
         match &self.outcome {
