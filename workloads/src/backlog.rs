@@ -18,6 +18,7 @@ pub struct Backlog {
     progress: Time,
     /// For a counter: the sum that the last read returned.
     sum: i64,
+    /// For a counter: the total of the adds for which the run has stopped waiting.
     forgotten: i64,
     canary: Option<Canary>,
     wait: Option<Range<Time>>,

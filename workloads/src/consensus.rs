@@ -27,6 +27,7 @@ const MAX_OPS: u64 = 10;
 
 /// How many replaced keys are remembered, so that some operations can return to them.
 const REMEMBERED_KEYS: usize = 16;
+/// One in this many operations returns to a replaced key.
 const RETURN_ONE_IN: u8 = 4;
 
 impl Consensus {

@@ -19,6 +19,7 @@ pub struct EventualSet {
     last_added: i64,
     /// The name of the operation that adds an element.
     add: &'static str,
+    /// The name of the request field that holds the element.
     element: &'static str,
     backlog: Option<Backlog>,
 }

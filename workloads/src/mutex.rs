@@ -164,7 +164,6 @@ impl Workload for Mutex {
         }
     }
 
-    /// The keys of the locks.
     fn keys(&mut self) -> Option<&mut Keys> {
         Some(&mut self.keys)
     }
@@ -173,6 +172,7 @@ impl Workload for Mutex {
         invocation.f == "acquire"
     }
 
+    /// There are no final operations, because a lock may still be held by a client that is gone.
     fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
     }

@@ -72,6 +72,7 @@ pub(crate) struct OverwriteGuard {
     kept: Vec<u64>,
     /// The number of write-once keys so far.
     created: u64,
+    /// How many writes were randomly redirected to a write-once key since the last crash.
     drawn: u32,
 }
 

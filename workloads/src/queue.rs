@@ -26,6 +26,7 @@ const ACTIVE_KEYS: usize = 3;
 /// The number of operations on a queue before a new queue replaces it. Histories must be short, because the
 /// order is hard to check if some dequeues found the queue empty and others got no reply.
 const MAX_OPS: u64 = 60;
+/// The number of operations with an unknown outcome after which a new queue replaces a queue.
 const MAX_INFOS: u64 = 3;
 
 impl Queue {

@@ -23,6 +23,7 @@ const END_OF_TIME: u64 = 1 << 40;
 const MAX_BACKLOG: usize = 200;
 /// The minimum time between two operations.
 const PACE: Duration = Duration::from_millis(15);
+/// The minimum time between two operations while clients wait for the job.
 const POLL: Duration = Duration::from_millis(50);
 /// How long the same partitions get records. The others become idle.
 const PHASE: Duration = Duration::from_millis(700);
@@ -70,6 +71,7 @@ struct Closing {
     deadline: Option<Time>,
     /// The ids of the last records that were sent so far, one per partition.
     last: Vec<u64>,
+    /// How many of the last records were acknowledged.
     acknowledged: usize,
     has_reread: bool,
 }

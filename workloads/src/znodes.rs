@@ -37,6 +37,7 @@ struct Client {
     /// The ZooKeeper transaction id (zxid) in the last reply, which identifies the state that the client has
     /// seen.
     zxid: u64,
+    /// The connection number in the last reply.
     connection: u64,
     /// The paths that it watches.
     watches: Vec<String>,

@@ -21,6 +21,7 @@ const FIRST_SLICE: u64 = 1024;
 const KEYS_AT_ONCE: usize = 64;
 /// The steps between two checks of the budget, when a single key is searched.
 const STEPS_ALONE: u64 = 256;
+/// The steps between two checks of the budget, when several keys are searched.
 const STEPS_TOGETHER: u64 = 1024;
 /// After this many steps, and at each doubling, the solver checks whether the last few operations before the
 /// point where the search is stuck already rule out every order.

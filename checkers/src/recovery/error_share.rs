@@ -15,6 +15,7 @@ use super::{
 /// The minimum number of results over which the error rate of the `verify` command is measured, once it has
 /// failed.
 const VERIFY_WINDOW: u64 = 10;
+/// The minimum number of results for the error rate of a health check, once it has failed.
 const HEALTH_WINDOW: u64 = 4;
 /// A slow system cannot fill the window in time, so it needs only the usual number of samples divided by
 /// this.

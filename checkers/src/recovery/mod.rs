@@ -43,7 +43,7 @@ const ERROR_FACTOR: f64 = 1.5;
 const ERROR_MARGIN: f64 = 0.02;
 /// The significance level: errors count against a system only if their probability by chance is below this.
 const CHANCE: f64 = 0.001;
-/// A run waits at most this multiple of the recovery timeout for a decision.
+/// A run waits for a decision for this multiple of the sum of the recovery timeout and the settle time.
 const MAX_TIMEOUTS: u32 = 2;
 
 /// The result of one recovery rule for one signal, such as the requests or a health check.

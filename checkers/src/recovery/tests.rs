@@ -127,7 +127,7 @@ proptest! {
     }
 }
 
-/// Measures how often random errors pass the recovery check. `docs/reference/recovery.md` describes the rule.
+/// Measures how often random errors pass the recovery check. `docs/reference/recovery.md` has the results.
 #[test]
 fn random_errors() {
     let outcomes = |before: f64, after: f64| {
@@ -153,7 +153,7 @@ fn random_errors() {
 }
 
 #[test]
-fn some_throttling_does_not_excuse_other_errors() {
+fn some_throttling_does_not_hide_other_errors() {
     let result = |at| if at % 1000 == 0 { SampleResult::Throttled } else { SampleResult::Error };
     assert!(matches!(watch(&Signal::Requests, 100, TIMEOUT * 2, result), Judgement::Missed(_)));
 }

@@ -164,7 +164,7 @@ pub(crate) fn assert_catches_corruption(checker: &str, histories: &[History], ha
 /// that was not needed.
 fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> String {
     let checker = by_name(checker).expect("a checker");
-    let (mut text, mut excused, mut tried) = (String::new(), vec![0; harmless.len()], 0);
+    let (mut text, mut needed, mut tried) = (String::new(), vec![0; harmless.len()], 0);
     let is_valid =
         |change: &Change<'_>| checker.check(&change.apply(), &Budget::unlimited()).valid == Validity::Valid;
     let entry_for = |change: &Change<'_>| harmless.iter().position(|entry| entry.matches(change));
@@ -175,14 +175,14 @@ fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> Stri
             let (sampled, mut missed) = (sample(&changes), Vec::new());
             for change in sampled.iter().filter(|change| is_valid(change)) {
                 match entry_for(change) {
-                    Some(entry) => excused[entry] += 1,
+                    Some(entry) => needed[entry] += 1,
                     None => missed.push(change),
                 }
             }
             // The sample may lack the few changes of a narrow entry.
             for change in &changes {
-                if let Some(entry) = entry_for(change).filter(|entry| excused[*entry] == 0) {
-                    excused[entry] += usize::from(is_valid(change));
+                if let Some(entry) = entry_for(change).filter(|entry| needed[*entry] == 0) {
+                    needed[entry] += usize::from(is_valid(change));
                 }
             }
             tried += sampled.len();
@@ -195,7 +195,7 @@ fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> Stri
         }
     }
     println!("{}: {tried} changes", checker.name());
-    for (Harmless { pattern, edits, reason, .. }, count) in harmless.iter().zip(excused) {
+    for (Harmless { pattern, edits, reason, .. }, count) in harmless.iter().zip(needed) {
         println!("{count:6} harmless at {pattern}: {reason}");
         if count == 0 {
             writeln!(text, "unused: {edits:?} at {pattern}: {reason}").unwrap();

@@ -1,4 +1,5 @@
-//! Queues whose order does not matter: histories written by hand, and the definitions read literally.
+//! Tests the checkers of unordered queues with hand-written histories, and against a literal implementation
+//! of their definitions.
 
 use proptest::prelude::*;
 use rashomon_checkers::notation::history;

@@ -1,4 +1,5 @@
-//! The checker of sets against its definitions, read literally: every element against every read.
+//! Compares the checker of sets with a literal implementation of its definitions, which tests every element
+//! against every read.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 use rashomon_checkers::{Budget, by_name};
 use rashomon_core::History;
 
-/// Each with its worst anomaly, or else its verdict.
+/// The name of each history, with its worst anomaly or else its verdict.
 const EXPECTED: [(&str, &str); 35] = [
     ("batch-control", "valid"),
     ("batch-output-never-read", "unknown"),

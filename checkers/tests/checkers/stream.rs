@@ -1,4 +1,5 @@
-//! Streams: histories written by hand, and the definitions read literally.
+//! Tests the checker of streams with hand-written histories, and against a literal implementation of its
+//! definitions.
 
 use proptest::prelude::*;
 use rashomon_core::{Class, Validity};
@@ -42,7 +43,8 @@ fn emit_to(partition: u64, id: u64, time: u64, outcome: &str) -> String {
     )
 }
 
-/// Reads of pass 1 are closing ones.
+/// A read of the output that returns `entries`. With `pass` 1, it is a read at the end of the run, which must
+/// be complete.
 fn read(pass: u64, cursor: usize, entries: &[Entry]) -> String {
     let mut page = json!({"cursor": cursor + entries.len(), "counts": [], "windows": [], "late": []});
     for entry in entries {

@@ -78,6 +78,7 @@ pub struct HistoryGenerator {
     violation: Option<Violation>,
     /// How many operations have shown the violation so far.
     shown: u64,
+    /// How many operations should show the violation.
     times: u64,
     random: RandomNumbers,
     clients: Vec<Client>,

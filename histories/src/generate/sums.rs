@@ -8,6 +8,7 @@ use super::generator::{Invocation, Object, Outcome};
 
 /// The number of accounts, as in the workload `bank`.
 const ACCOUNTS: u64 = 6;
+/// The balance of each account before the first transfer.
 const BALANCE: i64 = 20;
 
 /// The greatest amount of an add or a transfer.

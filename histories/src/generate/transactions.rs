@@ -11,7 +11,9 @@ use super::registers::GARBAGE;
 
 /// How many keys are in use at a time.
 const KEYS: u64 = 10;
+/// The number of reads and writes in a transaction.
 const MICRO_OPS: u64 = 4;
+/// The number of writes after which a new key replaces a key.
 const WRITES: u64 = 32;
 
 /// The objects under the keys.

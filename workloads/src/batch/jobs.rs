@@ -13,6 +13,7 @@ const MAX_TEXT: usize = 1 << 20;
 const MAX_PARTS: usize = 64;
 /// Maximum size of the JSON of a request to a node, in bytes.
 const MAX_REQUEST: usize = 60_000;
+/// Maximum size of the JSON of a node's reply, in bytes.
 const MAX_REPLY: usize = 1_000_000;
 /// The characters that separate words: `[:space:]` of the C locale.
 const SPACES: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];

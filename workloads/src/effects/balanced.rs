@@ -44,6 +44,7 @@ pub(super) struct Balanced {
     script: VecDeque<Option<Invocation>>,
     /// How long the operations of `script` may take. If clients are few and slow, fewer calls are measured.
     budget: Duration,
+    /// When the time of `budget` ends.
     deadline: Option<Time>,
 }
 

@@ -19,6 +19,7 @@ pub(super) struct Section {
     pub(super) last: usize,
     /// The value that the critical section read.
     pub(super) read: u64,
+    /// The last value that the critical section wrote.
     pub(super) wrote: u64,
     /// The journal index of the first effect of another section after this section began.
     pub(super) followed: Option<usize>,

@@ -75,6 +75,7 @@ pub struct Cluster;
 const NAME: &str = "cluster";
 /// The names of the safety anomalies, the most serious first.
 const SAFETY: [&str; 7] = ["overlap", "reused", "phantom", "changed", "overcommit", "misreported", "missing"];
+/// The names of the progress anomalies, the most serious first.
 const LIVENESS: [&str; 6] = ["stuck", "leak", "outdated", "starved", "inverted", "unfair"];
 
 /// The subject of an anomaly. An anomaly counts once per subject, even if many replies show it.

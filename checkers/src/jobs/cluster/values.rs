@@ -14,6 +14,7 @@ use crate::values::{ValueId, ValueTable};
 const LIVE: [&str; 4] = ["running", "pending", "terminating", "unreachable"];
 /// The final states of a run that has started on its worker.
 const ENDED: [&str; 3] = ["finished", "killed", "failed"];
+/// The final states of a run that has not started.
 const NEVER_STARTED: [&str; 3] = ["lost", "rejected", "conflict"];
 pub(super) const KINDS: [&str; 4] = ["service", "stateful", "task", "master"];
 

@@ -22,6 +22,7 @@ pub(super) struct Life {
     pub(super) absent: Option<Span>,
     /// The first read that showed the run as started.
     started: Option<Span>,
+    /// The last read that showed the run as running.
     running: Option<Span>,
     /// The first read that showed that the run had stopped.
     stopped: Option<Span>,

@@ -19,9 +19,11 @@ struct Outcome {
     known: Option<(Span, &'static str)>,
     /// The first reply that reported the saga as committed.
     committed: Option<Span>,
+    /// The first reply that reported the saga as compensated.
     compensated: Option<Span>,
     /// The latest request that returned the state `unknown`.
     unknown: Option<Span>,
+    /// The latest request that returned the state `running`.
     running: Option<Span>,
     /// The first request that was marked overdue and did not return a final state.
     overdue: Option<Span>,

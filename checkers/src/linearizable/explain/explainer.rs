@@ -54,6 +54,7 @@ pub(super) struct Explainer<'a> {
     pub(super) history: &'a KeyHistory,
     /// The operations that prove the violation, in the order of their calls.
     pub(super) core: Vec<Operation>,
+    /// What each operation of `core` does to a collection.
     pub(super) ops: Vec<CollectionOp>,
 }
 

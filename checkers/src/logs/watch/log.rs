@@ -35,6 +35,7 @@ pub(super) struct Event {
     pub(super) is_read: bool,
     /// The index of the operation's invocation.
     pub(super) call: u32,
+    /// The index of the operation's completion.
     end: u32,
 }
 
@@ -87,6 +88,7 @@ pub(super) struct Miss {
     pub(super) since: u64,
     /// The index of the delete's invocation.
     pub(super) call: u32,
+    /// The index of the delete's completion.
     pub(super) end: u32,
 }
 

@@ -21,7 +21,7 @@ struct Lister {
 }
 
 impl Lister {
-    /// What it finds in a file.
+    /// Checks `text` as a stream, and returns the verdict that lists the operations.
     fn list(&self, format: Format, text: &str) -> Verdict {
         let streamed = check_stream(&text.as_bytes(), format, self, &Budget::unlimited());
         streamed.unwrap().unwrap().verdict

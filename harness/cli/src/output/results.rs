@@ -10,7 +10,7 @@ use super::flags::{FileArguments, OutputArguments};
 use super::terminal;
 use crate::exit::{Exit, fail};
 
-/// What the summary of several live runs shows of them, apart from their cases.
+/// The details of several live runs that their summary shows besides each verdict.
 #[derive(Default)]
 pub(crate) struct Highlights {
     /// The first run with a violation.

@@ -36,7 +36,8 @@ fn known_width() -> Option<usize> {
     terminal.or_else(columns).filter(|width| *width > 0)
 }
 
-/// How verdicts are printed. The log of a CI job is wide.
+/// The width, colour and verbosity with which verdicts are printed. If the width is unknown, as in the log of
+/// a CI job, lines may be long.
 pub(crate) fn style() -> Style {
     let width = known_width().unwrap_or(Style::default().width);
     Style { colour: has_colour(), width, verbose: rashomon_live::logging::is_verbose() }

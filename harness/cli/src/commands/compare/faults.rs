@@ -25,6 +25,7 @@ pub(super) struct Treatment {
     pub(super) time_limit: Duration,
     /// The value of `--nemesis` in a command that repeats only the runs with these faults.
     pub(super) kinds: Option<String>,
+    /// The other flags of that command.
     pub(super) flags: Vec<String>,
 }
 
