@@ -53,7 +53,7 @@ impl AckQueue {
         ],
         checkers: &["ack-queue", "stats", "availability"],
         make: || Box::new(AckQueue { keys: Keys::new(3), last_enqueued: 0, acks: BTreeMap::new() }),
-        // A hidden message would count as lost.
+        // Without this wait, a message that is still hidden after a receive would count as lost.
         needs_settle: Some("a time after which a message without an ack is visible again"),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         fields: &[Field::unique("enqueue.value"), Field::of_client("value"), Field::of_client("receipt")],
@@ -77,8 +77,8 @@ impl Generator<Invocation> for AckQueue {
             return Next::Do(thread, ack);
         }
         let key = self.keys.draw(context.rng);
-        // More receives than enqueues leave little to the final receives, which hide a loss if they are
-        // indeterminate.
+        // Receive more often than enqueue, so that few messages are left for the final receives. A final
+        // receive with an unknown outcome could hide a loss.
         let invocation = if context.rng.random_ratio(3, 5) {
             Invocation::new("receive", key, Value::Null)
         } else {

@@ -167,7 +167,7 @@ impl Generator<Invocation> for ConsumerGroup {
             }
             // Perhaps its logs were assigned to another member.
             (Kind::Fail, "poll" | "commit") => client.generation = None,
-            // Another process follows.
+            // After an unknown outcome, a new client process replaces this one and starts without state.
             (Kind::Info, _) => {
                 self.clients.remove(&thread);
             }

@@ -168,7 +168,7 @@ impl Generator<Invocation> for Kafka {
             }
             (Kind::Ok, "poll") => consumer.advance(op),
             (Kind::Ok, "commit") => consumer.uncommitted.clear(),
-            // Another process follows, which must be assigned keys of its own.
+            // After an unknown outcome, a new client process replaces this one, and needs its own assignment.
             (Kind::Info, _) => {
                 self.consumers.remove(&thread);
                 if op.f == "send" {

@@ -80,7 +80,8 @@ impl OverwriteGuard {
     /// Chooses the key for a read: either `drawn`, which the workload chose, or a key that may show a lost
     /// write.
     pub(crate) fn key_to_read(&mut self, drawn: String, keys: &Keys, rng: &mut Rng) -> String {
-        // Reading a drawn key that waits lets its writes continue, even if crashes keep the queue long.
+        // If the workload's own key is waiting for a read, often read it now. That lets its writes continue,
+        // even if crashes keep the queue of such keys long.
         if self.is_unread(&drawn) && rng.random_bool(0.5) {
             return drawn;
         }

@@ -136,7 +136,7 @@ impl Workload for Records {
         }
         match reply.get("value") {
             Some(Value::Null) => Ok(json!({MISSING: "`value` is null"})),
-            // A column for prices returns 1007.0.
+            // Accept whole numbers such as 1007.0, as a decimal column of a database returns them.
             Some(value) if let Some(number) = value.as_f64().filter(|number| number.fract() == 0.0) => {
                 Ok((number as i64).into())
             }

@@ -173,7 +173,7 @@ impl Generator<Invocation> for Register {
             (Kind::Invoke | Kind::Fail | Kind::Ok, _) => return,
         };
         if self.seen.insert(key.clone(), seen.clone()).is_none() {
-            // A new key has replaced another one.
+            // Forget the keys that were replaced by new ones.
             self.seen.retain(|key, _| self.keys.is_active(key));
         }
     }

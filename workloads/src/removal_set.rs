@@ -68,7 +68,7 @@ impl Generator<Invocation> for RemovalSet {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = self.keys.draw(context.rng);
         if !self.present.contains_key(&key) {
-            // A new key has replaced another one.
+            // Forget the keys that were replaced by new ones.
             self.present.retain(|key, _| self.keys.is_active(key));
         }
         let present = self.present.entry(key.clone()).or_default();

@@ -177,7 +177,8 @@ impl Stream {
         if now >= self.active.2 {
             self.active = (rng.random_range(0..PARTITIONS), rng.random_range(1..=PARTITIONS), now + PHASE);
         }
-        // At a low rate, controls get a higher share, so that they still occur.
+        // At a low rate, operations that control the job, such as rescaling, get a higher share, so that they
+        // still occur.
         let weight = if now.since(self.due) > PHASE { 10 } else { 1 };
         if rng.random_ratio(weight, 150) && std::mem::take(&mut self.has_progressed) {
             Some(control("rescale", rng))
@@ -217,7 +218,8 @@ impl Stream {
                         json!({"pass": 1, "cursor": self.cursors[1], "closing": closing.last}),
                     ));
                 }
-                // They come last, since a restart could repair a job that is stuck.
+                // Operations that control the job come last, since a restart could repair, and so hide, a
+                // stuck job.
                 (3, Some(missing)) => return Some(control(CONTROLS[missing], rng)),
                 (4.., _) => return None,
                 _ => {}
@@ -231,7 +233,7 @@ impl Stream {
         let placed = items(&page["windows"]).flat_map(|window| items(&window[2])).chain(items(&page["late"]));
         for (output, id) in counted.chain(placed.map(|id| (1, id))) {
             let id = id.as_u64().unwrap_or_default();
-            // A record that is in one output exists, so it is due in the other too.
+            // A record that appears in the counts or in the windows exists, so it must appear in both.
             for (ids, id) in self.awaited.iter_mut().zip(self.indeterminate.remove(&id).unwrap_or_default()) {
                 ids.extend(id);
             }

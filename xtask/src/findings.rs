@@ -255,7 +255,7 @@ fn several(
         if !(0..=2).contains(&run.exit) {
             bail!("`rashomon test {test}` has no verdict:\n{}", run.log);
         }
-        // Its time is in the history, which is gone with the folder.
+        // Look up the finding now: its time is in the history, which is deleted with the folder.
         let finding = run.finding_of(|anomaly| expected.contains(&anomaly));
         if run.exit != 0 && finding.is_none() {
             eprintln!("this result was not expected, so the run stays in {}", out.keep().display());

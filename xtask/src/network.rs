@@ -224,7 +224,7 @@ pub(crate) fn peer(arguments: &PeerArguments) -> Result<()> {
 /// The times of as many round trips as fit into a second.
 fn round_trips(stream: &mut TcpStream) -> Result<Vec<Duration>> {
     let (begun, mut times, mut message) = (Instant::now(), Vec::new(), [b' '; 64]);
-    // The switch names each message, which costs most for text.
+    // The harness classifies each message that it forwards. That is slowest for text, so measure with text.
     message[..31].copy_from_slice(b"SELECT total FROM orders WHERE ");
     while begun.elapsed() < SECOND {
         let sent = Instant::now();

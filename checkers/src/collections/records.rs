@@ -93,7 +93,8 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     {
         let is_late = |fetch: &Pair<'_>| fetch.invoke.value == "final" && has(fetch, state);
         let Some(at) = fetches.iter().position(is_late) else { continue };
-        // The two fetches around a step back show when it happened.
+        // If an earlier fetch saw the record in a better state, cite the two fetches around the change. They
+        // show when it happened.
         let before = fetches[..at].iter().rposition(|fetch| !has(fetch, state) && !has(fetch, MISSING));
         let change = before.map_or(&[][..], |before| &fetches[before..=before + 1]);
         anomalies.report(name, [create, fetches[at]].into_iter().chain(change.iter().copied()), || {

@@ -129,7 +129,8 @@ impl RemoteModel {
         let max_questions = self.steps().questions + MAX_EXPLAINING;
         let model = RemoteModel { steps: Arc::clone(&self.steps), actions: Arc::new(actions), effects };
         let explained = model.check(&prefix, max_questions, budget);
-        // A read of an impossible sum is a core by itself, but the user needs the additions to understand it.
+        // A read of an impossible sum proves the violation by itself, but the user needs the additions to
+        // understand it.
         let explains = is_register || explained.anomalies.first()?.events.len() > 2;
         (explained.valid == Validity::Invalid && explains && self.steps().failure.is_none())
             .then_some(explained)

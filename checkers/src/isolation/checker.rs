@@ -208,7 +208,8 @@ impl<O: Objects> TransactionStream<O> {
             None => O::CHECK(accesses, &interner, &transactions, checker.promised, budget),
         };
         match (verdict, duplicate) {
-            // An anomaly on the other keys holds despite the duplicate.
+            // A duplicate write makes only its own key uncheckable, so an anomaly on the other keys still
+            // counts.
             (Ok(verdict), _) if verdict.valid == Validity::Invalid => verdict,
             (Err(reason), None) => reason.verdict(checker.name()),
             (Ok(verdict), None) if verdict.valid == Validity::Unknown && (budget.expired)() => {

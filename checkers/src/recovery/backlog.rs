@@ -11,7 +11,8 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         let last_progress = sample.start.max(timeline.healed);
         is_behind = sample.result != SampleResult::Ok;
         if !is_behind {
-            // Some work is always under way, so a later backlog is no relapse.
+            // Some work is always in progress, so once the system has caught up, a later backlog does not
+            // undo its recovery.
             caught_up.get_or_insert(sample.end);
         } else if sample.end.since(last_progress) >= limit {
             return State::Missed(new_outage(series, last_progress));

@@ -106,7 +106,8 @@ fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: 
     let size = window_size(timeline, series);
     let elapsed = timeline.until.since(first);
     let is_slow = elapsed >= timeline.limits.sampling_time;
-    // A workload may send hardly any requests, but a check can always be repeated.
+    // A workload may send too few requests to ever fill the window. Health checks and `verify` need no such
+    // exception, since they can be repeated.
     let is_out_of_requests = series.signal == Signal::Requests
         && (timeline.is_closed || is_slow && elapsed >= timeline.limits.timeout);
     count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests

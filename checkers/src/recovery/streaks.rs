@@ -24,7 +24,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             }
         }
         if sample.start < healed {
-            // This request met the fault. It only shows for how long its client had to wait.
+            // This request overlapped the fault, so it shows only how long its client had to wait.
             if !has_worked {
                 working_since = working_since.max(sample.end);
             }
@@ -36,7 +36,8 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
                 if streak.take().is_some_and(|streak| !has_worked || is_relapse(series, &streak, seen)) {
                     working_since = sample.end;
                 } else if !has_worked {
-                    // The time until the workload sent this request is not the system's.
+                    // Count only the duration of the request. The system is not to blame for the time before
+                    // the workload sent it.
                     working_since = working_since.max(healed + sample.end.since(sample.start));
                 }
                 has_worked = true;

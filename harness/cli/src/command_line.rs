@@ -65,7 +65,7 @@ impl Arguments {
             let name = command.get_name().to_owned();
             help::group_flags(command, is_short).mut_args(|flag| {
                 let is_hidden = flag.is_hide_set() || is_unusable(&name, &flag);
-                // So `--rate -1` is a wrong number and not an unknown flag `-1`.
+                // Report `--rate -1` as an invalid number, and not as an unknown flag `-1`.
                 let takes_values = flag.get_action().takes_values();
                 flag.allow_negative_numbers(takes_values).hide(is_hidden)
             })

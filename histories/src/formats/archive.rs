@@ -48,7 +48,7 @@ impl Archive for FileArchive<'_> {
                 let mut pairing = Pairing { open, ranges, pending: &self.pending, visit: &mut *visit };
                 let result = parser.parse(&block.text, &mut pairing);
                 (open, next, text) = (pairing.open, parser.position, block.text);
-                // What follows the last event that matters may be wrong.
+                // Ignore a parse error after the last event that is needed.
                 if next.next_index <= last || !open.is_empty() {
                     result?;
                 }

@@ -58,7 +58,7 @@ impl<'s> BlockReader<'s> {
         block.text.clear();
         let more = read_lines(&mut *self.text, self.size, self.next.lines, &mut block.text);
         self.has_more = more.map_err(|error| match error {
-            // A whole history of Jepsen's may stand in one line.
+            // Jepsen may write a whole history on one line, which must then be read without streaming.
             HistoryError::Malformed { line, .. } if self.format != Format::Jsonl => LineError::NotAlone(line),
             error => LineError::Wrong(error),
         })?;

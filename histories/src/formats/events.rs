@@ -101,7 +101,8 @@ impl LineParser {
         let index = (!is_ours).then_some(next_index);
         let (kind, time) = if let Some(event) = sink.push_text(number, text, index, notation) {
             self.check_index(event.index)?;
-            // A sink skips the error of an event.
+            // A sink that parses the text itself ignores the `error` field, so parse that here for the
+            // statistics.
             if matches!(event.kind, Kind::Fail | Kind::Info)
                 && memchr::memmem::find(text, b"error").is_some()
                 && (scan::op(text, notation, &mut self.op).is_some() || self.parse_unusual(text).is_ok())

@@ -118,7 +118,8 @@ impl Object for Collection {
             Violation::Duplicate => self.removed.map(Outcome::ok),
             Violation::Garbage => Some(Outcome::ok(GARBAGE)),
             Violation::FalseEmpty if self.values.len() > self.many() => Some(Outcome::ok(Value::Null)),
-            // The last one in order: some of the others were inserted long before.
+            // Remove the value that should come last, although others that were inserted long before are
+            // still there.
             Violation::Reordered if self.values.len() > self.many() => {
                 self.values.pop_back().map(Outcome::ok)
             }
@@ -194,7 +195,7 @@ impl Object for GrowOnlySets {
     fn violate(&mut self, violation: Violation, op: &Op) -> Option<Outcome> {
         let set = self.of(op)?;
         match (violation, op.value.as_i64()) {
-            // Many reads of this set follow.
+            // Drop the add only while the set is young, so that many later reads show the loss.
             (Violation::Lost, Some(element)) if set.len() < MAX_ELEMENTS / 2 => Some(Outcome::ok(element)),
             (Violation::Garbage, None) => Some(Outcome::ok([&set[..], &[GARBAGE]].concat())),
             (Violation::Duplicate, None) if !set.is_empty() => {

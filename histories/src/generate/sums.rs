@@ -51,7 +51,7 @@ impl Object for Counter {
             return None;
         }
         let answer = match violation {
-            // More than others can add before the read returns.
+            // Exceed the sum by more than other clients can add before the read returns.
             Violation::Overcount => self.invoked + MAX_AMOUNT * 100 * self.clients,
             Violation::Undercount if self.sum > 0 => self.sum / 2,
             _ => return None,

@@ -226,7 +226,7 @@ impl<'a> FindingGroup<'a> {
 
 /// The `[[known]]` entries that matched no failure in any of the cases.
 pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
-    // The place differs between machines, and after an edit of the file.
+    // Identify entries by their content. Their file and line differ between machines, and after an edit.
     let mut unused = BTreeMap::new();
     for case in cases {
         unused.extend(case.unused_known.iter().map(|entry| ((&entry.signature, &entry.reason), entry)));

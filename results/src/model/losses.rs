@@ -37,7 +37,8 @@ impl RunFolder {
     pub fn losses(&self, anomaly: &Anomaly, history: &History) -> Result<Option<Note>, StoreError> {
         let crashes = self.crashes()?;
         let Some(last) = suspect(&crashes, anomaly, history) else { return Ok(None) };
-        // A kill during the recovery may have followed.
+        // Look for the node's last power failure. The suspected crash may be only a kill during the recovery
+        // from it.
         let crash =
             crashes[..=last].iter().rfind(|crash| crash.power_failed && crash.node == crashes[last].node);
         let Some(crash) =
@@ -45,7 +46,7 @@ impl RunFolder {
         else {
             return Ok(None);
         };
-        // Many writes must not hide a lost rename.
+        // Group similar operations, so that many lost writes do not push a lost rename off the list.
         let mut groups: Vec<Vec<&FileOperation>> = Vec::new();
         for lost in crash.operations.iter().filter(|operation| is_damaged(operation)) {
             match groups.iter_mut().find(|group| (&group[0].call, &group[0].path) == (&lost.call, &lost.path))

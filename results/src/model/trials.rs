@@ -89,7 +89,7 @@ pub(crate) fn tally<'a>(trials: impl IntoIterator<Item = &'a TrialResult>) -> Op
     ] {
         match with(status).count() {
             0 => {}
-            // The headline names only one of them.
+            // List the failed trials, because the headline of the verdict names only one.
             count @ 2.. if status == TrialStatus::Failed => {
                 let names: BTreeSet<&str> = with(status).map(|trial| trial.name.as_str()).collect();
                 parts.push(format!("{count} {word} ({})", Vec::from_iter(names).join(", ")));

@@ -218,13 +218,13 @@ impl RunFolder {
         ScheduleWriter::create(&self.schedule_file())
     }
 
-    /// Records that the test continued with a fresh cluster after this run. The findings of this run then
-    /// count only in the later run, so that they are not counted twice.
+    /// Records that this run is one of several clusters of a test, and that the verdict of another run
+    /// includes its findings. They then count only there, and not twice.
     pub fn mark_continued(&self) -> Result<(), StoreError> {
         document::write_whole(&self.path().join("continued"), b"")
     }
 
-    /// Whether the test continued with a fresh cluster after this run.
+    /// Whether the verdict of another run of the same test includes the findings of this run.
     pub fn is_continued(&self) -> bool {
         self.path().join("continued").exists()
     }

@@ -83,7 +83,7 @@ impl Closing {
                 (Step::Settle | Step::Roll, _) if is_rolled => 2,
                 (Step::Fill | Step::Claim, FILLER) => cpus.min(MAX_REPLICAS),
                 (Step::Claim, LARGE) => 1,
-                // Where priorities preempt, the last step has tested them.
+                // If the scheduler preempts by priority, the previous step has already tested priorities.
                 (Step::Share, WAITING_TASKS) if preempts && !has_shares => 0,
                 (Step::Share, _) if app.most == 0 && app.kind == "task" => {
                     // An app must have demand even while the end of its last tasks is still being reported.
@@ -139,7 +139,8 @@ impl Closing {
         }
         let round = Round::new(&knowledge.apps, &self.replies);
         let is_reached = if self.step == Step::Share { self.usage.add(&round) } else { round.is_settled() };
-        // A person may apply many replicas, which roll one by one. So each real advance renews the deadline.
+        // A user of the shell may apply many replicas, which are updated one by one. So any progress renews
+        // the deadline.
         for number in (0..knowledge.apps.len()).filter(|_| self.is_short) {
             let (distance, closest) =
                 (round.distance(number), self.closest.entry(number).or_insert(u64::MAX));

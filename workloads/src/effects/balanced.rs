@@ -81,7 +81,8 @@ impl Balanced {
 
     pub(super) fn update(&mut self, cluster: &Cluster, op: &Op) {
         if op.f == "call" && matches!(op.kind, Kind::Fail | Kind::Info) {
-            // One dropped call is a violation. Many more could each wait for a timeout.
+            // Stop here: one dropped call is already a violation, and each further call might wait for a
+            // timeout.
             self.script.clear();
         }
         if op.f == "configure"

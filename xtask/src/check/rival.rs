@@ -146,7 +146,8 @@ impl Rival {
                 stop(&mut child)?;
                 break Outcome::OutOfMemory(limits.memory);
             }
-            // Other users of the machine do not shorten the limit. But a rival that waits forever ends, too.
+            // The limit is on CPU time, so that a busy machine does not shorten it. A generous limit on real
+            // time stops a checker that hangs.
             if used(child.id()) > limits.time.as_secs_f64() || begun.elapsed() > limits.time * MAX_WAIT {
                 stop(&mut child)?;
                 break Outcome::TimedOut(limits.time);

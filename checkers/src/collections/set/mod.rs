@@ -177,7 +177,7 @@ fn elements<'h>(
         let Some(completion) = pair.completion.filter(|op| op.kind == Kind::Ok) else { return Ok(0) };
         let list = match &completion.value {
             Value::Array(list) => list.as_slice(),
-            // Clojure and Go write an empty collection like this.
+            // Programs in Clojure and Go may write `null` for an empty collection.
             Value::Null => &[],
             other => {
                 return Err(format!("op {}: a read of a set returns a list, not {other}", completion.index));

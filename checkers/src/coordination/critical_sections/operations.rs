@@ -76,7 +76,8 @@ impl<'h> Lock<'h> {
             if let Some(longest) = lock.longest {
                 lock.journal = lock.reads[longest].effects().collect::<Result<_, _>>()?;
             }
-            // The other journals are compared later; their errors are found now.
+            // Parse the other journals now, to report malformed ones. They are compared with the longest
+            // later.
             for read in &lock.reads {
                 read.effects().try_for_each(|effect| effect.map(drop))?;
             }

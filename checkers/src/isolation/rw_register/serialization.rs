@@ -285,7 +285,7 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        // All transactions that could satisfy a clause instead were visited.
+        // The transactions that have not run were all found to be blocked, so they cannot satisfy the clause.
         conflict.retain(|literal| self.positions[literal.0 as usize] != NOT_EXECUTED);
         Err(conflict)
     }

@@ -62,7 +62,7 @@ impl Round<'_> {
             let may_surge = app.apply.template.kind == "service" && outdated(name, app).is_some();
             self.check_surplus(*name, &app.apply, may_surge, misplaced)
         }));
-        // A round may fall between two tasks of an app, and see no task.
+        // The reads may fall between two short tasks of an app, and so see none of its tasks.
         let steady = certain.filter(|(name, app)| {
             app.apply.is_closing
                 || app.apply.template.kind != "task"

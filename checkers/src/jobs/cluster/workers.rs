@@ -250,7 +250,7 @@ impl Workers {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        // The nodes of a tree are about half full.
+        // The factor 2 is there because the nodes of a B-tree are about half full.
         self.0.len() * size_of::<Worker>() + 2 * self.count_runs() * size_of::<Life>()
     }
 

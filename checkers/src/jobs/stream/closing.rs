@@ -42,7 +42,8 @@ pub(super) fn check(
                 Some(seen) if seen.precedes(end) => (seen, "is in the output"),
                 _ => continue,
             };
-            // An indeterminate record may arrive after the closing ones, and then no watermark follows it.
+            // A record with an unknown outcome may arrive after the last records. Then no watermark follows
+            // that would close its window.
             let is_closed = record.window_end() <= closed_at && (proof == emit || proof.precedes(first));
             if is_missing(count) {
                 report(findings, "lost", &[proof, end], || {

@@ -42,7 +42,7 @@ struct Version {
     first_read: u32,
     /// The earliest return among the operation that wrote this value and those that read it.
     first_return: u32,
-    /// The latest call among the same operations.
+    /// The latest call among these operations.
     last_call: u32,
 }
 
@@ -69,7 +69,7 @@ struct Cluster {
     root: u32,
     /// The earliest return in the cluster. The cluster's *zone* is the interval between this and `last_call`.
     first_return: u32,
-    /// The latest call among the same operations.
+    /// The latest call among these operations.
     last_call: u32,
 }
 

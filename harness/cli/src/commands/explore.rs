@@ -196,7 +196,8 @@ impl Exploration<'_> {
     }
 
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
-        // The workload depends on the position of the run in its search.
+        // The seed alone does not determine the workload, which also depends on the run's position in the
+        // search. So the command that repeats the run must name it.
         let mut flags = self.arguments.plan.clone();
         flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
@@ -223,7 +224,7 @@ impl Exploration<'_> {
         }
         let verdict = results.add(plan, outcome.as_ref(), self.driver.is_interrupted());
         let text = match verdict.status {
-            // The summary at the end may leave this run out.
+            // Print the reason now, because the summary at the end may omit this run.
             Status::Unknown => format!("unknown: {}", verdict.summary.lines().next().unwrap_or_default()),
             other => other.to_string(),
         };
@@ -315,7 +316,7 @@ impl Exploration<'_> {
         if output.json {
             return exit.max(failed);
         }
-        // The size of a search matters if it has found nothing.
+        // If the search found nothing, the user needs to know how much it has tested.
         if highlights.example.is_none() || output.prints_each_run() {
             outln!();
             let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();

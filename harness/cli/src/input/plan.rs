@@ -104,7 +104,7 @@ impl PlanRequest {
         let settings: Vec<_> =
             program.flat_map(|program| program.draw_settings(rashomon_core::Seed(seed))).collect();
         if !settings.is_empty() {
-            // Drawn settings count as given by `--set`, so the plan records them.
+            // Treat the randomly chosen settings as if `--set` had given them, so that the plan records them.
             let mut request = self.clone();
             request.flags.settings.extend(settings);
             request.program = named_program(&request.flags, self.file.as_ref().map(|(file, ..)| file))?;

@@ -234,7 +234,8 @@ impl<'a> TrialLines<'a> {
 impl Observer for TrialLines<'_> {
     fn event(&mut self, event: &Event<'_>) {
         let line = match event {
-            // A search has hundreds of short trials at crash points.
+            // Do not print repeated passes of the same trial: a search has hundreds of short trials at crash
+            // points.
             Event::Trial(result) if result.status == TrialStatus::Passed && result.name == self.previous => {
                 return;
             }

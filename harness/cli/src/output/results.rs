@@ -22,7 +22,7 @@ pub(crate) struct Highlights {
 impl Highlights {
     pub(crate) fn add(&mut self, run: FinishedRun) {
         let verdict = &run.verdict;
-        // Something was not reached only if no run has reached it.
+        // Keep a note that some behaviour was never triggered only if every run has that note.
         self.notes.retain(|note| note.kind != NoteKind::NotReached || verdict.notes.contains(note));
         for note in verdict.notes.iter().filter(|note| note.kind.is_in_summary(verdict.status)) {
             let is_needed = match note.kind {

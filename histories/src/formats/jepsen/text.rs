@@ -138,7 +138,7 @@ fn entry(text: &str, format: Format, line: usize, position: usize) -> Result<Ent
         match op.kind {
             // In these logs, a cas that failed is known to have found another value.
             Kind::Fail if op.f == "cas" => (op.kind, op.value) = (Kind::Ok, Value::Bool(false)),
-            // The reason replaces the value.
+            // In a line of an unsuccessful operation, the error takes the place of the value.
             Kind::Info | Kind::Fail if is_keyword => op.error = Some(text_of(&op.value.take())),
             _ => {}
         }

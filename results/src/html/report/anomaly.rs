@@ -143,7 +143,7 @@ fn core<'a>(parts: &Parts<'a>, anomaly: &Anomaly, cycle: Option<&Cycle>) -> Vec<
 }
 
 fn evidence(anomaly: &Anomaly) -> Markup {
-    // Only an invariant has a promise. Its evidence just adds the time to its explanation.
+    // Only violated invariants have a `promise`. Their evidence only repeats the explanation with a time.
     let time = if anomaly.details.contains_key("promise") {
         anomaly.details.get("time").and_then(Value::as_u64).map(Time)
     } else {

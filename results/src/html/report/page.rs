@@ -228,7 +228,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 (limits(verdict))
                 (notes(verdict.notes.iter().filter(|note| note.kind.is_in_summary(verdict.status))))
                 (findings(verdict))
-                // The headline of a program's finding has said what its checker would.
+                // If the page begins with a finding, the table of checkers would only repeat it.
                 @if verdict.story().is_none() { (checkers(verdict, checks(&verdict.checkers))) }
                 @if let Some(command) = verdict.trial_command().or(verdict.info.command.as_deref()) {
                     div.command { code { (describe::clean(command, 4096)) } button type="button" data-copy { "Copy" } }

@@ -151,7 +151,7 @@ fn rings(lane: &ShownLane<'_>, end: Time) -> Markup {
         .collect();
     let count = periods.len();
     let last = periods.pop();
-    // While the nodes start, each of them may change the ring.
+    // Skip short-lived rings, such as those that appear while the nodes start one by one.
     periods.retain(|period| period.to.since(period.from) > end.since(Time::ZERO) / 100);
     periods.sort_by_key(|period| std::cmp::Reverse(period.to.since(period.from)));
     periods.truncate(RINGS - 1);

@@ -79,7 +79,7 @@ impl NoteKind {
     /// only with `--verbose` and at the end of the HTML report.
     pub fn is_in_summary(self, status: Status) -> bool {
         match self {
-            // Evidence, and surprises.
+            // These notes give evidence or report something unexpected, so they are always shown.
             NoteKind::ControlRun
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog

@@ -79,7 +79,8 @@ impl Page {
             let is_named = |anomaly: &&Anomaly| said.contains(&anomaly.because);
             let mut anomaly = row.anomalies.iter().find(is_named).unwrap_or(&row.anomalies[0]).clone();
             if matches!(row.class, Class::Liveness | Class::Crash) {
-                // The new lines say more about a hang than the end of a log does.
+                // For a hang, the log lines that first appeared under faults explain more than the end of the
+                // log.
                 let is_explained = !new_lines.is_empty() && anomaly.details.contains_key("seen_at");
                 anomaly.evidence =
                     with_short_logs(&anomaly.evidence, if is_explained { 0 } else { MAX_LOG }, said);

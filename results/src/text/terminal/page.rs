@@ -153,7 +153,7 @@ impl Page {
     pub(super) fn services(&mut self, services: &ServiceTable) {
         let rows = services.rows();
         let Some((head, rows)) = rows.split_first() else { return };
-        // With one service, the lines of the trials have said the same.
+        // With only one service, the table would repeat the result lines of the trials.
         if services.observed.is_empty() && !self.is_verbose {
             return;
         }

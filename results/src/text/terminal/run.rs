@@ -170,7 +170,7 @@ impl Page {
 
     fn statistics(&mut self, shown: &Shown<'_>) {
         let verdict = shown.verdict;
-        // The errors often explain why a test has fallen short.
+        // The errors of operations often explain why a verdict is unknown.
         if !verdict.errors.is_empty() && (self.is_verbose || verdict.status == Status::Unknown) {
             let count = if self.is_verbose { usize::MAX } else { MAX_LISTED };
             self.blank();

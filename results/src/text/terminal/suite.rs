@@ -90,7 +90,7 @@ impl Page {
                 self.place("again", cases[0].info.command.as_ref());
             }
         }
-        // A run that proves nothing matters if such runs have made the suite unknown.
+        // List the runs that tested too little only if they may be the reason for the unknown verdict.
         let is_listed = |case: &&Case| {
             let is_reason = suite.status == Status::Unknown && !suite.problems.is_empty();
             case.valid != Validity::Valid && case.findings.is_empty() && (!case.vacuous || is_reason)

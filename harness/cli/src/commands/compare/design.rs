@@ -83,7 +83,8 @@ fn equalize(
     let plans = |variant: &Variant, systems: &[&String], has_faults: bool| -> Result<Vec<Plan>, PlanError> {
         let plan = |system: &&String| {
             let mut flags = variant.flags(system);
-            // A short run has only some of the default faults, but here each has its own run.
+            // A short time limit would drop some of the default faults. That is unnecessary here, because
+            // each fault gets its own run.
             flags.fields.time_limit = flags.fields.time_limit.filter(|_| request.times_faults());
             flags.nemesis = if has_faults { flags.nemesis } else { Some("none".to_owned()) };
             read(&variant.arguments, &flags)?.plan(None, seed)

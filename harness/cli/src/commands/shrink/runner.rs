@@ -146,7 +146,8 @@ impl Runner for LiveRunner<'_> {
                 );
             }
         }
-        // Failing runs end sooner, so a part of a batch would overestimate the rate.
+        // Discard an interrupted batch. Failing runs end sooner, so its finished runs would overestimate the
+        // failure rate.
         (!self.is_stopped()).then_some(trials)
     }
 

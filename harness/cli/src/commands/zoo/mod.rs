@@ -85,7 +85,8 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
         live: arguments.live_seeds,
     };
     let mut subjects = Subject::all(systems.iter().map(|entry| entry.info));
-    // Only probes show allowed behaviour.
+    // Allowed behaviour is detected through the events that nodes report, which a black-box search does not
+    // use.
     subjects.retain(|subject| !arguments.black_box || !matches!(subject.variant, Variant::Control { .. }));
     let mut progress = Vec::new();
     let mut live_plans = Vec::new();
@@ -102,7 +103,8 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
     if let Some(version) = &arguments.output.system_version {
         driver.shared.system_version.clone_from(version);
     }
-    // Each search in virtual time uses all jobs, while one against real processes mostly waits.
+    // A simulated search keeps all cores busy, while a search of real processes mostly waits. So they are
+    // scheduled separately.
     examine(&mut progress, &effort, &driver, false)?;
     if effort.live > 0 {
         driver = driver.with_jobs(arguments.jobs.unwrap_or(1).into());

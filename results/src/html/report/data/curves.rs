@@ -32,7 +32,7 @@ pub(crate) struct Latency {
 }
 
 pub(crate) fn latency(operations: &Operations, end: Time) -> Latency {
-    // The p99 of few operations is only their maximum.
+    // Use wide buckets, because the 99th percentile of a few operations is just their maximum.
     let width = bucket_width(end, operations.0.len(), 50);
     let buckets = (micros(end) / width + 1) as usize;
     let mut times: Vec<Vec<u64>> = vec![Vec::new(); buckets];

@@ -169,7 +169,7 @@ impl Core {
         Core {
             anomaly: number,
             impossible: crate::text::describe::impossible(anomaly, core),
-            // A core that is not minimal may be as long as the history.
+            // Limit the list: an anomaly that was not minimized may have as many operations as the history.
             ops: core.iter().rev().take(500).map(|(invoke, _)| invoke.index).collect(),
             key: anomaly.key.as_ref().map(clean),
             keys,
