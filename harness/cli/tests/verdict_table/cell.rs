@@ -48,7 +48,8 @@ impl Cell {
         }
     }
 
-    /// The trigger comes last, so that the other fault cannot repair the store but may serve as an excuse.
+    /// The trigger comes last, so that the other fault cannot repair the store but may be a reason to
+    /// tolerate its failure.
     fn faults(&self) -> impl Iterator<Item = FaultKind> {
         let added = if let Column::Fault(kind) = self.column { Some(kind) } else { None };
         added.into_iter().chain(self.row.trigger())
