@@ -1,88 +1,96 @@
-# Runs steps for .ci/run, each in a process of its own, and collects their results.
+# The functions with which .ci/run starts steps and cases, and collects their results.
 export CARGO_TERM_COLOR=never NO_COLOR=1 RASHOMON_NO_SKIPS=1
 
-logs=$(mktemp -d -p /tmp)
-declare -A running=()
-trap 'for group in "${running[@]}"; do kill -- "-$group" 2>/dev/null || true; done; rm -rf "$logs"' EXIT
-export CI_SKIPPED=$logs/skipped CI_RETRIES=$logs/retries CI_SLOTS=$logs/slots
-touch "$logs/results" "$CI_SKIPPED" "$CI_RETRIES"
-# Tests that run as an ordinary user record their retries too.
-chmod 711 "$logs" && chmod 666 "$CI_RETRIES"
-
-# Live tests mostly wait, so four may run at a time. Each byte in this pipe is a free slot.
-mkfifo "$CI_SLOTS"
-exec {slots}<>"$CI_SLOTS"
-printf .... >&"$slots"
+# Ordinary users must reach two things in this folder: Docker's plugins, and the file in which tests record retries.
+CI_FOLDER=$(mktemp -d -p /tmp)
+export CI_FOLDER CI_RETRIES=$CI_FOLDER/retries
+trap 'rm -rf "$CI_FOLDER"' EXIT
+results=$CI_FOLDER/results
+touch "$results" "$CI_RETRIES"
+chmod 711 "$CI_FOLDER"
+chmod 666 "$CI_RETRIES"
 
 list() {
     local file
-    for file in .ci/steps/*; do printf '%-16s %s\n' "${file##*/}" "$(sed -n '1s/^# //p' "$file")"; done
+    for file in .ci/steps/* .ci/cases/*/*.toml; do
+        printf '%-16s %s\n' "$(basename "$file" .toml)" "$(sed -n '1s/^# //p' "$file")"
+    done
 }
 
 phase() { printf '\n##### %s (at %s s)\n' "$1" "$SECONDS"; }
 
-# Runs a step in a slot that the caller has taken, and records its result and its time.
-execute() {
+# fixtures NAME: prints the files of the cases that have this name, and fails if there are none.
+fixtures() {
+    local first second
+    IFS=: read -r first _ second _ <<<"$1"
+    compgen -G ".ci/cases/*/$first.toml" || compgen -G ".ci/cases/$first/${second:-*}.toml"
+}
+
+# install_for NAME: installs nextest, and the programs in the key `install` of these fixtures.
+install_for() {
+    .ci/install nextest $(grep -hPzo '(?m)^install = \[\K[^]]*' $(fixtures "$1") | tr '",\0' ' ' | xargs -n 1 | sort --unique)
+}
+
+# record NAME COMMAND...: runs a command, and records its output, its result and its time.
+record() {
     local begin=$SECONDS result=passed
-    CI_STEP=$1 bash ".ci/steps/$1" </dev/null {slots}>&- || result=FAILED
-    printf '%-16s %-6s %5s s\n' "$1" "$result" $((SECONDS - begin)) >>"$logs/results"
-    printf . >&"$slots"
+    printf '\n=== %s\n' "$1"
+    "${@:2}" </dev/null 2>&1 | tee "$CI_FOLDER/$1.log" || result=FAILED
+    if [ $result = FAILED ] && [ -n "${is_optional:-}" ] && grep -q '^CANNOT RUN' "$CI_FOLDER/$1.log"; then
+        result="NOT RUN"
+    fi
+    printf '%-16s %-7s %5s s\n' "$1" "$result" $((SECONDS - begin)) >>"$results"
 }
 
-# run STEP...: runs steps one after the other.
+# run NAME...: runs steps and cases, one name after the other.
 run() {
-    local step
-    for step; do
-        [ -f ".ci/steps/$step" ] || { echo "unknown step: $step" && list && exit 2; } >&2
+    local name
+    for name; do
+        [ -f ".ci/steps/$name" ] || fixtures "$name" >/dev/null || { echo "unknown name: $name" && list && exit 2; } >&2
     done
-    for step; do
-        printf '\n=== %s\n' "$step"
-        read -r -N 1 -u "$slots"
-        execute "$step" > >(tee "$logs/$step.log") 2>&1
+    for name; do
+        if [ -f ".ci/steps/$name" ]; then record "$name" bash ".ci/steps/$name"; else record "$name" cases "$name"; fi
     done
 }
 
-# start STEP: starts a step in the background when a slot is free, in a process group of its own.
-start() {
-    read -r -N 1 -u "$slots"
-    set -m
-    { execute "$1" >"$logs/$1.log" 2>&1; } &
-    running[$1]=$!
-    set +m
+# optional NAME: like `run`, for a check whose inputs a machine may be unable to get. Without the inputs, the result is
+# NOT RUN, which neither counts as passed nor fails the suite.
+optional() { is_optional=1 run "$1"; }
+
+# cases NAME: lets nextest run these cases. If a program cannot be installed, the cases that do not need it still run.
+cases() {
+    local status=0
+    if [[ $(fixtures "$1") == */external/* && -z ${RASHOMON_HISTORIES:-} ]]; then
+        echo "CANNOT RUN: RASHOMON_HISTORIES must name the folder that .ci/cases/external/histories.toml describes"
+        return 1
+    fi
+    install_for "$1" || status=1
+    if [ -z "${RASHOMON:-}" ] && [ -n "$(grep --files-without-match '^own-binary' $(fixtures "$1"))" ]; then
+        cargo build --release --quiet || return
+        export RASHOMON=$PWD/target/release/rashomon
+    fi
+    [ ! -d "$CI_FOLDER/docker" ] || export DOCKER_CONFIG=$CI_FOLDER/docker
+    # With `--workspace`, the dependencies have the same features as in the step `build`, and are not compiled again.
+    XDG_CACHE_HOME=$CI_FOLDER/cache PATH=$PATH:$PWD/target/tools/cargo-nextest/bin \
+        cargo nextest run --workspace --test cases --profile cases --filterset "test(/^(\w+::)?${1%::}(::|@|$)/)" || status=1
+    return $status
 }
 
-# Waits for the steps that were started, and prints their output.
-finish() {
-    local step
-    for step in "${!running[@]}"; do
-        wait "${running[$step]}"
-        unset "running[$step]"
-        printf '\n=== %s\n' "$step"
-        cat "$logs/$step.log"
-    done
-}
+failed() { awk '$2 == "FAILED" { print $1 }' "$results"; }
 
-# together STEP...: runs steps side by side. With this `RUSTC`, a step that tries to compile fails.
-together() {
-    local step
-    for step; do RUSTC=false start "$step"; done
-    finish
-}
-
-failed() { awk '$2 == "FAILED" { print $1 }' "$logs/results"; }
-
-# stop_if_failed STEP...: ends the suite if a step that all later ones need has failed.
+# stop_if_failed STEP...: ends the suite if a step that all later checks need has failed.
 stop_if_failed() { ! failed | grep -qxF "$(printf '%s\n' "$@")" || summary; }
 
 summary() {
-    local step
-    for step in $(failed); do
-        printf '\n=== failures of %s\n' "$step"
-        grep -a -m 3 -B 8 -A 40 FAILED "$logs/$step.log" || tail -n 40 "$logs/$step.log"
+    local name
+    for name in $(failed); do
+        printf '\n=== failures of %s\n' "$name"
+        grep -a -m 3 -B 8 -A 40 '^FAILED\|\.\.\. FAILED' "$CI_FOLDER/$name.log" || tail -n 40 "$CI_FOLDER/$name.log"
     done
     phase summary
-    cat "$logs/results" "$CI_SKIPPED" "$CI_RETRIES"
-    echo "retries: $(grep -c ^RETRY "$CI_RETRIES")"
-    echo "steps: $(grep -c ' passed ' "$logs/results") passed, $(failed | wc -l) failed"
+    cat "$results" "$CI_RETRIES"
+    # nextest ends its output with the cases that failed, and those that passed only in a later attempt (FLAKY).
+    sed --separate -n '/^CANNOT RUN/p; /^ *Summary \[/,$p' "$CI_FOLDER"/*.log
+    echo "$(grep -c ' passed ' "$results") passed, $(failed | wc -l) failed, $(grep -c ' NOT RUN ' "$results") not run"
     [ -z "$(failed)" ] || exit 1
 }

@@ -23,7 +23,7 @@ def exchange(link, is_caller):
         if mode == "tls":
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT if is_caller else ssl.PROTOCOL_TLS_SERVER)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-            context.load_cert_chain("../../harness/cli/tests/programs/store/store.test.pem")
+            context.load_cert_chain("store.test.pem")
             link = context.wrap_socket(link, server_side=not is_caller)
         rng = random.Random(1)
         while True:

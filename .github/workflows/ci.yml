@@ -21,7 +21,7 @@ jobs:
         suite: ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' || '["slow", "nightly"]') }}
     timeout-minutes: ${{ matrix.suite == 'nightly' && 360 || 75 }}
     container:
-      # The step `programs` expects the anomalies of the versions in Debian 12.
+      # The fixture `programs` expects the anomalies of the versions in Debian 12.
       image: rust:1.95-bookworm
       # For network namespaces and loop devices.
       options: --privileged --init --volume /dev:/dev
@@ -37,7 +37,7 @@ jobs:
         with:
           key: ${{ matrix.suite }}
           cache-on-failure: true
-      # The step `workflows` installs its linters from conda-forge.
+      # `.ci/install` gets nextest and the linters from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       # The tests of images mount folders into containers, so the engine must run in here.
       - run: |

@@ -20,6 +20,8 @@ jobs:
       - uses: actions/checkout@v4
       - name: Compare the tag with the version
         run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      # `.ci/install` gets nextest from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: docker pull debian:trixie-slim
       - run: sudo env "PATH=$PATH" "HOME=$HOME" "ARTIFACTS=${{ matrix.artifacts }}" bash .ci/run ${{ matrix.steps }}
       - uses: actions/upload-artifact@v4

@@ -5,18 +5,18 @@
 //! below are its output, with `...` for any text. A command that must fail ends with a comment:
 //! `# exit code 1`. Commands run in the order of the page, with the files above them.
 //!
-//! Commands are repeated by the rules of `.ci/retry.sh`. A `rashomon test` without a seed gets the number of
-//! its attempt as the seed, so that a page is always tested with the same faults.
+//! No command is repeated here. If [`xtask::retry`] allows another attempt, the exit code says so, and
+//! nextest repeats the whole page. A `rashomon test` without a seed gets the number of the attempt as its
+//! seed, so that a page is always tested with the same faults.
 
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
-
-const RETRY: &str = concat!(include_str!("../../.ci/retry.sh"), "retry \"$@\"");
+use xtask::retry::{self, EarlierVerdicts, Outcome};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -66,27 +66,53 @@ fn matches(expected: &str, line: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || expected.ends_with("..."))
 }
 
-/// Runs a command. An error describes how the result differs from the page.
-fn run(command: &str, code: i32, expected: &[&str], folder: &Path) -> Result<()> {
-    let seed = if command.contains("--seed") { "" } else { "--seed $ATTEMPT " };
+/// Runs a command and returns all its output. An error describes how the result differs from the page.
+fn run(command: &str, code: i32, expected: &[&str], folder: &Path) -> Result<String> {
+    let seed =
+        if command.contains("--seed") { String::new() } else { format!("--seed {} ", retry::attempt()) };
     let command = command.replace("rashomon test ", &format!("rashomon test {seed}"));
-    let output: Output = Command::new("sh")
-        .args(["-c", RETRY, "retry"])
-        .args((code == 1).then_some("--must-find"))
-        .args(["bash", "-c", &command])
+    let earlier = EarlierVerdicts::below(folder);
+    let output = Command::new("bash")
+        .args(["-c", &command])
         .current_dir(folder)
         .stdin(Stdio::null())
         .output()
-        .context("running sh")?;
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    let all = format!("{printed}{}", String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.code() == Some(code), "{}, not exit code {code}:\n{all}", output.status);
-    let mut lines = printed.lines();
-    for line in expected.iter().filter(|line| !line.is_empty()) {
-        ensure!(
-            lines.any(|printed| matches(line, printed)),
-            "the page shows\n{line}\nbut the output is\n{all}"
-        );
+        .context("running bash")?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let outcome = Outcome {
+        code: output.status.code(),
+        output: format!("{stdout}{}", String::from_utf8_lossy(&output.stderr)),
+        verdicts: earlier.read_newer(),
+    };
+    let all = &outcome.output;
+    let mut lines = stdout.lines();
+    let mut shown = expected.iter().filter(|line| !line.is_empty());
+    let error = if outcome.code != Some(code) {
+        anyhow!("{}, not exit code {code}:\n{all}", output.status)
+    } else if let Some(line) = shown.find(|line| !lines.any(|printed| matches(line, printed))) {
+        anyhow!("the page shows\n{line}\nbut the output is\n{all}")
+    } else {
+        return Ok(outcome.output);
+    };
+    Err(outcome.classify(error, code == 1))
+}
+
+/// Runs each script of a page, from its line with `rashomon shell` to the end of its code block.
+pub(crate) fn try_it(page: &Path) -> Result<()> {
+    let text = fs::read_to_string(page).with_context(|| format!("reading {}", page.display()))?;
+    let mut scripts = Vec::new();
+    for Block { lines, .. } in blocks(&text) {
+        let is_start = |line: &str| line.starts_with("rashomon shell ");
+        let parts = lines.chunk_by(|_, next| !is_start(next));
+        scripts.extend(parts.filter(|part| is_start(part[0])).map(|part| part.join("\n")));
+    }
+    ensure!(!scripts.is_empty(), "{} has no script", page.display());
+    for script in scripts {
+        let (code, verdict) =
+            if script.contains("# exit code 1") { (1, "INVALID...") } else { (0, "VALID...") };
+        let output = run(&script, code, &[verdict], Path::new("."))?;
+        println!("{output}");
+        ensure!(!output.lines().any(|line| line.starts_with("error:")), "the script has an error");
     }
     Ok(())
 }

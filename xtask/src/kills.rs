@@ -124,14 +124,6 @@ fn leftovers(mark: &str, before: &[PathBuf], inside: &BTreeSet<PathBuf>, out: &P
     let is_inside =
         |process: &&PathBuf| fs::read_link(process.join("ns/pid")).is_ok_and(|space| inside.contains(&space));
     left.extend(before.iter().filter(is_inside).map(|process| format!("process {}", process.display())));
-    let out = out.display().to_string();
-    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    left.extend(mounts.lines().filter(|line| line.contains(&out)).map(|line| format!("mount {line}")));
-    for device in fs::read_dir("/sys/block").into_iter().flatten().flatten() {
-        let file = fs::read_to_string(device.path().join("loop/backing_file")).unwrap_or_default();
-        if file.contains(&out) {
-            left.push(format!("{} with {}", device.path().display(), file.trim_end()));
-        }
-    }
+    left.extend(xtask::leftovers::disks(out));
     left
 }

@@ -16,8 +16,12 @@ mod runs;
 mod shrink;
 mod startup;
 
+use std::path::PathBuf;
+use std::process::ExitCode;
+
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+use xtask::retry::{REPEATABLE_EXIT_CODE, Repeatable};
 
 #[derive(Debug, Parser)]
 #[command(about = "Benchmarks and tests of documentation; benchmarks need `cargo build --release` first")]
@@ -58,10 +62,20 @@ enum Command {
     Peer(network::PeerArguments),
     /// Follow a documentation page literally: write its files, run its commands, and compare the output.
     Follow(follow::Arguments),
+    /// Run the `rashomon shell` scripts on the page of a reference system, in the current folder.
+    TryIt { page: PathBuf },
 }
 
-fn main() -> Result<()> {
-    match Arguments::parse().command {
+fn main() -> ExitCode {
+    let Err(error) = run(Arguments::parse().command) else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("Error: {error:?}");
+    if error.is::<Repeatable>() { REPEATABLE_EXIT_CODE.into() } else { ExitCode::FAILURE }
+}
+
+fn run(command: Command) -> Result<()> {
+    match command {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Bugs(arguments) => bugs::run(&arguments),
         Command::Nemeses(arguments) => nemeses::run(&arguments),
@@ -75,5 +89,6 @@ fn main() -> Result<()> {
         Command::Network(arguments) => network::run(&arguments),
         Command::Peer(arguments) => network::peer(&arguments),
         Command::Follow(arguments) => follow::follow(&arguments),
+        Command::TryIt { page } => follow::try_it(&page),
     }
 }

@@ -1,4 +1,4 @@
-//! Roles with images, and Compose projects. A script stands in for Docker; `.ci/steps/images` uses the real
+//! Roles with images, and Compose projects. A script stands in for Docker; `.ci/run images` uses the real
 //! one. On a machine without the tun fabric or FUSE, the tests check that such a plan is refused.
 
 use std::fs::{self, File, Permissions};

@@ -1,4 +1,4 @@
-//! `rashomon shell` with scripts. The step `try-it` of CI runs one for each reference system.
+//! `rashomon shell` with scripts. `.ci/run systems::try-it` runs one for each reference system.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -1,0 +1,121 @@
+//! Decides which failed cases may run again.
+//!
+//! Real processes never run twice alike, so two kinds of failure do not show a defect: the machine was too
+//! busy for a verdict, or a run that must find a bug missed it by chance. Every other failure is final. In
+//! particular, a second attempt must never hide a panic, an error or a false positive.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use std::{env, fmt, fs};
+
+use anyhow::{Context, Result, bail};
+use serde_json::Value;
+use walkdir::WalkDir;
+
+/// The exit code with which `xtask` reports a [`Repeatable`] failure to the runner: `EX_TEMPFAIL`.
+pub const REPEATABLE_EXIT_CODE: u8 = 75;
+
+/// Why a failure may be repeated. It is attached to the error as context.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repeatable {
+    /// The verdict is unknown, and Rashomon measured that the machine or a node was starved.
+    Starved,
+    /// A run that must find a bug was valid or unknown.
+    Missed,
+    /// `xtask` followed a page, and a command of the page failed in one of the two ways above.
+    InPage,
+}
+
+impl fmt::Display for Repeatable {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Repeatable::Starved => "may be repeated: the machine was starved",
+            Repeatable::Missed => "may be repeated: the run missed the bug",
+            Repeatable::InPage => "may be repeated: a command of the page was starved or missed a bug",
+        })
+    }
+}
+
+/// The result of a command.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// The exit code, if the command has ended.
+    pub code: Option<i32>,
+    /// Standard output, followed by standard error.
+    pub output: String,
+    /// The verdicts that the command wrote, each with its path.
+    pub verdicts: Vec<(PathBuf, Value)>,
+}
+
+impl Outcome {
+    /// Marks the error of this command as [`Repeatable`], if the rules allow another attempt.
+    pub fn classify(&self, error: anyhow::Error, must_find: bool) -> anyhow::Error {
+        match self.code {
+            // The panic of a thread or a subprocess may show nowhere but in the output.
+            _ if self.output.contains("panicked") => error,
+            Some(2) if self.was_starved() => error.context(Repeatable::Starved),
+            Some(0 | 2) if must_find => error.context(Repeatable::Missed),
+            Some(code) if code == i32::from(REPEATABLE_EXIT_CODE) => error.context(Repeatable::InPage),
+            _ => error,
+        }
+    }
+
+    fn was_starved(&self) -> bool {
+        let problems = self.verdicts.iter().filter_map(|(_, verdict)| verdict["problems"].as_array());
+        problems.flatten().any(|problem| problem["cause"] == "starved")
+    }
+}
+
+/// The verdict files below a folder before a command starts, so that the command gets no credit for them.
+#[derive(Debug)]
+pub struct EarlierVerdicts {
+    folder: PathBuf,
+    files: BTreeSet<(PathBuf, SystemTime)>,
+}
+
+impl EarlierVerdicts {
+    /// Lists the verdict files that exist now.
+    pub fn below(folder: &Path) -> EarlierVerdicts {
+        // A control run only contributes to the verdict of its parent, and `nodes` has the files of programs.
+        let files = WalkDir::new(folder)
+            .into_iter()
+            .filter_entry(|entry| entry.file_name() != "control-run" && entry.file_name() != "nodes")
+            .flatten()
+            .filter(|entry| entry.file_name() == "verdict.json")
+            .filter_map(|entry| Some((entry.path().to_owned(), entry.metadata().ok()?.modified().ok()?)))
+            .collect();
+        EarlierVerdicts { folder: folder.to_owned(), files }
+    }
+
+    /// Reads the verdicts that have been written since.
+    pub fn read_newer(&self) -> Vec<(PathBuf, Value)> {
+        EarlierVerdicts::below(&self.folder)
+            .files
+            .difference(&self.files)
+            .filter_map(|(path, _)| Some((path.clone(), serde_json::from_slice(&fs::read(path).ok()?).ok()?)))
+            .collect()
+    }
+}
+
+/// The number of nextest's current attempt, from 1. Without nextest, there is only one attempt.
+pub fn attempt() -> u32 {
+    env::var("NEXTEST_ATTEMPT").ok().and_then(|number| number.parse().ok()).unwrap_or(1)
+}
+
+/// Runs an attempt of a case, unless the previous attempt failed in a way that is final.
+///
+/// nextest repeats every failed test, in a new process. So an attempt with a [`Repeatable`] failure creates
+/// the file `permit`, and the next attempt fails at once without that file. An attempt that crashes or times
+/// out creates no permit either.
+pub(crate) fn run_if_permitted(attempt: u32, permit: &Path, case: impl FnOnce() -> Result<()>) -> Result<()> {
+    if attempt > 1 && fs::remove_file(permit).is_err() {
+        bail!("not run again, because the failure of an earlier attempt is final");
+    }
+    let result = case();
+    if result.as_ref().is_err_and(anyhow::Error::is::<Repeatable>) {
+        fs::create_dir_all(permit.parent().context("the permit has no folder")?)?;
+        fs::write(permit, "")?;
+    }
+    result
+}
