@@ -1,8 +1,8 @@
-//! Faults for a system whose timing is unknown: each trial lasts until the system has reacted, and the next
-//! waits for a recovery check, at which the interpreter checks that the system has recovered.
+//! The adaptive nemesis, for a system whose timing is unknown. Each trial lasts until the system has reacted
+//! to its faults. The next trial begins only after the system has passed a recovery check.
 //!
-//! This nemesis knows no program. It sees only acknowledged writes, ready nodes, events and the leader. So it
-//! also runs in a simulation, where it is tested.
+//! This nemesis does not depend on a particular program. It sees only acknowledged writes, ready nodes,
+//! events and the leader. It therefore also runs in a simulation, which is how it is tested.
 //!
 //! The [`Agenda`] chooses each trial, which is a list of steps, and the [`Executor`] runs them.
 
@@ -23,7 +23,7 @@ pub struct Timeouts {
     pub run: Duration,
     /// The longest time that the system may need to recover.
     pub recovery: Duration,
-    /// How long a client waits. Zero without clients.
+    /// The request timeout of clients. Zero if the run has no clients.
     pub request: Duration,
 }
 
@@ -31,11 +31,11 @@ pub struct Timeouts {
 #[derive(Debug)]
 pub(crate) struct NewTrial {
     pub(crate) name: String,
-    /// Whether it is meant to have no fault.
+    /// Whether the trial injects no fault on purpose.
     pub(crate) is_quiet: bool,
 }
 
-/// The nemesis that observes the system.
+/// The nemesis that adapts the timing of its faults to the reactions of the system.
 #[derive(Debug)]
 pub struct AdaptiveNemesis {
     pub(super) agenda: Agenda,
@@ -57,14 +57,16 @@ impl AdaptiveNemesis {
         AdaptiveNemesis { agenda, executor, new_trial: None, is_done: false }
     }
 
-    /// Whether the run need not go on.
+    /// Whether the trials are over, so that the run can end before its time limit.
     pub(crate) fn is_done(&self) -> bool {
         self.is_done
     }
 
-    /// Drops all further steps and trials. Returns false if that has happened before.
+    /// Drops all further steps and trials. Returns false if the trials were already over.
     pub(super) fn end(&mut self) -> bool {
-        !std::mem::replace(&mut self.is_done, true)
+        let was_running = !self.is_done;
+        self.is_done = true;
+        was_running
     }
 
     /// Whether the next step begins a trial.
@@ -77,7 +79,7 @@ impl AdaptiveNemesis {
         !self.is_done && self.executor.is_at_recovery_check()
     }
 
-    /// Whether the trials have ended without some kinds of fault, to keep the budget.
+    /// Whether the trials are over, and some kinds of fault were left out to stay within the time budget.
     pub(crate) fn has_dropped_kinds(&self) -> bool {
         self.is_done && self.agenda.has_dropped_kinds()
     }
@@ -86,7 +88,8 @@ impl AdaptiveNemesis {
         &self.executor.reached
     }
 
-    /// The observations of this run so far. Of its points, only the misses are counted.
+    /// What this run has learned so far. For crash points, this counts only the waits that timed out, and not
+    /// the faults that were injected.
     pub(crate) fn learned(&self) -> Learned {
         let crashes = &self.executor.crashes;
         Learned {
@@ -101,7 +104,8 @@ impl AdaptiveNemesis {
     }
 
     fn begin_trial(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) {
-        let leader = cluster.leader.or(self.executor.stalls.owners().first().copied());
+        assert!(!self.is_done, "a trial begins after the nemesis has ended");
+        let leader = cluster.leader.or(self.executor.failover.owners().first().copied());
         let cluster = Cluster { leader, ..cluster.clone() };
         let crashes = &mut self.executor.crashes;
         crashes.end_trial(now);
@@ -123,7 +127,7 @@ impl Strategy for AdaptiveNemesis {
             Observation::Probe(node, probe) => executor.observe_event(now, node, probe),
             Observation::Point(node, point) => executor.observe_point(now, node, point, rng),
             Observation::Ready(nodes) => executor.ready = nodes.len(),
-            Observation::Sent(write) => executor.stalls.sent(write),
+            Observation::Sent(write) => executor.failover.sent(write),
             Observation::Acknowledged(node, write) => executor.observe_ack(now, write, node),
             Observation::Progress(invoked) => executor.observe_progress(invoked),
             Observation::Calls(calls) => agenda.observe_calls(calls),

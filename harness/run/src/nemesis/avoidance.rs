@@ -1,7 +1,8 @@
-//! What a run leaves out, because known failures have ended earlier runs.
+//! Leaves out the faults that led to known failures in earlier runs, so that a search can find other bugs.
 //!
-//! At first, only the crash point of the failure is left out. If failures keep coming, so are the whole first
-//! start or the whole kind of fault. After a run has reached its end, those two get another chance.
+//! At first, only the crash point of the failure is left out. If known failures keep ending runs, all crashes
+//! during the first start of the nodes are left out, or the whole kind of fault. These wider exclusions are
+//! lifted as soon as a run reaches its end.
 
 use rashomon_core::{FaultKind, Point};
 use rashomon_results::{UntestedFault, counted};
@@ -10,10 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::plan::is_first_start;
 use crate::verdict::InjectedFault;
 
-/// The number of failures in a row after which the first start, or a kind of fault, is left out.
+/// The number of consecutive known failures after which crashes during the first start are left out.
 const FIRST_STARTS: usize = 2;
+/// The number of consecutive known failures after which a whole kind of fault is left out.
 const FAULTS: usize = 3;
-/// Maximum number of points that a verdict names.
+/// Maximum number of avoided points that a verdict lists. Above that, it gives only their number.
 const NAMED: usize = 3;
 
 /// The faults after which known failures have ended runs.
@@ -27,15 +29,15 @@ struct Failure {
     fault: FaultKind,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     point: Option<Point>,
-    /// Whether no run has reached its end since.
+    /// True until a later run reaches its end without a known failure.
     is_recent: bool,
 }
 
 impl Avoidance {
-    /// The last fault of a run that a known failure has ended, if possible of a kind that its entries have
-    /// `named`.
+    /// Selects the fault to avoid after a known failure has ended a run. This is the last fault of a kind
+    /// that the matching entries of known failures have `named`, or else the last fault of the run.
     pub(crate) fn of_run(faults: &[InjectedFault], named: &[FaultKind]) -> Avoidance {
-        // These only prepare or follow another fault.
+        // Slow disks and restarts usually only prepare or follow another fault, so they are unlikely causes.
         let is_main =
             |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
         let last = faults.iter().rfind(|fault| named.contains(&fault.kind));
@@ -55,7 +57,7 @@ impl Avoidance {
         self.0.extend_from_slice(&other.0);
     }
 
-    /// Keeps avoiding only the points.
+    /// Lifts the exclusion of whole kinds of fault and of the first start. Single points stay excluded.
     pub(crate) fn relax(&mut self) {
         self.0.retain(|failure| failure.point.is_some());
         self.0.iter_mut().for_each(|failure| failure.is_recent = false);
@@ -78,7 +80,7 @@ impl Avoidance {
         self.recent(false).filter(|failure| failure.fault == kind).count() >= FAULTS
     }
 
-    /// Describes what is left out.
+    /// Describes the avoided faults, for the verdict's list of what was not tested.
     pub(crate) fn untested(&self) -> impl Iterator<Item = UntestedFault> {
         self.0.iter().filter_map(|failure| {
             let kind = failure.fault;

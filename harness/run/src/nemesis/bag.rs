@@ -1,4 +1,4 @@
-//! Random draws without repetition.
+//! Random choices without repetition.
 
 use rand::seq::SliceRandom;
 use rashomon_core::Rng;
@@ -17,7 +17,7 @@ impl<T: Clone> Bag<T> {
         Bag { all, left: Vec::new(), rounds: 0 }
     }
 
-    /// Whether this item is ever drawn.
+    /// Whether `item` belongs to the bag, even if it has been drawn already.
     pub(super) fn contains(&self, item: &T) -> bool
     where
         T: PartialEq,

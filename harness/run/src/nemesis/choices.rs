@@ -1,4 +1,4 @@
-//! Draws the target, shape and size of a random fault.
+//! Chooses the target, shape and size of a random fault.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use super::bag::Bag;
 use super::up_to;
 use crate::plan::{LEAST_LATE, MaxDown, Random};
 
-/// For how long messages are held back if they are not late.
+/// The longest delay of a duplicated or reordered message, unless the fault uses the plan's `late` delay.
 const SHORT_HOLD: Duration = Duration::from_millis(30);
 
-/// A kind of clock error. Its size is drawn later.
+/// A kind of clock error. Its size is chosen randomly for each fault.
 #[derive(Clone, Copy, Debug)]
 enum ClockError {
     Ahead,
@@ -52,7 +52,7 @@ pub(super) struct Choices {
     power_targets: Bag<Target>,
     clock_errors: Bag<ClockError>,
     changes: Bag<Reconfiguration>,
-    /// How late a message may arrive.
+    /// The longest delay of a message, if the plan allows delays that outlast the timeouts of the system.
     late: Option<Duration>,
     /// The largest clock jump is 50 ms times 2 to this power.
     doublings: u32,
@@ -79,8 +79,8 @@ impl Choices {
                 Target::Majority,
                 Target::All,
             ]),
-            // The other nodes still have the data that a minority loses. Only a majority reveals unsynced
-            // records.
+            // Power failures mostly hit a majority. If only a minority loses unsynced records, the other
+            // nodes still have the data, and clients see no loss.
             power_targets: Bag::new(vec![Target::All, Target::Majority, Target::All, Target::Leader]),
             clock_errors: Bag::new(ClockError::ALL.to_vec()),
             changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
@@ -94,7 +94,8 @@ impl Choices {
         }
         let few = || Bag::new(vec![Target::Leader, Target::One, Target::Minority]);
         let shapes = Bag::new(vec![Shape::One, Shape::Minority, Shape::Leader, Shape::OneWay]);
-        // A replacement removes one node while the other may still be starting.
+        // `Replace` is left out: it removes one node while the new node may still be starting, so two are
+        // down.
         let changes = Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow]);
         Choices { shapes, changes, targets: few(), power_targets: few(), ..choices }
     }
@@ -105,8 +106,12 @@ impl Choices {
         let of_clients = clients == Some(Target::Clients);
         let all = clients.unwrap_or(Target::All);
         // Half of the faults that hold messages back do so for longer than any timeout of the system.
-        let late = self.late.filter(|_| kind.changes_messages() && rng.random_bool(0.5));
-        let late = late.map(|late| LEAST_LATE + up_to(late.saturating_sub(LEAST_LATE), rng));
+        let late = match self.late {
+            Some(longest) if kind.changes_messages() && rng.random_bool(0.5) => {
+                Some(LEAST_LATE + up_to(longest.saturating_sub(LEAST_LATE), rng))
+            }
+            _ => None,
+        };
         let mut target = || {
             if !self.last.is_empty() && rng.random_range(0..3_u8) == 0 {
                 return Target::Nodes(self.last.clone());
@@ -118,7 +123,8 @@ impl Choices {
             FaultKind::Isolate => {
                 Fault::Isolate { target: target(), direction: self.directions.draw(rng).unwrap_or_default() }
             }
-            // If all messages were so late, no leader could be elected.
+            // A long delay gets a random target instead of all nodes. If every message were that late, no
+            // leader could be elected.
             FaultKind::Delay => match late {
                 Some(by) => Fault::Delay { target: if of_clients { all } else { target() }, by },
                 None => Fault::Delay { target: all, by: Duration::from_millis(rng.random_range(20..=100)) },

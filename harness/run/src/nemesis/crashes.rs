@@ -1,8 +1,9 @@
-//! The search for crash points with the adaptive nemesis.
+//! The search for crash points: the adaptive nemesis crashes nodes at particular file operations.
 //!
-//! A crash waits for several points that its kind has tried least, and takes the first that comes. So common
-//! points cost no time, and the last waits are for the rare ones. A point that does not come stays armed, but
-//! the search waits for it less and less often.
+//! Each crash sets breakpoints at several of the least tried points, and happens at the first point that a
+//! node reaches. Common points therefore cost almost no waiting, and the rare points remain for later
+//! crashes. A wait that times out is a *miss*. A missed point keeps its breakpoint, but the search waits for
+//! it less and less often.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,14 +19,15 @@ use super::step::{Step, pause};
 use super::trials::Trial;
 use crate::plan::{MaxDown, Random, is_first_start, is_removal};
 
-/// The usual wait for a point. A run also begins its search with this time without a crash, to see rare
-/// points.
+/// The usual timeout of a wait for a point. The search also begins by observing the system for up to this
+/// long without a crash, to discover rare points.
 const LONG_WAIT: Duration = Duration::from_secs(3);
-/// The wait while misses have taken more than a quarter of the time.
+/// The timeout of a wait for a point, once misses have taken more than a quarter of the search's time.
 const SHORT_WAIT: Duration = Duration::from_millis(300);
-/// One crash in this many comes at a random time, since a class hides the differences between its operations.
+/// One crash in this many happens at a random time instead of at a point. A point stands for a whole class of
+/// similar operations, and a bug may need a particular one of them.
 const RANDOM_ONE_IN: u32 = 6;
-/// Maximum number of operations of a class that pass before a crash.
+/// Maximum number of times that a node may pass a point before the crash happens there.
 const MAX_SKIP: u64 = 31;
 
 /// The moment at which a crash begins to wait for a point.
@@ -44,13 +46,13 @@ pub(crate) enum Moment {
 pub(crate) struct Attempt {
     pub(crate) fault: Fault,
     pub(crate) breakpoint: Breakpoint,
-    /// The points that count as missed if none comes.
+    /// The points that count as missed if the wait times out.
     pub(super) expected: Vec<Point>,
 }
 
 #[derive(Debug)]
 pub(crate) struct CrashSearch {
-    /// The kinds to draw from. A power failure has many outcomes, so it is listed twice.
+    /// The kinds of crash to choose from. A power failure has many possible outcomes, so it is listed twice.
     kinds: Vec<FaultKind>,
     has_other_kinds: bool,
     max_down: MaxDown,
@@ -60,18 +62,19 @@ pub(crate) struct CrashSearch {
     /// How often each message point occurs in this run, per second.
     pub(super) messages: BTreeMap<Point, u64>,
     pub(super) avoided: Avoidance,
-    /// The misses of this run.
+    /// How often a wait for each point has timed out in this run.
     pub(crate) misses: PointCoverage,
-    /// The largest skip for each class of this run.
+    /// For each point of this run, the largest number of occurrences that a crash may skip.
     max_skips: BTreeMap<Point, u32>,
     pub(super) attempt: Option<Attempt>,
-    /// Whether this trial had the first kill at a point. A power failure before the next read could undo the
-    /// unsynced damage that this kill has left.
+    /// Whether the remaining crashes of this trial must be kills. Set by the first kill at a point: a power
+    /// failure before the next read could discard the unsynced, damaged data that the kill has left.
     only_kills: bool,
-    /// When the current trial began, if it belongs to the search.
+    /// When the current trial began, if it is a [`Trial::CrashPoints`].
     trial: Option<Time>,
-    /// The time of all trials of the search, and of the waits in them that timed out.
+    /// The total time of all such trials.
     spent: Duration,
+    /// The total time of the waits for points that timed out.
     wasted: Duration,
 }
 
@@ -100,8 +103,10 @@ impl CrashSearch {
 
     /// Learns how often each node has passed each point, in a run with this length and number of faults.
     ///
-    /// A wait usually begins between two requests, so only a skip reaches the later operations of a request.
-    /// A crash skips at most what a short wait has on average, and nothing that comes once per start.
+    /// A wait usually begins between two requests. If a request passes the same point several times, a crash
+    /// reaches the later occurrences only by skipping the earlier ones. To avoid timeouts, a crash skips at
+    /// most the average number of occurrences in [`SHORT_WAIT`], and never skips a point that occurs only
+    /// once per start.
     pub(crate) fn observe(&mut self, counts: Vec<(Point, u64)>, elapsed: Duration, faults: usize) {
         let waits = elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64;
         let starts = faults as u64 + 1;
@@ -122,7 +127,7 @@ impl CrashSearch {
         point.skipping(self.max_skips.get(point).map_or(0, |max| rng.random_range(0..=*max)))
     }
 
-    /// Whether the trials of the search cover all that mixed trials could do.
+    /// Whether mixed trials would add nothing, because the plan only crashes a single node.
     pub(super) fn replaces_mixed_trials(&self, nodes: usize) -> bool {
         nodes == 1 && !self.has_other_kinds && self.has_points()
     }
@@ -136,6 +141,7 @@ impl CrashSearch {
     }
 
     pub(super) fn begin_trial(&mut self, now: Time, trial: &Trial, steps: &[Step]) {
+        assert!(self.trial.is_none(), "the time of the previous trial was not accounted for");
         self.trial = (*trial == Trial::CrashPoints).then_some(now);
         self.rare.origin = match trial {
             Trial::Alone(kind, _) if kind.is_action() => Origin::Rare(RareState::Action(*kind)),
@@ -184,7 +190,7 @@ impl CrashSearch {
         steps
     }
 
-    /// A crash of `one` node or of all.
+    /// Chooses a kill or a power failure. Its target is either `one` or all nodes.
     fn fault(&self, one: Target, rng: &mut Rng) -> Option<Fault> {
         let is_kill = *self.kinds.choose(rng)? == FaultKind::Kill || self.only_kills;
         let target =
@@ -237,7 +243,7 @@ impl CrashSearch {
         Some(Attempt { fault, breakpoint: Breakpoint { nodes, points }, expected })
     }
 
-    /// How long a crash waits for a point of a node that serves.
+    /// The timeout of a wait for a point while the nodes serve requests.
     pub(super) fn timeout(&self) -> Duration {
         if self.wasted * 4 > self.spent { SHORT_WAIT } else { LONG_WAIT }
     }
@@ -255,7 +261,7 @@ impl CrashSearch {
         self.known.record(point, Tries::one(kind));
     }
 
-    /// Records that no point of an attempt came, which has cost this much time.
+    /// Records that no node reached a point of `attempt`, and that the wait has `wasted` this much time.
     pub(crate) fn miss(&mut self, attempt: &Attempt, wasted: Duration) {
         self.wasted += wasted;
         for point in &attempt.expected {
@@ -265,8 +271,8 @@ impl CrashSearch {
     }
 }
 
-/// Selects some of the points that were tried equally often. Otherwise a short search would try only the
-/// earliest.
+/// Selects some of the points that were tried equally often. If all had breakpoints, a short search would try
+/// only the points that a node reaches first.
 fn break_tie(mut points: Vec<Point>, moment: Moment, rng: &mut Rng) -> Vec<Point> {
     // Data is most at risk right after an older copy was destroyed.
     let follows_removal = |point: &Point| {
@@ -298,7 +304,8 @@ fn is_candidate(moment: Moment, point: &Point, tries: Tries) -> bool {
     }
 }
 
-/// Prepares a fault that a plan names. Returns the fault for the moment at which a node reaches the point.
+/// Prepares a fault that a plan places at `point`. Returns the breakpoint to set, and the fault to inject
+/// when a node reaches it.
 pub(crate) fn planned(fault: Fault, point: &Point, cluster: &Cluster<'_>, rng: &mut Rng) -> Attempt {
     let (fault, nodes) = match fault.target() {
         Some(Target::One) => (fault.at(Target::Source), cluster.roles.fault_targets()),

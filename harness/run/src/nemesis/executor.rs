@@ -1,7 +1,7 @@
 //! Runs the steps of one trial: injects and heals its faults, and waits for the system.
 //!
-//! The executor chooses no trial. It measures how long the system takes to fail over and to start, and its
-//! waits follow from these times.
+//! The agenda chooses the trials. The executor measures how long the system takes to fail over and to start,
+//! and derives the lengths of its waits from these times.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -12,19 +12,20 @@ use rashomon_core::{
 };
 
 use super::crashes::{CrashSearch, Moment};
+use super::failover::{FailoverDetector, Keys, Write};
 use super::learned::{Learned, Reaction};
 use super::outage::{can_fail_over, first_node_of_action, hit};
 use super::rounds::{self, Round};
-use super::stalls::{Keys, Stalls, Write};
 use super::step::{Deadlines, Step};
 use super::{FaultCommand, Timeouts};
 use crate::plan::Random;
 
 /// Polling interval while waiting for the system.
 const POLL: Duration = Duration::from_millis(20);
-/// For how long a system works undisturbed after it has recovered, and before the first fault.
+/// For how long the system works without faults after it has recovered. Other short waits are multiples of
+/// this time.
 const CALM: Duration = Duration::from_millis(500);
-/// The longest rest of a single node after a trial.
+/// The longest time without faults after a trial, for a system with a single node.
 const MAX_REST: Duration = Duration::from_secs(5);
 /// Maximum number of event kinds that trigger faults.
 const MAX_EVENTS: usize = 100;
@@ -34,7 +35,7 @@ const MAX_EVENTS: usize = 100;
 pub struct Reached {
     /// How often a leader, or the owner of some keys, was replaced after a fault had hit it.
     pub failovers: u64,
-    /// How many faults followed an event.
+    /// How many faults were triggered by an event of a node.
     pub triggered: u64,
     /// The observations of this run alone.
     pub learned: Learned,
@@ -45,7 +46,7 @@ struct Active {
     id: FaultId,
     kind: FaultKind,
     is_background: bool,
-    /// When the fault is healed, if no step does that.
+    /// When to heal the fault, if [`Step::HealAfter`] has set a time.
     until: Option<Time>,
     /// The nodes that the fault stops or isolates.
     hit: Vec<NodeId>,
@@ -64,8 +65,9 @@ struct Running {
     down_since: Option<Time>,
     /// The leader, if a fault has hit it.
     hit_leader: Option<NodeId>,
-    /// The kind of event that the next fault waits for, and whether it has come.
+    /// The index in `Executor::events` of the event that the next fault waits for.
     awaited: Option<usize>,
+    /// Whether the awaited event has occurred.
     is_triggered: bool,
     needs_longer_wait: bool,
 }
@@ -76,22 +78,25 @@ pub(super) struct Executor {
     trial: Running,
     /// When the current step began.
     since: Time,
-    /// Whether commands were just carried out, which may have taken a while.
+    /// Whether the last step returned commands. Carrying them out may take a while, so the time of the next
+    /// step counts from the next poll.
     has_acted: bool,
     pub(super) wake: Time,
     active: Vec<Active>,
     next_id: u32,
     pub(super) crashes: CrashSearch,
-    pub(super) stalls: Stalls,
+    pub(super) failover: FailoverDetector,
     /// The observations of this run and of the earlier runs of its search.
     known: Learned,
-    /// When the latest acknowledged write was invoked, and the number of such writes in this step.
+    /// When the latest request that the system has served was invoked.
     progress: Time,
+    /// The number of writes that were acknowledged during the current step.
     writes: u32,
     /// The number of nodes that have finished starting.
     pub(super) ready: usize,
-    /// Since when crashed nodes are starting, and how long the latest undisturbed start took.
+    /// When crashed nodes were restarted, as long as some are not ready yet.
     starting_since: Option<Time>,
+    /// The duration of the latest start that no other fault interrupted.
     start_time: Duration,
     /// The nodes that were not restarted since their disks failed.
     broken: Vec<NodeId>,
@@ -101,7 +106,7 @@ pub(super) struct Executor {
 }
 
 impl Executor {
-    /// An executor in the first trial, which has no fault.
+    /// Creates an executor that begins with a short wait and a recovery check, before any fault.
     pub(super) fn new(plan: &Random, timeouts: Timeouts, deadlines: Deadlines) -> Executor {
         let steps = [Step::Sleep((CALM * 3).min(timeouts.run / 3)), Step::RecoveryCheck].into();
         Executor {
@@ -113,7 +118,7 @@ impl Executor {
             active: Vec::new(),
             next_id: 0,
             crashes: CrashSearch::new(plan),
-            stalls: Stalls::default(),
+            failover: FailoverDetector::default(),
             known: plan.learned.clone(),
             progress: Time::ZERO,
             writes: 0,
@@ -129,8 +134,10 @@ impl Executor {
     pub(super) fn begin(&mut self, now: Time, steps: Vec<Step>, round: Option<Round>, deadlines: Deadlines) {
         assert!(self.is_idle(), "the last trial has not passed its recovery check");
         assert!(matches!(steps.last(), Some(Step::RecoveryCheck)), "a trial ends with a recovery check");
+        assert!(self.active.is_empty(), "the last trial has left a fault active");
+        assert!(self.crashes.attempt.is_none(), "the last trial has left a breakpoint set");
         self.trial = Running { start: now, steps: steps.into(), round, deadlines, ..Running::default() };
-        self.stalls.begin_trial();
+        self.failover.begin_trial();
         self.since = now;
         self.wake = now;
     }
@@ -172,13 +179,19 @@ impl Executor {
     /// Handles a write that a node has acknowledged.
     pub(super) fn observe_ack(&mut self, now: Time, write: Write<'_>, node: NodeId) {
         self.writes = self.writes.saturating_add(1);
-        self.reached.failovers += u64::from(self.stalls.acknowledged(now, write, node));
+        if self.failover.acknowledged(now, write, node) {
+            self.reached.failovers += 1;
+        }
     }
 
     pub(super) fn observe_event(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
         match self.events.iter().position(|(known, _)| known.is_like(probe)) {
             None if self.events.len() < MAX_EVENTS => self.events.push((probe.clone(), 0)),
             position @ Some(_) if position == self.trial.awaited => {
+                assert!(
+                    matches!(self.trial.steps.front(), Some(Step::Event(_))),
+                    "an event is awaited outside of the step that waits for it"
+                );
                 self.next_step(now);
                 self.trial.source = Some(node);
                 self.trial.is_triggered = true;
@@ -188,7 +201,7 @@ impl Executor {
         }
     }
 
-    /// Handles a node that waits at a point.
+    /// Handles a node that has stopped at a breakpoint: the waiting fault becomes the next step.
     pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point, rng: &mut Rng) {
         let Some(attempt) = self.crashes.attempt.take() else { return };
         if let Some(round) = &mut self.trial.round {
@@ -202,7 +215,7 @@ impl Executor {
     }
 
     fn next_step(&mut self, now: Time) {
-        self.trial.steps.pop_front();
+        self.trial.steps.pop_front().expect("only a running trial has a step to finish");
         self.trial.awaited = None;
         self.since = now;
         self.writes = 0;
@@ -212,12 +225,12 @@ impl Executor {
     pub(super) fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
         if std::mem::take(&mut self.has_acted) {
             self.since = now;
-            self.stalls.set_hit(now + POLL, self.unavailable());
+            self.failover.set_hit(now + POLL, self.unavailable());
         }
         let is_replaced = self.trial.hit_leader.take_if(|old| cluster.leader.is_some_and(|new| new != *old));
-        if is_replaced.is_some() && !self.stalls.has_owners() {
+        if is_replaced.is_some() && !self.failover.has_owners() {
             self.reached.failovers += 1;
-            self.stalls.observe_new_leader();
+            self.failover.observe_new_leader();
         }
         if let Some(since) = self.starting_since
             && self.ready == cluster.nodes.len()
@@ -249,7 +262,9 @@ impl Executor {
             Step::HealAll => commands.extend((0..self.active.len()).map(|_| self.heal(0))),
             Step::HealAfter(length) => {
                 let end = self.deadline(length);
-                self.active.last_mut().into_iter().for_each(|active| active.until = Some(end));
+                if let Some(latest) = self.active.last_mut() {
+                    latest.until = Some(end);
+                }
             }
             Step::Round => until = self.advance_round(now, cluster, rng),
             Step::Sleep(duration) => until = self.deadline(duration),
@@ -284,7 +299,10 @@ impl Executor {
                 let target = Target::Nodes(std::mem::take(&mut self.broken));
                 commands.push(self.inject(Fault::Restart { target }, false, cluster, rng));
             }
-            Step::Arm(moment) => self.crashes.attempt = self.crashes.choose(moment, cluster, rng),
+            Step::Arm(moment) => {
+                assert!(self.crashes.attempt.is_none(), "another crash still waits for its point");
+                self.crashes.attempt = self.crashes.choose(moment, cluster, rng);
+            }
             Step::Watch => {
                 if self.crashes.attempt.is_some() {
                     until = self.deadline(self.return_time());
@@ -303,19 +321,19 @@ impl Executor {
         commands
     }
 
-    /// Drops the steps between the current one and the end of all faults.
+    /// Drops the steps between the current step and the trial's last [`Step::HealAll`].
     fn skip_to_healing(&mut self) {
         let healing = self.trial.steps.iter().rposition(|step| matches!(step, Step::HealAll));
         self.trial.steps.drain(1..healing.expect("a trial heals its faults"));
     }
 
-    /// When a wait of this length ends.
+    /// When the current step ends if it waits for `length`, or earlier if the run is short of time.
     fn deadline(&self, length: Duration) -> Time {
         let end = self.trial.deadlines.end(self.since, length);
         if self.broken.is_empty() { end } else { end.min(self.trial.deadlines.last_repair) }
     }
 
-    /// The time of a quick failover, clamped.
+    /// The duration of the quickest observed failover, kept between 250 ms and 2 s.
     fn failover_time(&self) -> Duration {
         self.known.quickest_reaction().unwrap_or(CALM).clamp(CALM / 2, CALM * 4)
     }
@@ -325,7 +343,8 @@ impl Executor {
         self.start_time + self.pace()
     }
 
-    /// The system's time scale: the longer of its reaction time and half the request timeout, clamped.
+    /// The time scale of the system: the longer of its reaction time and half the request timeout, kept
+    /// between 1 s and 3 s.
     fn pace(&self) -> Duration {
         self.known
             .reaction_time()
@@ -334,18 +353,21 @@ impl Executor {
             .clamp(CALM * 2, CALM * 6)
     }
 
-    /// This percentage of the pace. Nothing happens while a single node is unavailable, except that timers
-    /// expire. So only its longest outages keep their length.
+    /// How long a fault stays active: `percent` of [`Self::pace`].
+    ///
+    /// While the only node of a system is unavailable, nothing happens except that timers expire. Such
+    /// outages are therefore shortened, except for the longest ones.
     fn linger(&self, percent: u32, cluster: &Cluster<'_>) -> Duration {
         let is_idle = cluster.nodes.len() == 1 && !self.unavailable().is_empty();
         self.pace() * if is_idle && percent < 125 { 10 + percent / 5 } else { percent } / 100
     }
 
-    /// The time without faults after a trial. A single node did no work during the trial, so it gets longer.
+    /// The time without faults after a trial. A system with a single node did no work while the node was
+    /// down, so it gets more time.
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.trial.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
-            _ if self.stalls.has_idle_shard() => self.pace() * 2,
+            _ if self.failover.has_idle_shard() => self.pace() * 2,
             // A new leader may not have shown itself yet.
             _ if self.trial.hit_leader.is_some() => CALM * 3,
             _ => CALM,
@@ -369,7 +391,7 @@ impl Executor {
         let kind = fault.kind();
         self.starting_since = None;
         // Each shard has a leader of its own.
-        let owners = self.stalls.owners();
+        let owners = self.failover.owners();
         let leader = if owners.len() > 1 { owners.choose(rng).copied() } else { cluster.leader };
         let only_leader = if owners.len() > 1 { None } else { cluster.leader };
         let cluster = Cluster {
@@ -380,11 +402,13 @@ impl Executor {
         if kind.is_outage() || kind.ends_process() && !kind.is_disk_error() {
             self.trial.down_since.get_or_insert(self.since);
         }
-        // A minority of the nodes may have most owners, or all copies of a shard.
+        // A trial that measures the failover of a sharded system cuts off only one shard leader. A random
+        // minority might contain most leaders, or all copies of a shard.
         let is_plain = matches!(self.trial.steps.get(1), Some(Step::React { may_repeat: true }));
         let cuts_one_owner = kind == FaultKind::Partition && is_plain && owners.len() > 1;
         let fault = if cuts_one_owner { Fault::Partition { shape: Shape::Leader } } else { fault };
-        // The cluster may be too small for the shape, or the target may be unknown or down.
+        // Prepare fallbacks: the cluster may be too small for the shape, or the target may be unknown or
+        // down.
         let others = match kind {
             FaultKind::Partition => [Shape::Leader, Shape::One].map(|shape| Fault::Partition { shape }),
             _ => [Target::Leader, Target::One].map(|target| fault.clone().at(target)),
@@ -412,8 +436,10 @@ impl Executor {
         {
             self.trial.source = Some(node);
         }
-        self.reached.triggered +=
-            u64::from(std::mem::take(&mut self.trial.is_triggered) && resolved.is_some());
+        if self.trial.is_triggered && resolved.is_some() {
+            self.reached.triggered += 1;
+        }
+        self.trial.is_triggered = false;
         if let Some((disruption, _)) = &resolved
             && kind.is_disk_error()
         {
@@ -434,7 +460,8 @@ impl Executor {
         FaultCommand::Heal { id }
     }
 
-    /// Like the other waits, returns its deadline, or `now` if the wait is over.
+    /// Waits until writes succeed again despite the active faults. Like the other `await_` methods, this does
+    /// not block: it returns the deadline of the wait, or `now` if the wait is over.
     fn await_reaction(&mut self, now: Time, may_repeat: bool, cluster: &Cluster<'_>) -> Time {
         let hit: BTreeSet<NodeId> =
             self.active.iter().flat_map(|active| active.hit.iter().copied()).collect();
@@ -450,14 +477,14 @@ impl Executor {
             self.deadline(self.known.usual_wait(kind, recovery, self.pace()).max(longer.unwrap_or_default()));
         let waited = Duration::from_millis(now.since(self.since).as_millis() as u64 + 1);
         let has_other_leader =
-            self.trial.hit_leader.is_none() && cluster.leader.is_some() && !self.stalls.has_owners();
-        let reaction = match self.stalls.keys(self.timeouts.request) {
+            self.trial.hit_leader.is_none() && cluster.leader.is_some() && !self.failover.has_owners();
+        let reaction = match self.failover.keys(self.timeouts.request) {
             Keys::Resumed => Reaction::After(waited),
             Keys::Unaffected => Reaction::NotNeeded,
-            Keys::Stalled if now < end => return end,
+            Keys::Blocked if now < end => return end,
             // A longer wait cannot bring a failover that has already happened.
-            Keys::Stalled if has_other_leader || end <= self.since => return now,
-            Keys::Stalled => Reaction::NotWithin(waited),
+            Keys::Blocked if has_other_leader || end <= self.since => return now,
+            Keys::Blocked => Reaction::NotWithin(waited),
         };
         if may_repeat {
             self.learn(kind, reaction);
@@ -465,7 +492,7 @@ impl Executor {
         now
     }
 
-    /// Records the result of a plain trial.
+    /// Records how the system reacted to a single fault, and whether a longer wait is worth another trial.
     fn learn(&mut self, kind: FaultKind, reaction: Reaction) {
         self.known.record(kind, reaction);
         self.reached.learned.record(kind, reaction);
@@ -487,11 +514,14 @@ impl Executor {
 
     fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {
         let timeout = self.deadline(rounds::WAIT);
-        let Some(round) = &mut self.trial.round else { return now };
-        if let Some(attempt) = self.crashes.attempt.take_if(|_| timeout <= now) {
+        let round = self.trial.round.as_mut().expect("the agenda prepares a round for this step");
+        if timeout <= now
+            && let Some(attempt) = self.crashes.attempt.take()
+        {
             self.since = now;
             round.miss(&attempt);
-            // A stalled caller sends nothing, so later rounds still wait for its points.
+            // A caller whose connection is stalled sends nothing. So a miss under an active fault does not
+            // show that the point is rare, and does not count for later rounds.
             if self.active.is_empty() {
                 self.crashes.miss(&attempt, Duration::ZERO);
             }
@@ -502,7 +532,8 @@ impl Executor {
         if self.crashes.attempt.is_some() || !self.active.is_empty() {
             return now + POLL;
         }
-        // Without a point, the fault takes any message, or shows that there is none.
+        // If no point was reached, inject the fault at any message. Its record then shows whether there was
+        // any traffic to affect.
         if round.hits == 0 && round.kind.is_connection() {
             self.trial.steps.insert(1, Step::Inject(round.fault(Target::All)));
             self.trial.steps.insert(2, Step::Sleep(CALM));
@@ -516,14 +547,17 @@ impl Executor {
             Moment::Serving => self.deadline(self.crashes.timeout()),
             Moment::FirstStart | Moment::Restart | Moment::During(_) => self.await_service(now, cluster),
         };
-        match self.crashes.attempt.take_if(|_| end <= now) {
+        if now < end {
+            return end;
+        }
+        match self.crashes.attempt.take() {
             Some(attempt) if moment == Moment::Serving => {
                 self.crashes.miss(&attempt, now.since(self.since));
                 self.trial.steps.insert(1, Step::Inject(attempt.fault));
             }
             Some(attempt) => {
                 self.crashes.miss(&attempt, Duration::ZERO);
-                // The rare state is over, but the node must still restart from its files.
+                // The rare state is over. Crash anyway, to test a restart from the files that it has left.
                 if let Moment::During(_) = moment {
                     self.trial.steps.insert(1, Step::Inject(attempt.fault));
                 }
@@ -533,8 +567,8 @@ impl Executor {
         end
     }
 
-    /// Waits until the next fault has a running system to hit. This has no limit: if the system misses its
-    /// recovery, the interpreter ends the trials.
+    /// Waits until all nodes are ready and a new request has succeeded. This wait needs no timeout, because
+    /// the interpreter ends the trials if the system does not recover in time.
     fn await_service(&self, now: Time, cluster: &Cluster<'_>) -> Time {
         let is_serving = self.ready == cluster.nodes.len() && self.progress > self.since + POLL;
         if is_serving { now } else { Time::MAX }

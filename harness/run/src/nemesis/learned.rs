@@ -1,7 +1,8 @@
 //! What a search learns about a system in one run, and uses in the next.
 //!
-//! A run gets the sum of all earlier runs as part of its plan, so its `plan.json` still repeats it. It
-//! returns only its own observations, so runs can overlap.
+//! The merged observations of all earlier runs are part of a run's plan, so `plan.json` is enough to repeat
+//! the run. Each run returns only its own observations, so parallel runs can be merged without counting
+//! anything twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,7 +34,7 @@ pub struct Learned {
     pub avoided: Avoidance,
 }
 
-/// Points in a plan. Its keys are kebab-case, unlike those of the same list in a verdict.
+/// Serializes the points for a plan. Plans have kebab-case keys, unlike the same list in a verdict.
 mod points {
     use rashomon_core::Point;
     use rashomon_results::{PointCoverage, Tries};
@@ -87,15 +88,16 @@ mod points {
     }
 }
 
-/// The result of waiting for a reaction. Of two results, the greater one is kept.
+/// The result of waiting for the system to react to a fault. The order of the variants matters: when results
+/// are merged, the greater one is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reaction {
-    /// No write stalled, so the fault needed no reaction.
+    /// The fault blocked no write, so the system did not need to react.
     NotNeeded,
-    /// Writes were still stalled after this time.
+    /// Writes were still blocked after this time.
     NotWithin(#[serde(with = "humantime_serde")] Duration),
-    /// Stalled writes succeeded again after this time.
+    /// Blocked writes succeeded again after this time.
     After(#[serde(with = "humantime_serde")] Duration),
 }
 
@@ -137,7 +139,7 @@ impl Learned {
         self.reactions.values().filter_map(time).min()
     }
 
-    /// The kinds to which the system never reacted, each with the longest wait.
+    /// The kinds of fault to which the system never reacted, each with the longest time that a trial waited.
     pub(crate) fn missed(&self) -> impl Iterator<Item = (FaultKind, Duration)> {
         self.reactions.iter().filter_map(|(kind, reaction)| match reaction {
             Reaction::NotWithin(time) => Some((*kind, *time)),

@@ -1,7 +1,8 @@
-//! The limit of `max-down = "minority"`.
+//! Enforces `max-down = "minority"`, under which faults must leave a majority of the nodes available.
 //!
-//! With that key, a nemesis draws only small targets. But faults overlap, and a node needs time to start. So
-//! the interpreter also skips each fault that would exceed the limit.
+//! With this setting, the nemesis chooses only small targets. That is not enough, because faults overlap and
+//! a restarted node needs time to become ready. So the interpreter also skips each fault that would exceed
+//! the limit.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,8 @@ use rashomon_core::{Cluster, Disruption, NodeId};
 
 use super::outage::{hit, leaving};
 
-/// Whether a `new` fault keeps the limit, beside the `active` faults and the nodes that are not `ready`.
+/// Whether a majority stays available if the `new` fault is added to the `active` faults. Nodes that are not
+/// `ready` count as down. One node may always be down, even in a cluster of one or two.
 pub(crate) fn leaves_majority<'a>(
     new: &Disruption,
     active: impl IntoIterator<Item = &'a Disruption>,
@@ -31,7 +33,8 @@ pub(crate) fn leaves_majority<'a>(
     own.is_empty() || keeps_majority(&targets) && cluster.roles.iter().all(|(_, nodes)| keeps_majority(nodes))
 }
 
-/// The nodes that a fault may stop or cut off. A rolling restart may be at any of its nodes.
+/// The nodes that a fault may stop or cut off. For a rolling restart these are all its nodes, since any of
+/// them may be the one that is down.
 fn taken_away(fault: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     match fault {
         // Only the first step makes the cluster smaller.

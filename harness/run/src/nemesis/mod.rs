@@ -20,7 +20,7 @@ mod random;
 mod recorded;
 mod rounds;
 mod script;
-mod stalls;
+mod failover;
 mod states;
 mod step;
 mod strategy;
@@ -37,6 +37,7 @@ pub use adaptive::{AdaptiveNemesis, Timeouts};
 pub use avoidance::Avoidance;
 pub(crate) use crashes::{Attempt, CrashSearch, Moment, planned};
 pub use executor::Reached;
+pub use failover::Write;
 pub use learned::{Learned, Reaction};
 pub(crate) use minority::leaves_majority;
 pub(crate) use outage::hit;
@@ -45,13 +46,12 @@ pub(crate) use random::{REACTION, up_to};
 use recorded::RecordedFaults;
 pub(crate) use rounds::LONG_ROUND;
 use script::ScriptedFaults;
-pub use stalls::Write;
 pub use strategy::Observation;
 pub(crate) use strategy::Seen;
 use strategy::Strategy;
 pub(crate) use trials::{round_name, selectable_trials};
 
-/// The longest time by which the wait for a crash point that a plan names extends the run.
+/// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
 const POINT_WAIT: Duration = Duration::from_secs(10);
 
 /// A command for the interpreter.
@@ -61,7 +61,7 @@ pub enum FaultCommand {
     Inject {
         /// The id of the fault.
         id: FaultId,
-        /// The fault as the plan has it.
+        /// The fault as the plan describes it, before its target is resolved to nodes.
         fault: Fault,
         /// The nodes and links that it targets.
         disruption: Disruption,
@@ -70,7 +70,7 @@ pub enum FaultCommand {
     Skip {
         /// The id of the fault.
         id: FaultId,
-        /// The fault as the plan has it.
+        /// The fault as the plan describes it.
         fault: Fault,
     },
     /// Heal a fault.
@@ -86,7 +86,7 @@ pub struct FaultScheduler {
     rng: Rng,
     strategy: Box<dyn Strategy>,
     pub(crate) max_down: MaxDown,
-    /// When the run began: a program may have needed seconds to start.
+    /// The time from which the plan's times count. It is not zero, since a program may need seconds to start.
     start: Time,
     /// How far the plan was postponed. `start` includes this time.
     postponed: Duration,
@@ -173,7 +173,7 @@ impl FaultScheduler {
         self.strategy.waited(self.elapsed(now)) + self.postponed
     }
 
-    /// Reserves an id for a crash in the first start.
+    /// Reserves an id for a crash that the interpreter injects while the nodes start for the first time.
     pub(crate) fn take_id(&mut self) -> FaultId {
         self.strategy.take_id().expect("a recorded crash has its id")
     }
@@ -191,12 +191,13 @@ impl FaultScheduler {
         (self.strategy.as_mut() as &mut dyn Any).downcast_mut()
     }
 
-    /// The state of the adaptive nemesis, if the nemesis has one.
+    /// The adaptive nemesis, if the plan uses it.
     pub fn adaptive(&self) -> Option<&AdaptiveNemesis> {
         self.strategy()
     }
 
-    /// Makes the faults of the adaptive nemesis end at this time. The last run of a budget goes on until then.
+    /// Sets the time at which the adaptive nemesis stops injecting faults. If this is the last run that fits
+    /// into the budget, the nemesis keeps running trials until then.
     pub(crate) fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
         let deadline = self.elapsed(deadline);
         if let Some(adaptive) = self.strategy_mut::<AdaptiveNemesis>() {
@@ -204,7 +205,7 @@ impl FaultScheduler {
         }
     }
 
-    /// The names of the trials that the adaptive nemesis must still have.
+    /// The names of the required trials that the adaptive nemesis has not begun yet.
     pub(crate) fn remaining_trials(&self) -> Vec<String> {
         self.adaptive().map(|adaptive| adaptive.agenda.remaining()).unwrap_or_default()
     }
@@ -214,17 +215,19 @@ impl FaultScheduler {
         self.strategy_mut::<AdaptiveNemesis>()?.new_trial.take()
     }
 
-    /// Ends the adaptive nemesis early. Returns false for other faults.
+    /// Ends the adaptive nemesis early. Returns false if it has already ended, or if the plan does not use
+    /// it.
     pub fn end_trials(&mut self) -> bool {
         self.strategy_mut().is_some_and(AdaptiveNemesis::end)
     }
 
-    /// The search for crash points, if the nemesis has the adaptive nemesis.
+    /// The search for crash points, which only the adaptive nemesis has.
     pub(crate) fn crash_search(&mut self) -> Option<&mut CrashSearch> {
         self.strategy_mut().map(AdaptiveNemesis::crash_search)
     }
 
-    /// Lets timed faults begin again at `now`, after all were healed. Returns false for other faults.
+    /// Resumes random faults on a timer at `now`, after all faults were healed. Returns false if the plan has
+    /// no such faults.
     pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
         let now = self.elapsed(now);
         let Some(random) = self.strategy_mut::<RandomFaults>() else { return false };
@@ -232,8 +235,8 @@ impl FaultScheduler {
         random.next_due().is_some()
     }
 
-    /// Heals the `active` timed faults at `now`, and begins no fault for `length`. Other faults keep their
-    /// times.
+    /// Heals the `active` faults at `now`, and begins no fault for `length`. This applies only to random
+    /// faults on a timer, and has no effect on the other strategies.
     pub(crate) fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
         let now = self.elapsed(now);
         if let Some(random) = self.strategy_mut::<RandomFaults>() {

@@ -1,4 +1,5 @@
-//! The names of nodes in a script, which `leader-as` changes.
+//! Maps the node names in a script to nodes. With `leader-as`, a step gives a fixed name to the current
+//! leader, so the script works whichever node was elected.
 
 use std::collections::BTreeMap;
 

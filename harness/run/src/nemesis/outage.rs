@@ -29,7 +29,7 @@ pub(super) fn leaving(steps: &[Vec<NodeId>], cluster: &Cluster<'_>) -> Vec<NodeI
     cluster.nodes.iter().copied().filter(leaves).collect()
 }
 
-/// The node at which an action begins. `None` for other faults.
+/// The first node that an operator action affects. `None` if the fault is not such an action.
 pub(super) fn first_node_of_action(disruption: &Disruption, cluster: &Cluster<'_>) -> Option<NodeId> {
     match disruption {
         Disruption::Membership { steps } => leaving(steps, cluster).first().copied(),

@@ -1,4 +1,4 @@
-//! Random faults, each kind as often as the others.
+//! Random faults on a timer. Every kind of fault is injected equally often.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,14 +18,15 @@ use crate::plan::{LEAST_LATE, Random, SLOW_BEFORE_POWER_OFF, Timed, Timetable};
 /// The maximum number of active faults, unless the plan says otherwise. With many more, no operation would
 /// succeed.
 const MAX_ACTIVE: u8 = 2;
-/// How often a kind of fault that has not taken effect gets an extra turn.
+/// Maximum number of extra injections for a kind of fault that has not taken effect.
 const MAX_RETRIES: usize = 3;
-/// How long a restart is active. Its effect is what the nodes miss while they boot, and that is counted when
-/// it ends.
+/// How long a restart counts as active. A restart takes effect if the nodes miss something while they boot,
+/// and that is measured when the fault ends.
 const RESTART: Duration = Duration::from_millis(50);
 /// How long a triggered fault waits for its probe.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// The longest time from the probe to the fault: long enough for a message and for a record on a slow disk.
+/// The longest delay between a probe and the fault that it triggers. This is long enough to deliver a
+/// message, or to write a record to a slow disk.
 pub(crate) const REACTION: Duration = Duration::from_millis(30);
 
 #[derive(Debug)]
@@ -33,15 +34,15 @@ pub(crate) const REACTION: Duration = Duration::from_millis(30);
 pub(super) struct RandomFaults {
     interval: Duration,
     kinds: Bag<FaultKind>,
-    /// The extra turns that are left.
+    /// One entry for each extra injection that a kind of fault may still get.
     retries: Vec<FaultKind>,
-    /// The faults that begin with the first one, and last until the time limit.
+    /// The faults that begin together with the first random fault, and last until the time limit.
     constant: Vec<Fault>,
     /// Whether every clock has its own rate until the time limit.
     drifts: bool,
     /// Whether the constant faults have begun.
     has_begun: bool,
-    /// Whether events trigger no fault until `next_start`.
+    /// Whether faults are suspended until `next_start`, including those that events would trigger.
     is_suspended: bool,
     choices: Choices,
     next_start: Option<Time>,
@@ -58,7 +59,8 @@ pub(super) struct RandomFaults {
     records: BTreeMap<SyncKind, u32>,
 }
 
-/// The bit of a kind of record, and whether the step that wrote it had sent something before.
+/// Identifies a kind of sync: the bit of the record type in `SyncBegins::records`, and whether the node had
+/// already sent a message in the step that wrote the record.
 type SyncKind = (u64, bool);
 
 /// A fault that begins later.
@@ -78,7 +80,7 @@ struct Planned {
 /// An event that starts a fault.
 #[derive(Clone, Debug)]
 enum Trigger {
-    /// A node emits such a probe.
+    /// A node emits a probe of the same kind as this one.
     Probe(AnyProbe),
     /// One of the nodes that lose power syncs a record of this kind.
     Sync(SyncKind),
@@ -127,11 +129,13 @@ impl RandomFaults {
     pub(super) fn resume(&mut self, now: Time, unused: FaultId) {
         self.heals.clear();
         self.planned.clear();
-        (self.has_begun, self.next_id) = (false, self.next_id.max(unused.0));
+        self.has_begun = false;
+        self.next_id = self.next_id.max(unused.0);
         self.next_start = self.next_start.map(|_| now);
     }
 
-    /// Heals the `active` faults at `now`, and begins again after `length`. Pending faults get another turn.
+    /// Heals the `active` faults at `now`, and resumes after `length`. Faults that have not begun are
+    /// cancelled, and their kinds are chosen again later.
     pub(super) fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
         self.heals.extend(active.into_iter().map(|id| (id, now)));
         for planned in std::mem::take(&mut self.planned).into_values() {
@@ -142,8 +146,8 @@ impl RandomFaults {
         self.next_start = self.next_start.map(|_| now + length);
     }
 
-    /// Injects a kind again as soon as all kinds have had their turn. It may have nothing to affect, so the
-    /// tries are limited.
+    /// Schedules a kind of fault that has not taken effect again, after every kind was injected once. The
+    /// retries are limited, because the system may have nothing that this kind can affect.
     fn retry(&mut self, kind: FaultKind) {
         if let Some(turn) = self.retries.iter().position(|other| *other == kind) {
             self.retries.swap_remove(turn);
@@ -224,14 +228,17 @@ impl RandomFaults {
 
     /// The faults that last until the time limit.
     fn constant_faults(&self, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Fault> {
-        let drifts = cluster.nodes.iter().filter(|_| self.drifts).map(|node| {
-            let skew = if rng.random_bool(0.5) { Skew::Fast } else { Skew::Slow };
-            Fault::Clock {
-                target: Target::Nodes(vec![*node]),
-                skew: skew(rng.random_range(1..=Skew::MAX_DRIFT)),
+        let mut faults = self.constant.clone();
+        if self.drifts {
+            for node in cluster.nodes {
+                let skew = if rng.random_bool(0.5) { Skew::Fast } else { Skew::Slow };
+                faults.push(Fault::Clock {
+                    target: Target::Nodes(vec![*node]),
+                    skew: skew(rng.random_range(1..=Skew::MAX_DRIFT)),
+                });
             }
-        });
-        self.constant.iter().cloned().chain(drifts).collect()
+        }
+        faults
     }
 
     /// Begins a fault that targets these nodes and links.
@@ -245,7 +252,8 @@ impl RandomFaults {
     ) -> FaultCommand {
         let lasting = match disruption.kind() {
             FaultKind::Restart => RESTART,
-            // A node that comes back at once is in the same term as before.
+            // Half of these outages are very short, so that the node returns before the others elect a new
+            // leader.
             kind if kind.spec().downtime == Downtime::UntilHealed
                 && self.triggered
                 && rng.random_bool(0.5) =>
@@ -292,16 +300,20 @@ impl RandomFaults {
         };
         let slow = Fault::SlowDisk { target: Target::Nodes(nodes.clone()) };
         let slow_id = self.fresh_id();
-        let slow_disk = slow.resolve(cluster, rng).filter(|_| !self.no_slow_disk);
+        let slow_disk = slow.resolve(cluster, rng);
         let at = now + SLOW_BEFORE_POWER_OFF + timeout;
         let power_off = Some((disruption, slow_id));
         self.planned.insert(id, Planned { at, fault, power_off, trigger, source: None });
-        let inject = |disruption| FaultCommand::Inject { id: slow_id, fault: slow, disruption };
-        slow_disk.map(inject).into_iter().collect()
+        match slow_disk {
+            Some(disruption) if !self.no_slow_disk => {
+                vec![FaultCommand::Inject { id: slow_id, fault: slow, disruption }]
+            }
+            _ => Vec::new(),
+        }
     }
 
-    /// Draws the trigger for a fault of this kind, if any. Half of the power failures wait for a sync. Rare
-    /// records are chosen as often as others.
+    /// Randomly chooses the trigger for a fault of this kind, if any. Half of the power failures wait for a
+    /// sync. Every type of record is equally likely to be chosen, however rarely it is written.
     fn trigger(&self, kind: FaultKind, rng: &mut Rng) -> Option<Trigger> {
         if kind == FaultKind::PowerOff && !self.records.is_empty() && rng.random_bool(0.5) {
             return self.records.keys().choose(rng).copied().map(Trigger::Sync);
@@ -343,7 +355,8 @@ impl Strategy for RandomFaults {
                     disruption = Disruption::PowerOff { nodes: vec![node] };
                     fault = Fault::PowerOff { target: Target::Source };
                 }
-                // Healed right after the power failure, since a node without power syncs nothing.
+                // The slow disk is healed right after the power failure, since a node without power syncs
+                // nothing.
                 self.heals.insert(slow_disk, now + Duration::from_millis(1));
                 commands.push(self.inject(id, fault, disruption, now, rng));
             } else {
@@ -360,8 +373,9 @@ impl Strategy for RandomFaults {
         }
         if self.next_start.is_some_and(|start| start <= now) {
             self.is_suspended = false;
-            let has_begun = std::mem::replace(&mut self.has_begun, true);
-            for fault in if has_begun { Vec::new() } else { self.constant_faults(cluster, rng) } {
+            let constant = if self.has_begun { Vec::new() } else { self.constant_faults(cluster, rng) };
+            self.has_begun = true;
+            for fault in constant {
                 let id = self.fresh_id();
                 commands.push(match fault.resolve(cluster, rng) {
                     Some(disruption) => FaultCommand::Inject { id, fault, disruption },
@@ -389,9 +403,10 @@ impl Strategy for RandomFaults {
     }
 }
 
-/// Whether an event that happens for the `count`th time causes a fault. The faults of a kind of event grow
-/// only with the logarithm of its count, so rare kinds get almost as many as common ones. A higher `rarity`
-/// gives fewer.
+/// Decides randomly whether the `count`th event of a kind triggers a fault.
+///
+/// The probability falls with `count`, so the number of faults grows only logarithmically. Rare events thus
+/// trigger almost as many faults as common ones. A higher `rarity` gives fewer faults.
 fn is_hit(count: u32, rarity: u32, rng: &mut Rng) -> bool {
     rng.random_ratio(1, count.saturating_add(1).saturating_mul(rarity))
 }

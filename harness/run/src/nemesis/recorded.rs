@@ -1,7 +1,7 @@
 //! Recorded faults: the same nodes and links at the same times as in another run.
 //!
-//! Their clock stops while a crash waits for its point. If the point does not come, the crash happens without
-//! it.
+//! While a crash waits for its point, all later commands are postponed. If no node reaches the point in time,
+//! the crash is injected anyway.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub(super) struct RecordedFaults {
     commands: VecDeque<(Time, FaultCommand)>,
     /// The breakpoints of the crashes that have not begun to wait.
     points: BTreeMap<FaultId, Breakpoint>,
-    /// Since when the next command waits, and for what.
+    /// If the next command waits for a breakpoint: when the wait began, and that breakpoint.
     wait: Option<(Time, Breakpoint)>,
     /// The length of all earlier waits.
     delay: Duration,

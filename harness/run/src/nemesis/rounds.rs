@@ -1,7 +1,8 @@
-//! A round: one kind of fault at many message points, the least tried first.
+//! A round is a trial that injects one kind of fault at many message points, the least tried point first. A
+//! message point is a class of messages between two services.
 //!
-//! Faults of different kinds erase each other: a kill ends a stalled connection, and repairs a hang. So a
-//! round has one kind, and ends with a recovery check.
+//! Faults of different kinds can hide each other's damage: a kill closes a stalled connection, and repairs a
+//! hanging process. So a round has only one kind of fault, and ends with a recovery check.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,19 +16,22 @@ use rashomon_core::{
 use super::crashes::{Attempt, CrashSearch};
 use super::step::{Step, pause};
 
-/// The usual length of a round of a search, and of a test.
+/// The usual length of a round in a search of a system with several roles.
 pub(crate) const LONG_ROUND: Duration = Duration::from_secs(15);
+/// The usual length of a round in all other runs.
 pub(super) const SHORT_ROUND: Duration = Duration::from_secs(3);
 /// The longest wait for a point.
 pub(super) const WAIT: Duration = Duration::from_millis(1500);
 /// A round ends after this many waits that have timed out.
 const MAX_MISSES: u32 = 3;
-/// Maximum number of messages of a class that pass before a fault.
+/// Maximum number of matching messages that pass before the fault is injected.
 const MAX_SKIP: u64 = 5;
-/// The shortest stalls of a round, in milliseconds. They outlast the usual timeouts of 1, 5, 10 and 30 s.
+/// The minimum lengths of stalls in milliseconds, of which each round uses one. They outlast the usual
+/// timeouts of 1, 5, 10 and 30 s. The shortest is listed several times to make it more likely.
 const STALLS: [u64; 7] = [1500, 1500, 1500, 1500, 5500, 10_500, 30_500];
 
-/// How often a round may hit one point. A stall shows a race only if a rival comes at the right time.
+/// How often a round may inject its fault at one point. Stalls get the most turns, because a stall shows a
+/// race only if a conflicting request arrives at the right time.
 fn turns(kind: FaultKind) -> u32 {
     match kind {
         FaultKind::Stall => 8,
@@ -40,11 +44,12 @@ fn turns(kind: FaultKind) -> u32 {
 pub(super) struct Round {
     pub(super) kind: FaultKind,
     end: Time,
-    /// Until when it goes on while some points have not had their first [`turns`].
+    /// A later end, which applies while some points have had fewer faults than [`turns`] allows.
     pub(super) first_pass: Time,
     /// How many more faults each point may get.
     turns: BTreeMap<Point, u32>,
-    /// The points that did not come. They stay armed, but the round no longer waits for them.
+    /// The points for which a wait has timed out. They keep their breakpoints, but the round may end without
+    /// them.
     missed: Vec<Point>,
     misses: u32,
     pub(super) hits: u32,
@@ -52,14 +57,15 @@ pub(super) struct Round {
 }
 
 impl Round {
-    /// A round until `end`, over the points of this run.
+    /// Creates a round that lasts until `end`, over the message points that this run has seen.
     pub(super) fn new(kind: FaultKind, end: Time, search: &CrashSearch, roles: &Roles) -> Round {
         let is_target = |name: &Option<String>| {
             roles.iter().any(|(role, _)| role.faults && Some(&role.name) == name.as_ref())
         };
         let fits = |point: &MessagePoint| {
             let reply = Point::Message(MessagePoint { role: MessageRole::Reply, ..point.clone() });
-            // A lost request had no effect, and a late reply changes nothing at the listener.
+            // Stall requests, since a late reply changes nothing at the server. For the other kinds prefer
+            // replies, since a lost request simply has no effect.
             let is_useful = match (kind, point.role) {
                 (FaultKind::Stall, role) => role != MessageRole::Reply,
                 // Keepalive cannot help a caller that goes on sending.
@@ -89,13 +95,13 @@ impl Round {
         self.turns.is_empty()
     }
 
-    /// Draws the length of the stalls, since the program's timeouts and leases are unknown.
+    /// Chooses the length of the stalls randomly, since the program's timeouts and leases are unknown.
     pub(super) fn draw_length(&mut self, at_most: Duration, rng: &mut Rng) {
         let drawn = STALLS.choose(rng).map(|millis| Duration::from_millis(*millis));
         self.stall = drawn.filter(|drawn| *drawn <= at_most).unwrap_or(self.stall);
     }
 
-    /// The next fault, which waits for all the least tried points. `None` if the round is over.
+    /// Chooses the next fault, with breakpoints at all the least tried points. `None` if the round is over.
     pub(super) fn choose(
         &self,
         now: Time,
@@ -108,8 +114,8 @@ impl Round {
         let level = awaited().map(|(_, tries)| tries.score(self.kind)).min()?;
         let expected = awaited().filter(|(_, tries)| tries.score(self.kind) == level);
         let expected = expected.map(|(point, _)| point.clone()).collect();
-        // Several steps of a request may be in one class, above all under TLS. Only a skip reaches the later
-        // ones.
+        // Several messages of one request may match the same point, especially under TLS. A fault reaches the
+        // later messages only by skipping the earlier ones.
         let points =
             open().filter(|(_, tries)| u64::from(tries.of(self.kind)) <= level).map(|(point, tries)| {
                 let most = (search.messages[point] / 2).min(MAX_SKIP).min(tries.of(self.kind).into());
@@ -129,7 +135,7 @@ impl Round {
         }
     }
 
-    /// Counts a fault at a point, and returns the steps until the next one.
+    /// Counts a fault at `point`, and returns the steps to run before the next fault of the round.
     pub(super) fn hit(&mut self, point: &Point, rng: &mut Rng) -> Vec<Step> {
         self.hits += 1;
         self.turns.entry(point.skipping(0)).and_modify(|turns| *turns = turns.saturating_sub(1));

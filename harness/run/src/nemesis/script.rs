@@ -19,8 +19,9 @@ pub(super) struct ScriptedFaults {
     injected: BTreeSet<String>,
     /// The positions of the steps that are due and wait for a leader.
     without_leader: BTreeSet<usize>,
-    /// The positions of the steps that were carried out, and of those that found no target.
+    /// The positions of the steps that were carried out.
     fired: BTreeSet<usize>,
+    /// The positions of the steps whose fault found no target.
     skipped: BTreeSet<usize>,
     names: Names,
     next_id: u32,
@@ -38,7 +39,7 @@ enum State {
     Armed { at: Time, source: Option<NodeId> },
     /// The step waits for its crash point.
     Watching,
-    /// Active, until healed at this time.
+    /// The fault of the step is active. If it has a duration, it is healed at `until`.
     Active { id: FaultId, until: Option<Time> },
     /// The step is done.
     Done,
@@ -59,7 +60,7 @@ impl ScriptedFaults {
             waits: BTreeMap::new(),
         };
         for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
-            // The interpreter injects these before the clients begin.
+            // The interpreter injects crashes during the first start itself, before the clients begin.
             if is_first_start(step.point.as_ref()) {
                 *state = State::Done;
                 faults.fired.insert(position);
@@ -102,7 +103,11 @@ impl ScriptedFaults {
         if let Some((position, _)) = attempts.find(|(_, attempt)| {
             attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip() == point.skip())
         }) {
-            // The crash comes before other steps that are due, which would let the node continue.
+            assert!(
+                matches!(self.steps[*position].1, State::Watching | State::Armed { .. }),
+                "a step has a breakpoint although it does not wait for a point"
+            );
+            // Time zero puts this crash before all other due steps, whose commands would release the node.
             self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
             self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));
         }
@@ -131,6 +136,7 @@ impl ScriptedFaults {
         rng: &mut Rng,
         commands: &mut Vec<FaultCommand>,
     ) -> State {
+        assert!(matches!(self.steps[position].1, State::Armed { .. }), "a step fires before its trigger");
         let step = self.steps[position].0.clone();
         let reached = self.attempts.remove(&position);
         let cluster = &Cluster { source, ..cluster.clone() };
@@ -142,7 +148,9 @@ impl ScriptedFaults {
                 *state = State::Done;
             }
         }
-        if let Some(name) = step.leader_as.filter(|_| reached.is_none()) {
+        if reached.is_none()
+            && let Some(name) = step.leader_as
+        {
             self.names.name_leader(name, cluster);
         }
         let Some(fault) = step.fault.clone() else { return State::Done };

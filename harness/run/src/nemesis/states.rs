@@ -1,4 +1,4 @@
-//! Rare states, and the crash points that only they reach.
+//! Rare states of a system, and the crash points that nodes reach only in those states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,13 +23,13 @@ impl fmt::Display for RareState {
     }
 }
 
-/// What the points of a trial are due to.
+/// The state to which the crash points seen during a trial are attributed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Origin {
     #[default]
     Ordinary,
     Rare(RareState),
-    /// The trial has an action and other faults.
+    /// The trial combines an action with other faults, so its points cannot be attributed.
     Unclear,
 }
 
@@ -68,8 +68,8 @@ impl RarePoints {
         self.by_state.get(&state.to_string()).is_some_and(|points| points.contains(point))
     }
 
-    /// Whether ordinary work never has the operation of this point, or the one just before it. Other rare
-    /// points may be no more than a new interleaving of threads.
+    /// Whether the file operation of this point, or the operation just before it, never occurs in ordinary
+    /// trials. Such points are preferred, since other rare points may be only a new interleaving of threads.
     pub(super) fn has_new_operation(&self, point: &Point) -> bool {
         let Some(point) = point.file() else { return false };
         let is_new = |operation: &String| {

@@ -10,7 +10,7 @@ use super::crashes::Moment;
 /// A part of a trial. When a trial ends, all its faults are healed.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// `source` is the node of the last event or fault.
+    /// Injects a fault. Its target `source` means the node of the last event or fault.
     Inject(Fault),
     /// Injects a fault that lasts as long as the trial.
     Background(Fault),
@@ -26,7 +26,7 @@ pub(super) enum Step {
     PartOfFailover(u32),
     /// Sleeps for this percentage of the observed time of a start.
     PartOfStart(u32),
-    /// Waits until so many writes were acknowledged.
+    /// Waits until `count` writes were acknowledged, but at most for `limit`.
     Writes {
         count: u32,
         limit: Duration,
@@ -49,15 +49,16 @@ pub(super) enum Step {
     Serve,
     /// Waits until the system has passed its recovery check.
     RecoveryCheck,
-    /// Leaves the system alone for a moment.
+    /// Lets the system work without faults for a moment.
     Rest,
     /// Restarts the nodes whose disks have failed.
     Repair,
-    /// Chooses a crash, and the points that it waits for.
+    /// Chooses a crash, and sets breakpoints at the points where it may happen.
     Arm(Moment),
-    /// Waits for one of those points as long as a restart usually takes. They stay armed if none comes.
+    /// Waits for a breakpoint of `Arm` as long as a restart usually takes. The breakpoints stay set if no
+    /// node reaches one.
     Watch,
-    /// Waits for one of those points, and injects the crash.
+    /// Waits for a breakpoint of `Arm`, and injects the crash. Removes the breakpoints if the wait times out.
     Point(Moment),
     /// Injects the faults of a round at their message points, and waits until the last has ended.
     Round,
@@ -75,12 +76,12 @@ pub(super) fn pause(millis: u64, rng: &mut Rng) -> Step {
     Step::Sleep(Duration::from_millis(rng.random_range(millis / 5..=millis)))
 }
 
-/// The times that keep a trial from taking the turns of others.
+/// Limits on the waits of a trial, so that enough time remains for the other trials.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Deadlines {
     /// Waits end at this time, if some kind of fault still needs its first trial.
     pub(super) hurry_at: Option<Time>,
-    /// No wait is cut to less than this.
+    /// `hurry_at` shortens no wait to less than this.
     pub(super) shortest_wait: Duration,
     /// The latest time to restart the nodes whose disks have failed.
     pub(super) last_repair: Time,

@@ -25,7 +25,7 @@ pub enum Observation<'a> {
     NoEffect(FaultKind),
     /// These nodes have finished starting. No node counts while a healed fault is still ending.
     Ready(&'a [NodeId]),
-    /// Each role that needs another, with that role.
+    /// The dependencies between roles, as pairs of caller and callee.
     Calls(&'a BTreeSet<(String, String)>),
     /// A client has sent a write.
     Sent(Write<'a>),
@@ -35,19 +35,20 @@ pub enum Observation<'a> {
     Progress(Time),
     /// The system has passed a recovery check.
     Recovered,
-    /// All runs of the search, including this one, have observed this so far.
+    /// The merged observations of all runs of the search so far, including this run.
     Search(&'a Learned),
 }
 
-/// What a run had instead of the triggers that its plan waited for.
+/// What did occur in a run, to explain why a fault of its plan was never triggered.
 pub(crate) struct Seen<'a> {
     pub(crate) time_limit: Duration,
-    /// Describe the events and the points that did occur, for the end of a sentence.
+    /// Describes the events that did occur, as the end of a sentence.
     pub(crate) events: &'a dyn Fn(&ProbeMatch) -> String,
+    /// Describes the points that nodes did reach, as the end of a sentence.
     pub(crate) points: &'a dyn Fn(&Point) -> String,
 }
 
-/// One way to decide faults. All its times count from the start of the run.
+/// A way to decide which faults are injected when. All times count from the start of the run.
 pub(super) trait Strategy: Any + Debug {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng);
 
@@ -57,7 +58,7 @@ pub(super) trait Strategy: Any + Debug {
     /// The commands that are due at `now`, in order.
     fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand>;
 
-    /// Reserves an id. `None` if the plan has the ids of all faults.
+    /// Reserves a fault id. Returns `None` for recorded faults, which already have their ids.
     fn take_id(&mut self) -> Option<FaultId>;
 
     /// The points that faults wait for now.

@@ -11,7 +11,7 @@ use super::patterns::{LONG_OUTAGE, Pattern, QUIET_TIME};
 use super::states::RareState;
 use crate::plan::{MaxDown, Random};
 
-/// The ordinary trouble that comes first.
+/// The most common kinds of fault, whose trials come first.
 pub(super) const BASIC: &[FaultKind] = OF_EACH_SERVICE.split_at(4).0;
 /// The kinds that hit each service in turn, in this order.
 const OF_EACH_SERVICE: [FaultKind; 7] = [
@@ -26,12 +26,13 @@ const OF_EACH_SERVICE: [FaultKind; 7] = [
 /// The number of early trials with crashes during actions. Each action has at least one.
 const ACTION_CRASHES: usize = 4;
 
-/// What one trial does. Without a role, it aims at the system as a whole.
+/// What one trial does. A string names the role that the trial targets. Without a role, the trial targets the
+/// system as a whole.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Trial {
     /// A fault at one node, which is the leader if possible.
     Alone(FaultKind, Option<String>),
-    /// A crash of all nodes.
+    /// A crash of all nodes of the role or system at once.
     Together(FaultKind, Option<String>),
     /// A partition between a service and one that it calls.
     Link(String, String),
@@ -42,7 +43,7 @@ pub(super) enum Trial {
     Mixed(Pattern),
     /// A partition of this shape.
     Shape(Shape),
-    /// A crash of as many nodes as leave a majority.
+    /// A crash of the largest possible minority of the nodes.
     Minority(FaultKind),
     /// The leader is cut off, and then killed.
     CutThenKill,
@@ -58,7 +59,8 @@ pub(super) enum Trial {
     Storm,
     /// A crash at a file operation, and more while the node recovers.
     CrashPoints,
-    /// No fault, for damage that shows late, such as a lease that a dead thread no longer renews.
+    /// A minute without faults. It finds damage that shows late, such as a lease that a dead thread no longer
+    /// renews.
     Quiet,
 }
 
@@ -93,7 +95,7 @@ impl Trial {
         }
     }
 
-    /// Whether the action of the trial leaves room for its fault, if only a minority may be down.
+    /// Whether the action and the fault of this trial together leave a majority of the nodes available.
     pub(super) fn fits_minority(&self, nodes: usize) -> bool {
         match self {
             Trial::CrashDuring(RareState::Action(FaultKind::RollingUpgrade))
@@ -107,7 +109,8 @@ impl Trial {
         matches!(self, Trial::Alone(kind, _) if BASIC.contains(kind))
     }
 
-    /// The time without which the trial is pointless. Most trials can be cut short.
+    /// The minimum time that the trial needs to be useful. Zero for most trials, whose waits can be
+    /// shortened.
     pub(super) fn least_time(&self) -> Duration {
         match self {
             Trial::Quiet => QUIET_TIME,
@@ -117,7 +120,7 @@ impl Trial {
     }
 }
 
-/// The name in results, and in the table of a search.
+/// The name of the trial in results. A search also counts trials by this name.
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -161,8 +164,8 @@ pub(crate) fn selectable_trials(plan: &Random, roles: &Roles) -> BTreeMap<String
     all.filter_map(|trial| Some((trial.to_string(), trial.kind()?))).collect()
 }
 
-/// The trials of single targets, in the order of their first turn. Every kind without rounds has at least
-/// one.
+/// The trials that inject one kind of fault at one target, in the order in which they first run. Every kind
+/// gets at least one, except faults of connections, which are injected in rounds.
 pub(super) fn ordinary(plan: &Random, roles: &Roles, rng: &mut Rng) -> Vec<Trial> {
     let kinds = &plan.kinds;
     let mut services: Vec<(String, usize)> = Vec::new();
@@ -174,7 +177,9 @@ pub(super) fn ordinary(plan: &Random, roles: &Roles, rng: &mut Rng) -> Vec<Trial
     for kind in OF_EACH_SERVICE.into_iter().filter(|kind| kinds.contains(kind)) {
         services.shuffle(rng);
         trials.extend(services.iter().map(|(role, _)| Trial::Alone(kind, Some(role.clone()))));
-        trials.extend(services.is_empty().then_some(Trial::Alone(kind, None)));
+        if services.is_empty() {
+            trials.push(Trial::Alone(kind, None));
+        }
     }
     let together = |kind, least| {
         let large = services.iter().filter(move |(_, nodes)| *nodes >= least);
@@ -183,7 +188,7 @@ pub(super) fn ordinary(plan: &Random, roles: &Roles, rng: &mut Rng) -> Vec<Trial
     if kinds.contains(&FaultKind::Kill) {
         trials.extend(together(FaultKind::Kill, 2));
     }
-    // Only if all nodes fail does no survivor keep the data that the others lose.
+    // Crash all nodes at once, since any surviving node would keep the data that the others lose.
     if kinds.contains(&FaultKind::PowerOff) {
         trials.push(Trial::Together(FaultKind::PowerOff, None));
         trials.extend(together(FaultKind::PowerOff, 1));
@@ -204,8 +209,8 @@ pub(super) fn ordinary(plan: &Random, roles: &Roles, rng: &mut Rng) -> Vec<Trial
     trials
 }
 
-/// The trials of all actions. Each runs alone first, which shows its crash points. The actions take turns, so
-/// that a short search has them all.
+/// The trials of all operator actions. Each action first runs without other faults, which reveals its crash
+/// points. The actions alternate, so that even a short search tests all of them.
 pub(super) fn of_actions(kinds: &[FaultKind], nodes: usize) -> Vec<Trial> {
     let actions = || kinds.iter().copied().filter(|kind| kind.is_action());
     let failovers = |fault| actions().map(move |action| Trial::FailoverDuring { fault, action });
@@ -240,7 +245,8 @@ pub(super) fn of_cluster(kinds: &[FaultKind], nodes: usize, max_down: MaxDown) -
         trials.push(Trial::CrashDuring(RareState::CatchUp));
     }
     if has(FaultKind::Partition) {
-        // Each shape with the fewest nodes in which it differs from the others, and from a cut-off leader.
+        // Each shape comes with its minimum number of nodes. In a smaller cluster, it would equal another
+        // shape or the isolation of the leader.
         let mut shapes = vec![(Shape::OneWay, 2), (Shape::One, 3), (Shape::Minority, 5)];
         if max_down == MaxDown::All {
             shapes.extend([(Shape::Bridge, 3), (Shape::RandomHalves, 4), (Shape::MajorityRing, 4)]);

@@ -1,7 +1,7 @@
-//! Decides which trial comes next, and when a run has had enough.
+//! Decides which trial comes next, and when the trials of a run are over.
 //!
-//! A queue has the trials that the run must have. After those, the least tried trial comes first. One table
-//! counts the trials of all runs of a search.
+//! A queue holds the required trials of the run. When the queue is empty, the agenda prefers the trials that
+//! have run least often. These counts are shared by all runs of a search (`rashomon explore`).
 
 mod order;
 #[cfg(test)]
@@ -24,14 +24,16 @@ use crate::plan::{AdaptiveOptions, DEFAULT_KINDS, MaxDown, Random};
 /// The time reserved for each fault kind that has not had its trial, if the run is long enough. The time of a
 /// recovery check is added.
 const RESERVE: Duration = Duration::from_secs(4);
-/// How often a kind that has not taken effect gets another trial.
+/// Maximum number of extra trials for a kind of fault that has not taken effect.
 const RETRIES: usize = 2;
-/// After this time, a run of a cluster leaves its other trials to the next run, which has another workload.
+/// After this time, a search of a replicated system postpones its optional trials to the next run, so that
+/// another workload gets tested too.
 const CLUSTER_RUN: Duration = Duration::from_secs(90);
-/// The trial that ends a run.
+/// The trial that ends a run. A blackhole can leave a program hanging, and a restart in a later trial would
+/// repair that hang before the final check sees it.
 const LAST: Trial = Trial::Round(FaultKind::Blackhole);
 
-/// A trial with all that the executor needs.
+/// A trial with the steps that the executor runs for it.
 pub(super) struct Prepared {
     pub(super) trial: Trial,
     pub(super) steps: Vec<Step>,
@@ -44,28 +46,30 @@ pub(super) struct Agenda {
     max_down: MaxDown,
     options: AdaptiveOptions,
     time_limit: Duration,
-    /// When the budget of the command ends the faults. [`Time::MAX`] without a budget.
+    /// When faults must end to stay within the time budget of the command. [`Time::MAX`] without a budget.
     budget_end: Time,
-    /// Whether no other run can use the rest of that budget.
+    /// Whether no further run fits into the budget, so that this run should use all the remaining time.
     is_last_run: bool,
     patterns: Patterns,
     /// Whether this is a search of a replicated system.
     is_cluster: bool,
-    /// Each role that needs another, with that role.
+    /// The dependencies between roles, as pairs of caller and callee.
     calls: BTreeSet<(String, String)>,
-    /// The trials of single targets, and those of rare states.
+    /// The trials that inject one kind of fault at one target.
     ordinary: Vec<Trial>,
+    /// The trials that inject a fault during a rare state, such as the catch-up of a follower.
     rare: Vec<Trial>,
-    /// The kinds that have rounds.
+    /// The kinds of fault that are injected at message points, each in a [`Round`].
     rounds: Vec<FaultKind>,
-    /// The trials that this run must still have, and the number of others that must follow them.
+    /// The required trials that have not run yet, in order.
     queue: Vec<Trial>,
+    /// How many freely chosen trials must follow the queue before the run may end early.
     further: u32,
     /// The kinds that have had no trial in this run.
     pending: Vec<FaultKind>,
-    /// The extra trials that are left for kinds that take no effect.
+    /// One entry for each extra trial that a kind of fault may still get if it does not take effect.
     retries: Vec<FaultKind>,
-    /// The latest trial, except for those of crash points.
+    /// The latest trial other than [`Trial::CrashPoints`].
     last: Option<Trial>,
     /// How often each trial took place, in this run and in the earlier runs of its search.
     tries: BTreeMap<String, u32>,
@@ -126,9 +130,11 @@ impl Agenda {
         self.calls.extend(calls.iter().cloned());
     }
 
-    /// Takes the counts of the whole search, and drops the trials of single services that another run has
-    /// begun meanwhile. Each kind keeps a turn, and the quiet minute keeps the trials whose damage it waits
-    /// for.
+    /// Merges the trial counts of the whole search, and drops queued trials of single services that a
+    /// parallel run has begun meanwhile.
+    ///
+    /// Every kind of fault keeps at least one trial. The trials before [`Trial::Quiet`] also stay, because
+    /// its purpose is to wait for their delayed damage.
     pub(super) fn observe_tries(&mut self, tries: &BTreeMap<String, u32>) {
         let first = self.queue.iter().position(|trial| *trial == Trial::Quiet).unwrap_or(0);
         for position in (first..self.queue.len()).rev() {
@@ -154,7 +160,7 @@ impl Agenda {
         self.recovery_check_times.sort();
     }
 
-    /// Gives another trial to a kind that has not taken effect.
+    /// Queues another trial for a kind of fault that has not taken effect, unless one is queued already.
     pub(super) fn retry(&mut self, kind: FaultKind, crashes: &CrashSearch) {
         if !self.plans(kind)
             && (!kind.is_connection() || !crashes.messages.is_empty())
@@ -165,8 +171,10 @@ impl Agenda {
         }
     }
 
-    /// Queues the latest trial again, for a longer wait. The other trials of a cluster need the time of a
-    /// failover, so they wait if there was none yet.
+    /// Queues the latest trial again, so that it can wait longer for a reaction.
+    ///
+    /// The later trials of a replicated system are timed by the duration of a failover. If no failover was
+    /// observed yet, the repetition therefore comes before those trials.
     pub(super) fn repeat_last(&mut self, has_failed_over: bool) {
         let trial = self.last.clone().filter(|trial| !self.queue.contains(trial));
         if self.is_cluster && !has_failed_over {
@@ -176,13 +184,14 @@ impl Agenda {
         }
     }
 
-    /// The limits of the trial that has just begun.
+    /// The deadlines for the trial that has just begun.
     pub(super) fn deadlines(&self) -> Deadlines {
         let before_end = |time| Time::ZERO + self.left(Time::ZERO).saturating_sub(time);
         let owed = self.owed().len() as u32;
         Deadlines {
             hurry_at: (owed > 0).then(|| before_end(self.reserve() * (owed + 1))),
-            // A time limit must have room for every kind. A budget drops kinds, and keeps the faults long.
+            // Under a time limit, waits are shortened so that every kind of fault gets a trial. Under a
+            // budget, waits stay long, and some kinds are left out instead.
             shortest_wait: if self.end() == self.budget_end { self.reserve() } else { self.reserve() / 6 },
             budget_end: self.budget_end,
             last_repair: before_end(self.reserve() / 2),
@@ -210,6 +219,10 @@ impl Agenda {
         self.tries.insert(trial.to_string(), self.count(&trial).saturating_add(1));
         self.pending.retain(|kind| !gives_turn(&trial, *kind, &self.patterns));
         let mut steps = self.patterns.steps(&trial, cluster, crashes, rng);
+        assert!(
+            !steps.iter().any(|step| matches!(step, Step::RecoveryCheck)),
+            "the trial `{trial}` has a recovery check before its faults are healed"
+        );
         steps.extend([Step::HealAll, Step::Recover]);
         if trial != Trial::CrashPoints {
             self.last = Some(trial.clone());
@@ -252,7 +265,8 @@ impl Agenda {
             return Some(LAST);
         }
         let nodes = cluster.nodes.len();
-        // A cluster's queue may fill the run, so crash points do not wait for its end.
+        // The queue of a replicated system may fill the whole run, so crash points get a trial after each
+        // storm instead of waiting until the queue is empty.
         if self.count(&Trial::CrashPoints) < self.count(&Trial::Storm)
             && !spare.is_zero()
             && crashes.is_due(now, nodes)
@@ -271,7 +285,8 @@ impl Agenda {
             return Some(self.queue.remove(position));
         }
         if !self.queue.is_empty() {
-            // If time is short, the kinds without a trial come first, and so do the actions of a search.
+            // If time is short, prefer kinds of fault that have had no trial. At the end of a search, also
+            // prefer trials with operator actions.
             let is_urgent = |trial: &Trial| {
                 owed.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
                     || self.is_end_of_search() && trial.action().is_some()
@@ -286,7 +301,9 @@ impl Agenda {
             return None;
         }
         if crashes.is_due(now, nodes) {
-            self.further = self.further.saturating_sub(crashes.replaces_mixed_trials(nodes).into());
+            if crashes.replaces_mixed_trials(nodes) {
+                self.further = self.further.saturating_sub(1);
+            }
             return Some(Trial::CrashPoints);
         }
         self.further = self.further.saturating_sub(1);
@@ -297,7 +314,8 @@ impl Agenda {
         Some(round.unwrap_or_else(|| self.further_trial(left, cluster.roles, rng)))
     }
 
-    /// The least tried round, if it is the turn of rounds. Most bugs between services need one.
+    /// Decides randomly whether the next trial is a round, and if so returns the least tried round. Rounds
+    /// are more likely if services call each other, since most bugs between services need a round to show.
     fn further_round(&self, has_messages: bool, rng: &mut Rng) -> Option<Trial> {
         let is_due = self.kinds.iter().all(|kind| kind.is_connection())
             || has_messages
@@ -314,7 +332,7 @@ impl Agenda {
         rounds.filter(|round| *round != LAST || self.kinds.len() == 1).min_by_key(rank)
     }
 
-    /// A trial for the time that is left after the queue.
+    /// Chooses a trial for the time that remains after all required trials.
     fn further_trial(&self, left: Duration, roles: &Roles, rng: &mut Rng) -> Trial {
         let has_time = self.is_long() && left > LONG_OUTAGE * 3 / 2;
         if has_time && let Some(trial) = self.long_outages().find(|trial| self.count(trial) == 0) {
@@ -327,7 +345,8 @@ impl Agenda {
             pool.push(Trial::Storm);
         }
         if rng.random_ratio(1, 4) {
-            // A crash of all nodes and the kinds that are no outage also occur in mixed trials.
+            // Repeat only trials of single services. Mixed trials already cover crashes of all nodes, and
+            // faults under which nodes keep working.
             let mut own = self.ordinary.clone();
             own.retain(|trial| matches!(trial, Trial::Alone(_, Some(_)) | Trial::Together(_, Some(_))));
             if self.kinds.contains(&FaultKind::Partition) {
@@ -341,7 +360,7 @@ impl Agenda {
         pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has the mixed trials")
     }
 
-    /// A round that begins now. `None` if it would have no fault.
+    /// Prepares a round that begins now. Returns `None` if the round would inject no fault.
     fn round(
         &self,
         kind: FaultKind,
@@ -359,7 +378,8 @@ impl Agenda {
         if self.options.search && self.count(&Trial::Round(kind)) > 0 {
             round.draw_length(self.left(now) / 4, rng);
         }
-        // Services may restart slowly, and each of their calls can have a bug of its own.
+        // Allow extra time to reach every message point: services may restart slowly, and each call between
+        // them can have a bug of its own.
         if self.options.search && !self.calls.is_empty() {
             round.first_pass = end.max(self.deadlines().end(now, length * 5));
         }
@@ -371,7 +391,7 @@ impl Agenda {
         if is_long { LONG_ROUND } else { SHORT_ROUND }.min(self.time_limit / 4)
     }
 
-    /// A long outage of each role that another one needs.
+    /// One trial with a long outage for each role that another role calls.
     fn long_outages(&self) -> impl Iterator<Item = Trial> {
         let kind = BASIC.iter().find(|kind| self.kinds.contains(kind));
         self.calls.iter().filter_map(move |(_, callee)| Some(Trial::Long(*kind?, callee.clone())))
@@ -395,8 +415,10 @@ impl Agenda {
         self.tries.get(&trial.to_string()).copied().unwrap_or(0)
     }
 
-    /// The pending kinds for which the run keeps time. At the end of its budget, a search prefers its early
-    /// trials to the unusual kinds that the seed has drawn.
+    /// The kinds of fault that have had no trial yet, and for which the run reserves time.
+    ///
+    /// When the budget of a search runs out, no time is reserved for the unusual kinds that the seed has
+    /// added. The trials at the front of the queue are more important.
     fn owed(&self) -> Vec<FaultKind> {
         let mut kinds = self.pending.clone();
         if self.is_end_of_search() {
@@ -409,17 +431,17 @@ impl Agenda {
         self.options.search && self.end() == self.budget_end
     }
 
-    /// Whether the last trial has taken place, and the budget had no room for some kinds before it.
+    /// Whether the final trial has begun although some kinds of fault had no trial, for lack of time.
     pub(super) fn has_dropped_kinds(&self) -> bool {
         self.last == Some(LAST) && self.owed().len() < self.pending.len()
     }
 
-    /// Whether the run has time for more than the trials that it must have.
+    /// Whether the run has time for more than its required trials.
     fn is_long(&self) -> bool {
         self.options.search || self.options.at_least.is_none()
     }
 
-    /// When the time limit or the budget ends the faults.
+    /// When faults end: at the time limit or at the end of the budget, whichever comes first.
     fn end(&self) -> Time {
         self.budget_end.min(Time::ZERO + self.time_limit)
     }
@@ -436,7 +458,7 @@ impl Agenda {
     }
 }
 
-/// Whether a trial counts as the turn of a kind of fault.
+/// Whether `trial` tests this kind of fault, so that the kind is no longer pending.
 fn gives_turn(trial: &Trial, kind: FaultKind, patterns: &Patterns) -> bool {
     trial.kind().or(trial.action()) == Some(kind)
         || *trial == Trial::Storm && patterns.storm_kinds.contains(&kind)

@@ -1,8 +1,8 @@
-//! The trials that a run must have, in their order.
+//! The required trials of a run, and their order.
 //!
-//! Ordinary trouble comes first: each service alone is killed, cut off, paused and stopped. Rounds at
-//! message points and power failures follow. A search adds rare states and long waits, and leaves out what
-//! its earlier runs have had.
+//! The most common faults come first: each service in turn is killed, cut off, paused and stopped. Faults at
+//! message points and power failures follow. A search adds trials with rare states and long waits, and leaves
+//! out the trials that its earlier runs have already done.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,13 +14,16 @@ use crate::nemesis::states::RareState;
 use crate::nemesis::trials::{self, Trial};
 use crate::plan::MaxDown;
 
-/// Minimum number of power failures. Each has about an even chance to show a lost last write. A single
-/// node has few other trials, and gets twice as many.
+/// Minimum number of power failures in a run. If the system can lose its last write, one power failure shows
+/// that only about half of the time. A system with a single node has few other trials, so it gets twice as
+/// many.
 const POWER_FAILURES: usize = 4;
-/// In a shorter run, the long outage and the quiet minute would crowd out the rounds.
+/// Minimum length of a run that has a long outage and a quiet minute. In a shorter run, these two trials
+/// would leave no time for faults at message points.
 const RUN_WITH_LONG_WAITS: Duration = Duration::from_mins(3);
-/// The number of trials that a run of a search has after its queue. In a cluster, every other one is a storm.
+/// The number of freely chosen trials that follow the required trials in each run of a search.
 const FURTHER_TRIALS: u32 = 3;
+/// Replaces [`FURTHER_TRIALS`] for a replicated system, where every second such trial is a storm.
 const FURTHER_CLUSTER_TRIALS: u32 = 5;
 
 impl Agenda {
@@ -39,8 +42,8 @@ impl Agenda {
                 self.queue_least_tried(kind);
             }
         }
-        // A later restart would repair a hang that only the final check can see, so `blackhole` ends the run.
-        // It also comes early if findings have ended the earlier runs before it.
+        // The `blackhole` round is normally kept for the end of the run: see `LAST`. It is also queued here
+        // if earlier runs of the search ended with a failure before they reached it.
         let mut rounds: Vec<Trial> = self.rounds.iter().copied().map(Trial::Round).collect();
         rounds.sort_by_key(|round| self.count(round));
         let is_overdue = rounds.get(1).is_some_and(|round| self.count(round) > 0);
@@ -48,7 +51,8 @@ impl Agenda {
         self.insert_behind(Trial::is_basic, rounds);
     }
 
-    /// Adds the trials of a search. They depend on the calls and the leader at the first recovery check.
+    /// Adds the trials that only a search has. They depend on the leader and on the calls between services,
+    /// which are not known before the first recovery check.
     pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
@@ -65,7 +69,8 @@ impl Agenda {
         self.queue_actions(nodes);
     }
 
-    /// Drops the storms and the trials of a cluster, unless a kind of fault needs them for its turn.
+    /// Drops the queued trials that are specific to replicated systems, except those that test a kind of
+    /// fault for the first time in this run.
     pub(super) fn leave_rest_to_next_run(&mut self) {
         self.further = 0;
         self.queue.retain(|trial| {
@@ -77,7 +82,8 @@ impl Agenda {
         });
     }
 
-    /// Leaves out as many turns of each trial as it has had.
+    /// Returns the `wanted` trials that are still to do. A trial that is listed three times and has run twice
+    /// remains once.
     fn untried(&self, wanted: &[Trial]) -> Vec<Trial> {
         let is_due = |(position, trial): &(usize, &Trial)| {
             wanted[..*position].iter().filter(|other| other == trial).count() >= self.count(trial) as usize
@@ -85,7 +91,7 @@ impl Agenda {
         wanted.iter().enumerate().filter(is_due).map(|(_, trial)| trial.clone()).collect()
     }
 
-    /// Inserts trials behind those at the front of the queue that must come first.
+    /// Inserts `trials` into the queue, behind the leading trials for which `is_first` holds.
     pub(super) fn insert_behind(
         &mut self,
         is_first: fn(&Trial) -> bool,
@@ -95,8 +101,11 @@ impl Agenda {
         self.queue.splice(position..position, trials);
     }
 
-    /// A long outage and the quiet minute follow the first trials of the services that others call. A restart
-    /// repairs a caller, so callers have their trials before the services that they call, or afterwards.
+    /// Moves the basic trials of all called services to the front of the queue, followed by a long outage and
+    /// the quiet minute.
+    ///
+    /// These waits look for lasting damage in callers, which a restart of the caller would repair. So a
+    /// caller has its own trials either before the services that it calls, or after the quiet minute.
     fn queue_long_waits(&mut self) {
         if self.count(&Trial::Quiet) > 0 {
             return;
@@ -116,7 +125,7 @@ impl Agenda {
     }
 
     fn queue_cluster(&mut self, nodes: usize) {
-        // Storms repeat their kinds often enough.
+        // Drop repeated trials of the kinds of fault that storms inject many times anyway.
         for trial in std::mem::take(&mut self.queue) {
             let is_repeated = self.count(&trial) > 0 || self.queue.contains(&trial);
             let is_in_storms = trial.kind().is_some_and(|kind| self.patterns.storm_kinds.contains(&kind));
@@ -127,17 +136,19 @@ impl Agenda {
         let own = trials::of_cluster(&self.kinds, nodes, self.max_down);
         let mut early = self.untried(&own).chunks(2).collect::<Vec<_>>().join(&Trial::Storm);
         early.push(Trial::Storm);
-        // The basic trials measure the times that pace a storm.
+        // Storms come after the basic trials, which measure the failover time that storms need.
         self.insert_behind(Trial::is_basic, early);
         self.rare.extend(own.into_iter().filter(|trial| trial.kind().is_none()));
     }
 
-    /// Each run has the crashes during actions, since only some workloads may show their damage.
+    /// Queues the trials of operator actions. Crashes during an action are repeated in every run, because
+    /// runs have different workloads and only some workloads may show the damage.
     fn queue_actions(&mut self, nodes: usize) {
         let mut own = trials::of_actions(&self.kinds, nodes);
         own.retain(|trial| self.max_down == MaxDown::All || trial.fits_minority(nodes));
         self.queue.retain(|trial| !own.contains(trial));
-        // Only the first upgrade of a run changes the nodes, so the runs take turns with its trials.
+        // Only the first upgrade of a run changes the nodes, so each run gets one upgrade trial: the least
+        // tried.
         let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
         let upgrade = upgrades.min_by_key(|trial| self.count(trial));
         self.rare.extend(own.iter().filter(|trial| trial.kind().is_none()).cloned());
@@ -151,7 +162,7 @@ impl Agenda {
     }
 }
 
-/// The number of roles that need a role, directly or through others.
+/// The number of roles that call `role`, directly or through other roles.
 fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
     let mut found = BTreeSet::from([role]);
     while let Some((caller, _)) = calls.iter().find(|(from, to)| found.contains(to) && !found.contains(from))

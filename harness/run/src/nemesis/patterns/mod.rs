@@ -17,17 +17,17 @@ use super::trials::Trial;
 use super::{REACTION, up_to};
 use crate::plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
-/// The shortest long outage.
+/// Minimum length of the outage in a [`Trial::Long`].
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
 /// The length of [`Trial::Quiet`].
 pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
 const REACT: Step = Step::React { may_repeat: false };
-/// The longest wait of a mixed pattern for an event.
+/// How long a fault of [`Pattern::Burst`] waits for an event before it is injected anyway.
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Pattern {
-    /// One fault, until the system has reacted.
+    /// One fault that stays active until the system has reacted.
     Hold,
     /// Short faults right after events.
     Burst,
@@ -44,9 +44,9 @@ pub(super) struct Patterns {
     outages: Bag<FaultKind>,
     /// The outage kinds that end processes.
     crashes: Bag<FaultKind>,
-    /// The kinds under which nodes go on working.
+    /// The kinds of fault under which nodes keep working.
     others: Bag<FaultKind>,
-    /// The outage kinds of a storm.
+    /// The kinds of fault that a [`Trial::Storm`] injects.
     pub(super) storm_kinds: Vec<FaultKind>,
     max_down: MaxDown,
     no_slow_disk: bool,
@@ -121,7 +121,7 @@ impl Patterns {
         if self.no_slow_disk { steps } else { with_slow_disks(steps) }
     }
 
-    /// A kind of fault at its usual target.
+    /// The steps that test one kind of fault alone, at the usual target for that kind.
     fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<Step> {
         match kind {
             // There is no feedback on whether a clock error was large enough, so try many.
@@ -143,14 +143,14 @@ impl Patterns {
         }
     }
 
-    /// A pattern with any kinds.
+    /// The steps of a mixed trial: an outage of a random kind, often with another fault in the background.
     fn mixed(&mut self, pattern: Pattern, rng: &mut Rng) -> Vec<Step> {
         let mut steps = Vec::new();
         let outage = self.outages.draw(rng);
         if (outage.is_none() || rng.random_ratio(2, 3))
             && let Some(other) = self.others.draw(rng)
         {
-            // These faults take nodes down themselves, for as long as they need.
+            // Operator actions and disk errors take nodes down themselves, so they get no outage on top.
             if outage.is_none() || other.is_operational() || other.is_disk_error() {
                 return self.plain(other, rng);
             }
@@ -205,7 +205,7 @@ impl Patterns {
         })
     }
 
-    /// A short fault right after an event, usually at its node.
+    /// The steps for a short fault right after an event, usually at the node that emitted the event.
     fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
         let fault = self.choices.fault(kind, rng);
         let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
@@ -221,12 +221,14 @@ impl Patterns {
     }
 }
 
-/// Short enough for blocked requests to be answered afterwards, or long enough for leases to expire.
+/// Keeps the faults active for a random time. After a short time, blocked requests can still be answered.
+/// After a long time, leases have expired.
 fn linger(rng: &mut Rng) -> Step {
     Step::Linger(rng.random_range(10..=150))
 }
 
-/// A power failure finds unsynced records only where syncing takes long.
+/// Slows down all disks first if the steps contain a power failure. On a fast disk, a power failure would
+/// rarely find a record that is not synced yet.
 fn with_slow_disks(mut steps: Vec<Step>) -> Vec<Step> {
     if steps.iter().any(|step| matches!(step, Step::Inject(Fault::PowerOff { .. }))) {
         steps.splice(

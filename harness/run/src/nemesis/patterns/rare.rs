@@ -12,20 +12,21 @@ use crate::nemesis::states::RareState;
 use crate::nemesis::step::{Step, pause};
 use crate::plan::MaxDown;
 
-/// The absence of a follower. With small limits in the system file, it then needs a snapshot.
+/// The wait while a follower is down. If the system is configured to keep a short log, the follower misses so
+/// many writes that it needs a snapshot to catch up.
 const MISSED_WRITES: Step = Step::Writes { count: 2000, limit: Duration::from_secs(6) };
-/// A crash at the right point often does damage only with the right requests in flight. So a trial repeats a
-/// quick action with its crash, but begins no repetition after this time.
+/// The time after which a trial stops repeating an action and its crash. Repetitions are needed because a
+/// crash at the right point often does damage only with the right requests in flight.
 const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
 const CRASHES_PER_TRIAL: usize = 3;
 
-/// The leader takes writes that it cannot replicate, and dies before the network is back.
+/// The leader is cut off, accepts writes that it cannot replicate, and is killed before the partition heals.
 pub(super) fn cut_then_kill() -> Vec<Step> {
     vec![
         Step::Inject(Fault::Partition { shape: Shape::Leader }),
         Step::Linger(100),
         Step::Inject(Fault::Kill { target: Target::Source }),
-        // The kernel goes on sending what a dead process has written.
+        // Keep the partition for a while: the kernel still retransmits what the dead process has sent.
         Step::Linger(100),
         Step::Heal,
         REACT,
@@ -86,8 +87,11 @@ impl Patterns {
         }
     }
 
-    /// The leader fails during an action, twice: after a while, since some actions have a state that lasts
-    /// until they are healed, and at once, since others are over soon.
+    /// The steps that make the leader fail during an operator action.
+    ///
+    /// The action runs twice. The first time, the leader fails after a while, since some actions leave a
+    /// state that lasts until they are healed. The second time, it fails almost at once, since other actions
+    /// finish quickly.
     pub(super) fn failover_during(
         &mut self,
         fault: FaultKind,
@@ -95,14 +99,15 @@ impl Patterns {
         cluster: &Cluster<'_>,
         rng: &mut Rng,
     ) -> Vec<Step> {
-        // An action that moves data makes other nodes look like the leader.
+        // Resolve the leader now, because an action that moves data makes other nodes look like the leader.
         let first_leader = cluster.leader.map_or(Target::One, |node| Target::Nodes(vec![node]));
         let mut steps = Vec::new();
         let failures = [(Step::Linger(200), first_leader), (pause(200, rng), Target::Leader)];
         for (delay, target) in failures.into_iter().take(repetitions(action, 2)) {
             let mut begin = self.choices.fault(action, rng);
             if self.max_down == MaxDown::Minority {
-                // The node of an action counts as down, so a fault at another one could exceed the limit.
+                // Run the action on the node that will fail. That node counts as down during the action, so a
+                // fault at another node could exceed `max-down`.
                 begin = begin.at(target.clone());
             }
             steps.extend([Step::Background(begin), delay]);
@@ -111,7 +116,7 @@ impl Patterns {
         steps
     }
 
-    /// All nodes start from the files that an action has left.
+    /// The steps that run an action and then restart all nodes from the files that it has left.
     pub(super) fn restart_after(
         &mut self,
         action: FaultKind,

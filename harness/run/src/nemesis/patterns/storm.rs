@@ -1,8 +1,8 @@
 //! A storm: many outages in a row, with one recovery check at the end.
 //!
-//! Most bugs of replication need several faults, each while the system still deals with the last. A timer
-//! would be too slow for one system, and leave another no time to take writes. So the waits follow the
-//! system. `cargo xtask nemeses` measures the effect of a change here.
+//! Most replication bugs need several faults, each while the system is still handling the previous one. A
+//! fixed interval would be too long for one system, and leave another no time to accept writes. So the waits
+//! depend on the observed failover time. Measure the effect of any change here with `cargo xtask nemeses`.
 
 use std::time::Duration;
 
@@ -14,11 +14,12 @@ use crate::nemesis::bag::Bag;
 use crate::nemesis::step::Step;
 use crate::plan::MaxDown;
 
-/// A storm begins no further fault after this time, once each kind has had its turn.
+/// A storm begins no further fault after this time, provided that it has injected every kind once.
 const LENGTH: Duration = Duration::from_secs(20);
 const MAX_FAULTS: usize = 100;
 
-/// The outages that begin and end at once, or else all outages.
+/// Selects the kinds of fault for a storm: the outages that take effect and heal immediately. If the plan has
+/// none of those, the slower outages are used.
 pub(super) fn kinds(all: &[FaultKind]) -> Vec<FaultKind> {
     let outages = all.iter().copied().filter(|kind| kind.is_outage());
     let (slow, quick): (Vec<_>, Vec<_>) = outages.partition(|kind| kind.is_operational());
@@ -40,7 +41,8 @@ impl Patterns {
         for number in 1..=MAX_FAULTS {
             let Some(kind) = kinds.draw(rng) else { break };
             steps.push(if rng.random_bool(0.5) { self.at_leader(kind, rng) } else { self.any(kind, rng) });
-            // The nodes of the last fault come back to a cluster that has just lost others.
+            // Heal the previous fault only now, so that its nodes rejoin a cluster that has just lost other
+            // nodes.
             if is_overlapping {
                 steps.push(Step::Heal);
             }

@@ -1,9 +1,9 @@
 //! Finds out from the writes of clients whether a system has reacted to a fault.
 //!
-//! Any successful write is not enough: it may belong to a shard that the fault did not affect. If each key
-//! has an *owner*, the one node that acknowledges its writes, the reaction is that another node takes over
-//! the keys of a failed owner. If any node accepts any write, the reaction is that a stalled key is written
-//! again.
+//! One successful write does not prove a reaction: it may belong to a shard that the fault did not affect. If
+//! each key has an *owner*, the one node that acknowledges its writes, the reaction is that another node
+//! takes over the keys of a failed owner. If any node accepts any write, the reaction is that a blocked key
+//! is written again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,12 +12,16 @@ use rashomon_core::{NodeId, Time};
 
 /// Maximum number of keys that are tracked.
 const MAX_KEYS: usize = 1024;
-/// A key has stalled if its writes did not succeed for this long.
-const STALL: Duration = Duration::from_millis(150);
-/// Number of successful writes, or else the time, after which a fault has stalled no key.
-const SAMPLE: (u32, Duration) = (8, Duration::from_secs(1));
-/// A system has shards if its writes switch between nodes this often, and at least once in so many writes.
-const SWITCHES: (u64, u64) = (3, 200);
+/// A key counts as blocked if its writes have not succeeded for this long.
+const BLOCKED_AFTER: Duration = Duration::from_millis(150);
+/// The number of successful writes that are needed to conclude that a fault has blocked no key.
+const SAMPLE_WRITES: u32 = 8;
+/// Fewer than [`SAMPLE_WRITES`] writes are enough if the latest was invoked this long after the fault.
+const SAMPLE_TIME: Duration = Duration::from_secs(1);
+/// A system counts as sharded only if the acknowledging node has changed this often without a fault.
+const MIN_SWITCHES: u64 = 3;
+/// In a sharded system, the acknowledging node also changes at least once in this many writes on average.
+const MAX_WRITES_PER_SWITCH: u64 = 200;
 
 /// A write of a client.
 #[derive(Clone, Copy, Debug)]
@@ -33,61 +37,69 @@ pub struct Write<'a> {
 /// The state of the keys under the active faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keys {
-    /// Some keys are stalled, or it is too early to know.
-    Stalled,
+    /// Writes to some keys do not succeed, or it is too early to know.
+    Blocked,
     Resumed,
     Unaffected,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Stalls {
+pub(super) struct FailoverDetector {
     /// The node that acknowledged the latest write of each key, and when that write was invoked.
     writers: BTreeMap<String, (NodeId, Time)>,
     /// Whether a node passed a client on to another node before the first fault.
     redirects: bool,
-    /// How often a key stayed at its node, and how often it moved although no fault had hit that node.
+    /// How often a key was written at the same node as before.
     stays: u64,
+    /// How often a key moved to another node although no fault had hit its previous node.
     moves: u64,
-    /// The node of the latest write, the number of writes, and how often the node changed without a fault.
+    /// The node that acknowledged the latest write.
     last: Option<NodeId>,
     writes: u64,
+    /// How often consecutive writes were acknowledged by different nodes without a fault as the cause.
     switches: u64,
     /// The nodes that a fault of this trial has hit, and whose keys were not taken over.
     suspects: BTreeSet<NodeId>,
     period: Period,
 }
 
-/// The time since the set of unavailable nodes last changed.
+/// The observations since the set of unavailable nodes last changed.
 #[derive(Debug, Default)]
 struct Period {
     start: Time,
     hit: BTreeSet<NodeId>,
     /// The owners at the start, and their successors.
     owners: Vec<NodeId>,
-    /// The first and the last write of each key since its last success.
+    /// For each key, when its first and its last write since its last success were invoked.
     waiting: BTreeMap<String, (Time, Time)>,
-    /// Number of successes at available nodes, and when the latest one was invoked.
+    /// The number of writes that available nodes have acknowledged.
     successes: u32,
+    /// When the latest of those writes was invoked.
     latest: Time,
     has_resumed: bool,
     has_new_leader: bool,
 }
 
-impl Stalls {
+impl FailoverDetector {
     /// Whether each key has one node that acknowledges its writes.
     pub(super) fn has_owners(&self) -> bool {
         self.redirects && self.moves * 10 <= self.stays
     }
 
     fn has_many_writers(&self) -> bool {
-        self.switches >= SWITCHES.0 && self.switches * SWITCHES.1 >= self.writes
+        self.switches >= MIN_SWITCHES && self.switches * MAX_WRITES_PER_SWITCH >= self.writes
     }
 
     /// The nodes that own keys.
     pub(super) fn owners(&self) -> Vec<NodeId> {
-        let others = self.writers.values().map(|(node, _)| *node).filter(|_| self.has_many_writers());
-        let all: BTreeSet<NodeId> = others.chain(self.last).collect();
-        all.into_iter().filter(|_| self.has_owners()).collect()
+        if !self.has_owners() {
+            return Vec::new();
+        }
+        let mut owners: BTreeSet<NodeId> = self.last.into_iter().collect();
+        if self.has_many_writers() {
+            owners.extend(self.writers.values().map(|(node, _)| *node));
+        }
+        owners.into_iter().collect()
     }
 
     /// Whether one of several owners has acknowledged no write since the last fault.
@@ -129,13 +141,14 @@ impl Stalls {
             return false;
         }
         self.redirects |= period.start == Time::ZERO && write.first != node;
-        let was_stalled =
-            period.waiting.remove(write.key).is_some_and(|(first, _)| now.since(first) >= STALL);
-        period.has_resumed |= was_stalled;
-        (period.successes, period.latest) = (period.successes + 1, period.latest.max(write.invoked));
+        let was_blocked =
+            period.waiting.remove(write.key).is_some_and(|(first, _)| now.since(first) >= BLOCKED_AFTER);
+        period.has_resumed |= was_blocked;
+        period.successes += 1;
+        period.latest = period.latest.max(write.invoked);
 
-        // A workload retires keys that fail, so a successor may see only new keys.
-        let is_successor = !period.owners.contains(&node) && was_stalled;
+        // A workload stops using keys whose writes fail, so the successor of an owner may see only new keys.
+        let is_successor = !period.owners.contains(&node) && was_blocked;
         let failed = period
             .owners
             .iter()
@@ -145,7 +158,8 @@ impl Stalls {
         forget_oldest(&mut self.writers);
         let last = self.last.replace(node);
         self.writes += 1;
-        // A fault at other nodes can also cause an election, so the first write after it shows no shard.
+        // A fault at other nodes can also cause an election. So a change of node at the first write after a
+        // fault is no evidence of shards.
         if period.successes > 1 && last.is_some_and(|last| last != node && !self.suspects.contains(&last)) {
             self.switches += 1;
         }
@@ -162,7 +176,9 @@ impl Stalls {
             return false;
         }
         let is_failover = self.suspects.remove(&old);
-        self.moves += u64::from(!is_failover);
+        if !is_failover {
+            self.moves += 1;
+        }
         if self.has_owners() {
             self.writers.values_mut().filter(|(node, _)| *node == old).for_each(|(node, _)| *node = new);
             self.period.owners.push(new);
@@ -177,15 +193,15 @@ impl Stalls {
         let failed: Vec<_> = owners.iter().filter(|owner| hit.contains(owner)).collect();
         if self.has_owners() && !failed.is_empty() {
             let is_replaced = failed.iter().any(|owner| !self.suspects.contains(owner));
-            return if is_replaced { Keys::Resumed } else { Keys::Stalled };
+            return if is_replaced { Keys::Resumed } else { Keys::Blocked };
         }
         // An older failure may belong to a key that is no longer in use.
-        let is_stalled = |(first, last): &(Time, Time)| first < latest && latest.since(*last) < request * 2;
-        let is_sampled = *successes >= SAMPLE.0 || latest.since(*start) >= SAMPLE.1;
+        let is_blocked = |(first, last): &(Time, Time)| first < latest && latest.since(*last) < request * 2;
+        let is_sampled = *successes >= SAMPLE_WRITES || latest.since(*start) >= SAMPLE_TIME;
         if *has_resumed || *has_new_leader && *successes > 0 {
             Keys::Resumed
-        } else if !is_sampled || waiting.values().any(is_stalled) {
-            Keys::Stalled
+        } else if !is_sampled || waiting.values().any(is_blocked) {
+            Keys::Blocked
         } else if waiting.values().any(|(first, _)| first < latest) {
             Keys::Resumed
         } else {
@@ -209,7 +225,7 @@ mod tests {
 
     #[derive(Default)]
     struct Clients {
-        stalls: Stalls,
+        failover: FailoverDetector,
         now: Time,
         failovers: u32,
     }
@@ -220,17 +236,17 @@ mod tests {
             for (key, node) in ["a", "b", "c"].into_iter().zip(nodes).cycle().take(60) {
                 self.now = self.now + Duration::from_millis(10);
                 let write = Write { key, invoked: self.now, first: NodeId(2) };
-                self.stalls.sent(write);
+                self.failover.sent(write);
                 self.failovers +=
-                    u32::from(node > 0 && self.stalls.acknowledged(self.now, write, NodeId(node)));
+                    u32::from(node > 0 && self.failover.acknowledged(self.now, write, NodeId(node)));
             }
-            self.stalls.keys(Duration::from_secs(1))
+            self.failover.keys(Duration::from_secs(1))
         }
 
         fn with_fault_at_n1(nodes: [u16; 3]) -> Clients {
             let mut clients = Clients::default();
             clients.write(nodes);
-            clients.stalls.set_hit(clients.now, [NodeId(1)].into());
+            clients.failover.set_hit(clients.now, [NodeId(1)].into());
             clients
         }
     }
@@ -239,34 +255,34 @@ mod tests {
     fn only_the_successor_of_a_failed_owner_is_a_reaction() {
         let mut clients = Clients::with_fault_at_n1([1, 1, 2]);
         for nodes in [[1, 1, 2], [0, 0, 0], [0, 0, 2]] {
-            assert_eq!(clients.write(nodes), Keys::Stalled, "{nodes:?}");
+            assert_eq!(clients.write(nodes), Keys::Blocked, "{nodes:?}");
         }
         assert_eq!(clients.write([3, 3, 2]), Keys::Resumed);
-        assert_eq!((clients.failovers, clients.stalls.owners()), (1, vec![NodeId(2), NodeId(3)]));
+        assert_eq!((clients.failovers, clients.failover.owners()), (1, vec![NodeId(2), NodeId(3)]));
     }
 
     #[test]
     fn elections_after_faults_at_other_nodes_show_no_shards() {
         let mut clients = Clients::with_fault_at_n1([3; 3]);
         for leader in [4, 5, 3, 4] {
-            clients.stalls.set_hit(clients.now, [NodeId(1)].into());
+            clients.failover.set_hit(clients.now, [NodeId(1)].into());
             clients.write([leader; 3]);
         }
-        assert!(!clients.stalls.has_many_writers());
+        assert!(!clients.failover.has_many_writers());
     }
 
     #[test]
     fn a_new_key_at_another_owner_is_no_failover() {
-        let Clients { mut stalls, now, .. } = Clients::with_fault_at_n1([1, 2, 3]);
-        let write = Write { key: "new", invoked: now + STALL, first: NodeId(2) };
-        stalls.sent(write);
-        assert!(!stalls.acknowledged(now + STALL * 9, write, NodeId(3)));
+        let Clients { mut failover, now, .. } = Clients::with_fault_at_n1([1, 2, 3]);
+        let write = Write { key: "new", invoked: now + BLOCKED_AFTER, first: NodeId(2) };
+        failover.sent(write);
+        assert!(!failover.acknowledged(now + BLOCKED_AFTER * 9, write, NodeId(3)));
     }
 
     #[test]
-    fn behind_a_proxy_the_stalled_key_must_be_written_again() {
+    fn behind_a_proxy_the_blocked_key_must_be_written_again() {
         let mut clients = Clients::with_fault_at_n1([2, 2, 2]);
-        assert_eq!(clients.write([0, 2, 2]), Keys::Stalled);
+        assert_eq!(clients.write([0, 2, 2]), Keys::Blocked);
         assert_eq!(clients.write([2, 2, 2]), Keys::Resumed);
     }
 
