@@ -5,11 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-/// The shortest time for the faults of a trial.
+/// The least time that a trial needs for its faults, apart from its recovery check.
 pub(crate) const SHORTEST_TRIAL: Duration = Duration::from_secs(3);
-/// A fresh cluster is worth its start only if it has this much time for trials.
+/// Another cluster is started only if at least this much time would remain for its trials.
 const SHORTEST_RUN: Duration = Duration::from_secs(10);
-/// A command may take longer than its budget by one part in this many.
+/// A command may exceed its budget by the budget divided by this number.
 const TOLERANCE: u32 = 10;
 
 /// A deadline in real time. The default has none, and never reads the clock.
@@ -35,18 +35,18 @@ impl TimeBudget {
         self.left().is_none_or(|left| work < left)
     }
 
-    /// Whether another run is worth it, if its start and its final checks take `overhead`.
+    /// Whether there is enough time for another run, whose start and final checks take `overhead`.
     pub(crate) fn fits_run(self, overhead: Duration) -> bool {
         self.fits(overhead + SHORTEST_RUN)
     }
 
-    /// The same budget, with all the time that a command may take beyond it.
+    /// The budget, extended by the tenth by which a command may exceed it.
     pub(crate) fn with_tolerance(self) -> TimeBudget {
         TimeBudget { length: self.length.saturating_add(self.length / TOLERANCE), ..self }
     }
 
-    /// The same budget with half of that time. Estimates are cautious, so they aim a little beyond the
-    /// deadline.
+    /// The budget, extended by half of the tolerance. Estimates of durations are pessimistic, so planning for
+    /// a slightly later deadline makes the command end nearer to the real one.
     pub(crate) fn for_estimates(self) -> TimeBudget {
         TimeBudget { length: self.length.saturating_add(self.length / TOLERANCE / 2), ..self }
     }

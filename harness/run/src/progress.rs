@@ -24,7 +24,7 @@ pub enum Phase {
     Stopping,
     /// The checkers verify the history.
     Checking,
-    /// An inconclusive run is repeated.
+    /// A control run repeats an inconclusive run without the suspected cause of its failure.
     Repeating,
     /// The report is written.
     Reporting,
@@ -60,7 +60,7 @@ pub enum Event<'a> {
     Injected(FaultId, FaultKind, &'a str),
     /// A fault is healed.
     Healed(FaultId),
-    /// A trial has ended. It comes again if the checkers later find a violation after its fault.
+    /// A trial has ended. This event is sent again if the checkers later attribute a violation to the trial.
     Trial(&'a TrialResult),
     /// A failure has ended a run, and a fresh cluster goes on with the test.
     FreshCluster,

@@ -1,4 +1,5 @@
-//! The requests of a custom workload: drawn from the domains of their fields, or chosen by a generator.
+//! The requests of a custom workload. Their fields are chosen randomly from the values that the system file
+//! allows, or by a generator program.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -44,16 +45,15 @@ impl Clients {
         failure: Arc<OnceLock<String>>,
         redactions: Redactions,
     ) -> Clients {
-        let (written, open, retries, completed) = Default::default();
         Clients {
             workload,
             last_unique: 0,
-            written,
-            open,
-            retries,
+            written: BTreeMap::new(),
+            open: BTreeMap::new(),
+            retries: VecDeque::new(),
             generator,
             line_protocol: None,
-            completed,
+            completed: Vec::new(),
             failure,
             redactions,
         }
@@ -63,7 +63,7 @@ impl Clients {
         self.workload.reads.iter().any(|read| read == f)
     }
 
-    /// A request with the `given` fields. The others are drawn.
+    /// Builds a request with the `given` fields, and chooses the other fields randomly.
     fn draw(
         &mut self,
         operation: &CustomOperation,
@@ -80,7 +80,8 @@ impl Clients {
                 (None, Domain::Choice(values)) => {
                     values.choose(rng).ok_or_else(|| format!("it has no `{name}`"))?.clone()
                 }
-                // A read of a new value would never find anything.
+                // Reads use a value that was written, since a read of a new unique value would never find
+                // anything.
                 (None, Domain::Unique) if is_read && !written.is_empty() => {
                     written[rng.random_range(0..written.len())].clone()
                 }
@@ -202,9 +203,12 @@ impl Generator<Invocation> for Clients {
                     return Next::Done;
                 }
             };
-        // Half of the retries may overlap with the first request, as after a short timeout.
+        // Half of the repeated requests are sent before the first has ended, as a client does after a short
+        // timeout.
         let is_early = is_repeated && context.rng.random_bool(0.5);
-        self.retries.extend(is_early.then(|| invocation.clone()));
+        if is_early {
+            self.retries.push_back(invocation.clone());
+        }
         self.open.insert(thread, (invocation.clone(), is_repeated && !is_early));
         Next::Do(thread, invocation)
     }
@@ -217,7 +221,9 @@ impl Generator<Invocation> for Clients {
                 let output = (op.kind == Kind::Ok).then_some(&op.value);
                 self.completed.push(json!({ "thread": thread, "type": op.kind, "f": op.f, "input": invocation.value, "output": output }));
             }
-            self.retries.extend(is_repeated.then_some(invocation));
+            if is_repeated {
+                self.retries.push_back(invocation);
+            }
         }
     }
 }
@@ -252,7 +258,7 @@ impl Workload for Clients {
                 Domain::Choice(_) | Domain::Range(_) => {}
             }
         }
-        // Every field is given, so nothing is drawn.
+        // Every field is given, so the seed does not matter.
         *typed = Invocation {
             node: typed.node,
             ..self.draw(operation, given, &mut rashomon_core::Seed(0).rng())?

@@ -49,7 +49,9 @@ impl CustomTest {
         let task = |command: &Option<CommandTemplate>| {
             command.as_ref().map(|command| Task::of_workload(program, command, run, executable))
         };
-        let [check, model, generator] = [&workload.check, &workload.model, &workload.generator].map(task);
+        let check = task(&workload.check);
+        let model = task(&workload.model);
+        let generator = task(&workload.generator);
         let history_file = std::env::current_dir().unwrap_or_default().join(run).join("history.jsonl");
         Some(CustomTest {
             workload: Arc::new(workload.clone()),
@@ -62,7 +64,8 @@ impl CustomTest {
         })
     }
 
-    /// The built-in checkers that apply. They are about requests, which `[tests]` alone does not record.
+    /// The built-in checkers that apply. There are none if the system file has only `[tests]`, since the
+    /// history then has no requests.
     pub(crate) fn checkers(&self) -> &'static [&'static str] {
         if self.workload.operations.is_empty() { &[] } else { &["stats", "availability"] }
     }
@@ -144,7 +147,7 @@ fn check_redacted(
                 }
                 let question = redactions.restore(question.parse().expect("a question is JSON"));
                 let line = model.ask(&question.to_string()).map_err(|error| error.to_string())?;
-                // The verdict may show states of the model.
+                // Redact the states of the model, since the verdict may show them.
                 let Ok(mut answer) = line.parse::<Value>() else { return Ok(line) };
                 if let Some(states) = answer.get_mut("states") {
                     *states = redactions.redact(states.take());
@@ -156,7 +159,8 @@ fn check_redacted(
         .unwrap_or_else(|reason| failed(MODEL, &format!("{} {reason}", task.place)))
 }
 
-/// The verdict of a program that has failed. The first line of `reason` is its summary.
+/// The `unknown` verdict for a check, model or generator program that has failed. The first line of `reason`
+/// becomes the summary.
 fn failed(checker: &str, reason: &str) -> Verdict {
     let unknown: Vec<String> = secrets::redact(reason).lines().map(str::to_owned).collect();
     Verdict { unknown: unknown.clone(), ..Verdict::unknown(checker, &unknown[0]) }

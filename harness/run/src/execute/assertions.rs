@@ -1,5 +1,5 @@
-//! The verdict on the assertions of a program. It is made when the nodes have ended, so their last output
-//! counts too.
+//! Checks the assertions that a program reports through an SDK. This happens after the nodes have ended, so
+//! that their last output counts too.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The loop over the clusters of one plan.
+//! Runs one plan on as many clusters in a row as it needs.
 //!
 //! A failure may leave a cluster broken, which ends its run. If the failure is known, or with `keep_going`, a
 //! fresh cluster takes over the remaining trials while the budget lasts. The worst run then gets the trials
@@ -21,15 +21,19 @@ use crate::progress::{Event, Logged, Observer};
 use crate::search::sweep::is_vacuous;
 use crate::verdict::add_run;
 
-/// A failure may have two suspected causes, and each control run removes one.
+/// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
+/// each control run removes one.
 const CONTROL_RUNS: u8 = 2;
-/// Maximum number of fresh clusters for a plan that draws its faults, and so may meet a failure again.
+/// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure
+/// again.
 const MAX_REDRAWS: usize = 5;
-/// The shortest time limit of such a cluster.
+/// The shortest time limit of a fresh cluster with random faults.
 const MIN_TIME_LIMIT: Duration = Duration::from_secs(15);
 
-/// Runs the plan against real processes. An inconclusive run is repeated without the suspected cause of its
-/// failure. A run on an exclusive cluster first waits for the end of any other.
+/// Runs the plan against real processes.
+///
+/// An inconclusive run is followed by a control run, which lacks the suspected cause of the failure. If all
+/// runs of the plan share one cluster, this first waits until no other run uses it.
 pub fn live(
     plan: &Plan,
     settings: &Settings,
@@ -80,14 +84,15 @@ pub fn live(
 /// The trials that a test must still run.
 #[derive(Debug, Default)]
 struct Remainder {
-    /// The trials that passed in a cluster which a known failure has ended before its final reads. They run
-    /// again at the end, since they may have lost data.
+    /// The trials that passed in a cluster that a known failure ended before its final reads. They run again
+    /// at the end, since only the final reads would have shown whether they lost data.
     unread: BTreeSet<String>,
     failed: BTreeSet<String>,
 }
 
 impl Remainder {
-    /// The plan of the cluster after the one with this verdict. `None` if the test is over.
+    /// Returns the plan for the next cluster, given the `verdict` of the previous one. `None` if the test is
+    /// over.
     fn after(&mut self, plan: &Plan, verdict: &RunVerdict, keep_going: bool) -> Option<Plan> {
         let is_acceptable = verdict.status <= Status::Known || is_vacuous(verdict);
         let (not_run, run): (Vec<&TrialResult>, Vec<&TrialResult>) =
@@ -96,7 +101,8 @@ impl Remainder {
             return None;
         }
         if verdict.is_cut_short {
-            // Each such cluster must rule out a trial, or the test would never end.
+            // Each cluster that is cut short must remove one trial from those to do, or the test would never
+            // end.
             let culprit = run.iter().rfind(|trial| trial.status == TrialStatus::Known).or(run.last())?;
             if !self.failed.insert(culprit.name.clone()) {
                 return None;
@@ -117,8 +123,8 @@ impl Remainder {
     }
 }
 
-/// A plan that draws other faults, and avoids the known failure that has ended a run. `None` if no such
-/// failure has ended it, or if it cannot be avoided.
+/// Returns a plan with another seed, which avoids the faults of the known failure that ended the `last` run.
+/// `None` if no known failure ended that run, or if no kind of fault would be left.
 fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
     random.learned.add(&last.learned);
@@ -136,7 +142,8 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     })
 }
 
-/// The first run with a violation, or else the last of the worst runs, with the results of the others.
+/// Merges the results of all clusters into one run: the first with a violation, or else the last of those
+/// with the worst status.
 fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Result<FinishedRun, RunError> {
     let mut learned = Learned::default();
     let mut trials: Vec<TrialResult> = Vec::new();
@@ -154,7 +161,7 @@ fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Resu
     }
     learned.avoided.relax();
     let services = ServiceTable::merged(runs.iter().map(|run| &run.verdict.services));
-    // A run that proves nothing decides only if no other run proves anything.
+    // A run that proves nothing is chosen only if no other run proves anything.
     let worst = (0..runs.len()).max_by_key(|at| (!is_vacuous(&runs[*at].verdict), runs[*at].verdict.status));
     let first_invalid = runs.iter().position(|run| run.verdict.status == Status::Invalid);
     let mut main = runs.remove(first_invalid.or(worst).expect("there is a run"));

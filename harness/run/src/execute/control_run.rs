@@ -1,4 +1,5 @@
-//! Repeats the suspected trials of an inconclusive run, to reach a verdict.
+//! Control runs. If a system has failed for a reason that may not be its fault, such as an overloaded
+//! machine, a control run repeats the same trials without that suspected cause, to reach a verdict.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,14 +14,15 @@ use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, NoObserver, Observer, Phase};
 use crate::verdict::trials::TrialSpan;
 
-/// A starved system gets this multiple of its recovery timeout.
+/// The factor by which a control run lengthens the recovery timeout, if the machine was overloaded.
 const MORE_TIME: u32 = 3;
 /// The time without a fault before the first trial that is repeated.
 const LEAD_TIME: Duration = Duration::from_secs(1);
 
-/// The plan of the control run. `None` if there is nothing to settle.
+/// The plan of the control run. `None` if the verdict needs none.
 ///
-/// It begins with the trial of the earliest suspected cause. The trials before that have passed their checks.
+/// The control run begins with the trial in which the first suspected cause occurred. The earlier trials have
+/// passed their recovery checks, and need not be repeated.
 pub(super) fn plan(
     original: &Plan,
     verdict: &RunVerdict,
@@ -42,8 +44,8 @@ pub(super) fn plan(
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
 
-/// Runs that plan in the folder `control-run`, and returns its verdict. Fails with a note for the `original`
-/// verdict if the budget has no time for it.
+/// Executes a control run in the subfolder `control-run`, and returns its verdict. If the budget has no time
+/// for it, returns a note for the `original` verdict as the error.
 pub(super) fn run(
     plan: &Plan,
     repeats: u8,
@@ -69,7 +71,7 @@ pub(super) fn run(
     })
 }
 
-/// The same seed and the faults of this span of time, without the suspected causes of a failure.
+/// A plan that repeats the faults within `span` with the same seed, but without the `suspects`.
 fn without(
     suspects: &[ToleranceRule],
     original: &Plan,
@@ -87,7 +89,7 @@ fn without(
         let kind = recorded.disruption.kind();
         let is_suspect = kind.spec().tolerances.iter().any(|tolerance| suspects.contains(tolerance));
         if is_suspect && kind.ends_process() {
-            // The restart that is part of the fault may be the real cause.
+            // Keep the restart that this fault includes, since the restart may be the real cause.
             let nodes = recorded.disruption.nodes().to_vec();
             recorded.fault = Fault::Restart { target: Target::Nodes(nodes.clone()) };
             recorded.disruption = Disruption::Restart { nodes };

@@ -20,7 +20,7 @@ use crate::verdict::{Evidence, MAX_MATCHED};
 
 /// Maximum length of a fatal line in a verdict, in characters.
 const MAX_LINE: usize = 1000;
-/// Maximum number of lines in which the origin of a crash is searched.
+/// How many of a node's last log lines are searched for the origin of a crash.
 const BACKTRACE: usize = 300;
 
 pub(super) struct RunEvidence<'a> {
@@ -110,7 +110,10 @@ impl Evidence for RunEvidence<'_> {
         let limits = Limits { time, ..limits };
         let begun = Instant::now();
         let is_model = checker == rashomon_checkers::custom::MODEL;
-        let custom = self.rules.filter(|_| is_model).and_then(|rules| rules.model_verdict(history, limits));
+        let custom = match self.rules {
+            Some(rules) if is_model => rules.model_verdict(history, limits),
+            _ => None,
+        };
         let verdict = custom
             .unwrap_or_else(|| check::ask(&[checker], &[], self.plan.isolation, history, limits).remove(0));
         *spent += begun.elapsed();

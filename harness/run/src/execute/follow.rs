@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const MAX_EVENTS: usize = 40_000;
 /// Maximum number of forgotten keys whose names are kept.
 const MAX_FORGOTTEN: usize = 1_000;
-/// A history that takes longer to check is checked at the end of the run only.
+/// Once a check takes this long, checking during the run stops. The history is still checked at the end.
 const LONGEST: Duration = Duration::from_secs(1);
 
 /// An observer that reports violations as soon as the history shows them, and then ends the run.
@@ -111,8 +111,8 @@ fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option
     }
 }
 
-/// The latest events of a history. The window holds all events of a key or none: a key that was forgotten
-/// stays forgotten.
+/// The recent part of a history. It holds either all events of a key or none, since a checker could report a
+/// false anomaly for a key whose earlier writes are missing.
 #[derive(Default)]
 struct Window {
     ops: Vec<Op>,
@@ -121,7 +121,8 @@ struct Window {
     horizon: Option<Key>,
 }
 
-/// A key with its length in front. Workloads number their keys, and so older keys come first.
+/// A key, preceded by its length. Workloads number their keys, so this sorts older keys first: `9` before
+/// `10`.
 type Key = (usize, Option<String>);
 
 fn key(op: &Op) -> Key {
@@ -136,8 +137,8 @@ impl Window {
         );
     }
 
-    /// Forgets the keys without an event in the newer half, which have usually retired. Forgets all keys if
-    /// that is not enough.
+    /// Forgets the keys that have no event in the newer half of the window; the workload has usually stopped
+    /// using them. Forgets all keys if that frees too little space.
     fn forget_keys(&mut self) {
         let mut ops = std::mem::take(&mut self.ops);
         // From now on only checkers of single keys run, and they ignore faults.

@@ -54,7 +54,8 @@ pub(super) fn run(
     let observer = if settings.full_length {
         observer
     } else {
-        // Only the whole history shows whether an anomaly is known, and a known one must not end the run.
+        // Check nothing early if a `[[known]]` entry may match. A known anomaly must not end the run, and
+        // only the whole history shows whether an anomaly is known.
         let may_match =
             |entry: &rashomon_system_file::KnownEntry| entry.fault.is_none_or(|fault| kinds.contains(&fault));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
@@ -122,7 +123,7 @@ pub(super) fn start_log(folder: &RunFolder) -> Result<tracing::dispatcher::Defau
 }
 
 fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
-    // Without one, the files of containers are in memory.
+    // Without a disk of its own, a container keeps its files in memory.
     let has_images = plan.system.kind.program().is_some_and(|program| !program.images().is_empty());
     let prefers_fuse = plan.disk != DiskKind::Ext4 && acts_on_syncs(plan, kinds);
     plan.nemesis.has_crash_points()
@@ -137,9 +138,11 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
 fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> Option<Vec<(NodeId, String)>> {
     let is_needed = plan.nemesis.has_message_points()
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
+    if !is_needed || plan.nodes <= 1 || !plan.system.kind.is_program() {
+        return None;
+    }
     let nodes = NodeId::first(plan.nodes);
-    let roles = rashomon_core::Roles::assign(&plan.system.roles, &nodes).ok();
-    let roles = roles.filter(|_| is_needed && plan.nodes > 1 && plan.system.kind.is_program())?;
+    let roles = rashomon_core::Roles::assign(&plan.system.roles, &nodes).ok()?;
     nodes.into_iter().map(|node| Some((node, roles.of(node)?.name.clone()))).collect()
 }
 

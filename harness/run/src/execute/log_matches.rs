@@ -12,7 +12,8 @@ use crate::interpreter::{Failure, Record};
 pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     // Show each excerpt once, even if a crash report or another node's log has the same lines.
     let unseen = |matches: LogMatches, record: &Record| {
-        let failures = record.observations.iter().filter(|_| record.has_failed).map(|seen| &seen.anomaly);
+        let observations = if record.has_failed { &record.observations[..] } else { &[] };
+        let failures = observations.iter().map(|seen| &seen.anomaly);
         let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);
         let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
         let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));

@@ -92,7 +92,7 @@ pub struct FinishedRun {
 }
 
 impl FinishedRun {
-    /// Calls `render` with what a terminal shows of this run.
+    /// Calls `render` with the parts of this run that the terminal shows.
     pub fn render(&self, render: impl FnOnce(&Shown<'_>) -> String) -> String {
         let shrunk = self.folder.shrunk().ok().flatten();
         render(&Shown {
@@ -104,7 +104,7 @@ impl FinishedRun {
         })
     }
 
-    /// The time before the first trial.
+    /// The time that the system needed to start and warm up, before the first trial.
     pub(crate) fn start_time(&self) -> Duration {
         self.verdict.totals.start.since(Time::ZERO)
     }
@@ -214,7 +214,7 @@ pub(crate) struct Subject {
     /// The check and the model of a custom workload.
     #[cfg(feature = "live")]
     rules: Option<CustomTest>,
-    /// How often an inconclusive run may be repeated, against real processes.
+    /// How many control runs may follow if this run is inconclusive. Only real processes have control runs.
     repeats: u8,
     /// The shell that supplies the operations and faults, if there is one.
     shell: Option<Shell>,
@@ -272,12 +272,15 @@ impl Subject {
         if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
             keys.resize(sizes);
         }
+        let checkers = if plan.may_lose_writes() {
+            check::allowing_rollbacks(workload.checkers, plan.nodes).unwrap_or(workload.checkers)
+        } else {
+            workload.checkers
+        };
         Subject {
             invariants,
             clients,
-            checkers: check::allowing_rollbacks(workload.checkers, plan.nodes)
-                .filter(|_| plan.may_lose_writes())
-                .unwrap_or(workload.checkers),
+            checkers,
             availability: None,
             #[cfg(feature = "live")]
             rules: None,
@@ -289,7 +292,7 @@ impl Subject {
 
 /// What is known about a run when its nodes have ended.
 struct Performed {
-    /// The plan, with the faults of a shell.
+    /// The plan. After a shell session, it contains the faults that the user has typed.
     plan: Plan,
     stored_plan: Value,
     command: String,
@@ -363,7 +366,8 @@ fn perform(
     let state = std::mem::take(&mut sink.state).finish();
     drop(sink);
     if let Some(Shell { script, .. }) = shell {
-        // What the system promises may depend on the faults, so the plan gets those that were typed.
+        // Store the typed faults in the plan. The choice of checkers depends on them, since a system may be
+        // allowed to lose writes in a power failure.
         folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
         plan = with_injected_faults(plan, &record, folder)?;
         stored_plan = write_plan(&plan, &command, folder)?;
@@ -451,7 +455,9 @@ fn execute(
     {
         notes::little_tested(plan, record);
     }
-    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, record)));
+    if !promises.is_empty() {
+        verdicts.insert(0, check::invariants(&promises, record));
+    }
     let guarantees = Guarantees { availability, ..Guarantees::of(plan) };
     #[cfg(not(feature = "live"))]
     let mut verdict = crate::verdict::decide(verdicts, run.record.clone(), guarantees, None);
@@ -504,7 +510,7 @@ pub(crate) fn in_world(
     execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |_| Ok(world))
 }
 
-/// The faults that the run has left out, or that could not reach all data.
+/// The faults that the run has left out, and those that could not affect all of a node's data.
 fn untested_faults(plan: &Plan, record: &mut Record, world: &mut dyn RunWorld) -> Vec<UntestedFault> {
     let mut untested = plan.impossible_faults.clone();
     if let Nemesis::Random(random) = &plan.nemesis {
@@ -594,7 +600,8 @@ fn check_history(
     Ok((verdicts, history, long.is_some()))
 }
 
-/// Records the counters of a world. Returns the messages between servers, if it has Maelstrom's services.
+/// Stores the network counters of a finished world. For a Maelstrom test, returns the number of messages
+/// between servers.
 fn record_end(
     finished: Result<Finished, WorldError>,
     roles: &Roles,

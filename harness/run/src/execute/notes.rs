@@ -13,7 +13,7 @@ use crate::plan::{Nemesis, Plan};
 pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let served = record.totals.served.since(Time::ZERO);
     let tested = record.totals.tested.since(Time::ZERO);
-    // Most services have no copy that could serve during their trials.
+    // Downtime is expected while each service is tested in turn, since most services have no second replica.
     let has_all_trials = record.ended == Ended::FaultsDone && plan.system.roles.len() > 1;
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
         || has_all_trials
@@ -43,7 +43,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     record.notes.push(Note::new(NoteKind::LittleTested, text));
 }
 
-/// Why a system did not serve, with advice if the user has no file to change.
+/// Formats the reason why a system served no request, with advice if the user has no system file to change.
 pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     let reason = plan.system.names().apply(reason);
     match plan.system.kind.external() {
@@ -52,7 +52,7 @@ pub(super) fn with_advice(plan: &Plan, reason: &str) -> String {
     }
 }
 
-/// Names the nodes that a fault may have hit in their first start.
+/// A note that names the nodes that may still have been starting when the faults began.
 pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let text = format!(
@@ -63,8 +63,8 @@ pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> 
     (!nodes.is_empty()).then(|| Note::new(NoteKind::Scope, text))
 }
 
-/// The numbers by which Maelstrom grades efficiency. `messages` went between servers, which includes its
-/// services.
+/// Reports the numbers by which Maelstrom grades efficiency. `messages` counts the messages between servers,
+/// including those to and from Maelstrom's own services.
 pub(super) fn efficiency(messages: u64, ops: u64, checkers: &[Verdict]) -> Verdict {
     let per_op = messages as f64 / ops.max(1) as f64;
     let latencies = checkers.iter().find_map(|verdict| {
@@ -82,7 +82,8 @@ pub(super) fn efficiency(messages: u64, ops: u64, checkers: &[Verdict]) -> Verdi
     Verdict::valid("efficiency", summary).with_stat("messages", messages).with_stat("messages_per_op", per_op)
 }
 
-/// Adds what the seeded bugs of a plan are, and the page of its system in the sources of this binary.
+/// Adds descriptions of the plan's seeded bugs to `info`, and the path of the system's documentation page if
+/// the source tree is on this machine.
 pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
     let bugs = plan.system.bugs.iter().filter(|bug| plan.bugs.iter().any(|name| name == bug.name));
     let seeded: Vec<SeededBug> = bugs
@@ -94,6 +95,6 @@ pub(super) fn with_seeded_bugs(info: RunInfo, plan: &Plan) -> RunInfo {
         .collect();
     let page = format!("docs/systems/{}.md", plan.system.name);
     let places = [Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&page), page.into()];
-    let page = places.iter().filter(|_| !seeded.is_empty()).find_map(|path| path.canonicalize().ok());
+    let page = if seeded.is_empty() { None } else { places.iter().find_map(|path| path.canonicalize().ok()) };
     RunInfo { seeded, page: page.map(|path| path.display().to_string()), ..info }
 }

@@ -36,7 +36,7 @@ pub struct Settings {
     pub keep_data: bool,
     /// Whether a fresh cluster runs the remaining trials after a failure.
     pub keep_going: bool,
-    /// Whether `command` takes `--only`, which is then added to it.
+    /// Whether `command` accepts `--only`, so that a report can show the command for a single trial.
     pub selects_trials: bool,
     /// The time that the whole command may take.
     pub budget: TimeBudget,
@@ -54,8 +54,10 @@ impl Settings {
         self.selects_trials.then(|| words.join(" "))
     }
 
-    /// The command that runs only this trial of the run in `folder`, if there is one. The seed of a search is
-    /// not enough for that, since its earlier runs decide which trials a run has.
+    /// The command that repeats only this trial of the run in `folder`, if the trial can be selected.
+    ///
+    /// For a search, the command names the stored plan. The seed is not enough, since the earlier runs of a
+    /// search decide which trials a run has.
     pub(super) fn trial_command(&self, plan: &Plan, folder: &RunFolder, trial: &str) -> Option<String> {
         if !plan.can_select(trial) {
             return None;
@@ -70,10 +72,13 @@ impl Settings {
     /// The `[[known]]` entries that apply to a run.
     #[cfg(feature = "live")]
     pub(super) fn known<'a>(&self, plan: &'a Plan) -> &'a [KnownEntry] {
-        plan.system.kind.program().filter(|_| self.use_known).map_or(&[], |program| &program.known)
+        match plan.system.kind.program() {
+            Some(program) if self.use_known => &program.known,
+            Some(_) | None => &[],
+        }
     }
 
-    /// The anomalies in those entries.
+    /// The anomalies that the applicable `[[known]]` entries accept.
     pub(super) fn known_anomalies(&self, plan: &Plan) -> Vec<KnownAnomaly> {
         match plan.system.kind.external() {
             Some(program) if self.use_known => program.known_anomalies(),
@@ -81,7 +86,8 @@ impl Settings {
         }
     }
 
-    /// The limits of the checkers. Every anomaly must be described to be matched with an entry.
+    /// The limits of the checkers. With `[[known]]` entries, they describe many more anomalies than usual,
+    /// because an anomaly without a description cannot be matched with an entry.
     pub(super) fn limits(&self, plan: &Plan) -> Limits {
         if self.known_anomalies(plan).is_empty() {
             self.limits

@@ -140,7 +140,7 @@ fn simulate_in_this_thread(
     let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
-    // A failure of the harness is in the record.
+    // The error can be ignored, since the record also lists it as a problem.
     let (record, _) = watch(&plan, observer, |observer| {
         let world = world.as_mut();
         let clients = clients.as_mut();
@@ -152,7 +152,9 @@ fn simulate_in_this_thread(
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
     let mut verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
-    verdicts.splice(..0, (!promises.is_empty()).then(|| check::invariants(&promises, &record)));
+    if !promises.is_empty() {
+        verdicts.insert(0, check::invariants(&promises, &record));
+    }
     let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
 }

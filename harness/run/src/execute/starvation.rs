@@ -34,7 +34,8 @@ const SLACK: Duration = Duration::from_millis(1);
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 /// The duration of a sync that is normal even on an idle hard disk.
 const SYNC_SLACK: Duration = Duration::from_millis(30);
-/// Reading the CPU time of the nodes is expensive, so it happens once for this much delay.
+/// The CPU time of the nodes is read again only after this much delay has accumulated, since reading is
+/// expensive.
 const DELAY_PER_READING: Duration = Duration::from_millis(100);
 /// The time between two readings of all threads of the nodes.
 const THREADS_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,13 +49,13 @@ pub(crate) struct MachineMonitor {
 }
 
 impl MachineMonitor {
-    /// Also measures the disk of `folder`, if there is one.
+    /// Starts measuring. If `folder` is given, this also measures syncs on the disk that holds it.
     pub(crate) fn start(folder: Option<&Path>) -> MachineMonitor {
         let mut gauges = vec![Gauge::start(INTERVAL + SLACK, || thread::sleep(INTERVAL))];
         match folder.map(unnamed_file) {
             Some(Ok(mut file)) => gauges.push(Gauge::start(SYNC_INTERVAL + SYNC_SLACK, move || {
                 thread::sleep(SYNC_INTERVAL);
-                // The nodes report a disk that fails.
+                // Only the duration matters here. If the disk fails, the nodes report that.
                 let _ = file.write_all(b".").and_then(|()| file.sync_data());
             })),
             Some(Err(error)) => tracing::warn!("measuring the disk: {error}"),
@@ -74,7 +75,8 @@ impl MachineMonitor {
         MachineMonitor { gauges, run_queue }
     }
 
-    /// Also measures the waits for these servers of disks, and for the filters of the nodes.
+    /// Also measures how long programs wait for these FUSE servers, and for the threads that handle their
+    /// intercepted system calls.
     pub(crate) fn with_disk_servers(mut self, servers: Vec<i32>) -> MachineMonitor {
         let mut helpers = Helpers { servers, times: BTreeMap::new() };
         self.gauges.push(Gauge::repeat(move |gauge| {
@@ -86,7 +88,7 @@ impl MachineMonitor {
         self
     }
 
-    /// A monitor that has measured these delays, each at a number of seconds.
+    /// A monitor with fixed measurements for tests. Each is a time in seconds and the delay at that time.
     #[cfg(test)]
     pub(crate) fn with_delays(delays: &[(u64, Duration)]) -> MachineMonitor {
         // Samples in the future stay recent, however long the test takes.
@@ -102,7 +104,8 @@ impl Monitor for MachineMonitor {
         self.gauges.iter().chain([&self.run_queue]).for_each(|gauge| gauge.samples().nodes = pids.to_vec());
     }
 
-    /// One stall may show in several threads, so their delays do not add up.
+    /// Returns the largest delay of any gauge. One hang of the machine shows in several gauges, so a sum
+    /// would count it more than once.
     fn delay(&self, period: Duration, deadline: Deadline) -> Duration {
         let run_queue = matches!(deadline, Deadline::Start(_)).then_some(&self.run_queue);
         let gauges = self.gauges.iter().chain(run_queue);
@@ -116,7 +119,7 @@ pub(super) fn start_monitor(plan: &Plan, folder: &RunFolder, world: &dyn RunWorl
         SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_) => {
             MachineMonitor::start(Some(folder.path()))
         }
-        // A program could excuse itself by saturating the host's disk.
+        // The host's disk is not measured: a program could saturate it, and so get its own failure tolerated.
         SystemKind::Program { .. } => MachineMonitor::start(None).with_disk_servers(world.disk_servers()),
         SystemKind::Maelstrom | SystemKind::Service => MachineMonitor::start(None),
     })
@@ -129,7 +132,8 @@ fn cpus() -> f64 {
 /// How long each thread has run, and how long it has waited for a CPU.
 type ThreadTimes = BTreeMap<u32, [Duration; 2]>;
 
-/// The longest wait of a thread between two readings, reduced by the share of the CPUs that all have used.
+/// The longest time that a thread of the nodes waited for a CPU between two readings. It is reduced by the
+/// share of the CPUs that the nodes used, since they caused that part of the wait themselves.
 fn run_queue_delay(before: &ThreadTimes, after: &ThreadTimes, elapsed: Duration, cpus: f64) -> Duration {
     let mut used = Duration::ZERO;
     let mut longest = Duration::ZERO;
@@ -209,7 +213,8 @@ impl Gauge {
     fn delay(&self, period: Duration, window: Duration) -> Duration {
         let samples = self.samples();
         let now = Instant::now();
-        // The action may still be blocked, or the caller may run first after a suspension.
+        // Include the action in progress. It may still be blocked, or its thread may not have run yet since
+        // the machine was resumed.
         let current = samples.due.map(|due| (now, now - due));
         let delays: Vec<_> =
             samples.delays.iter().copied().chain(current).filter(|(at, _)| now - *at <= period).collect();
@@ -252,8 +257,9 @@ impl Helpers {
 #[derive(Default)]
 struct OwnShare {
     share: f64,
-    /// The last reading of their CPU time, and the delay since then.
+    /// When the CPU time of the nodes was last read, and its value.
     reading: Option<(Instant, Duration)>,
+    /// The delay that has accumulated since that reading.
     delay: Duration,
 }
 
@@ -265,7 +271,7 @@ impl OwnShare {
         }
         self.delay = Duration::ZERO;
         let used = rashomon_linux::usage::cpu_time_below(nodes);
-        // The total falls when a node is killed.
+        // The total CPU time falls when a node is killed. Such a reading is skipped.
         if let Some((at, before)) = self.reading.replace((Instant::now(), used))
             && let Some(used) = used.checked_sub(before)
         {

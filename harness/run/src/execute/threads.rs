@@ -16,7 +16,8 @@ pub struct Threads;
 impl Workers for Threads {
     fn run(&self, jobs: Vec<Job<'_>>) {
         if jobs.len() == 1 {
-            return SingleThread.run(jobs);
+            SingleThread.run(jobs);
+            return;
         }
         rayon::scope(|scope| {
             for job in jobs {

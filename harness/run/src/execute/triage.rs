@@ -1,4 +1,4 @@
-//! Decides the verdict with the means that only real processes need: `[[known]]` entries and control runs.
+//! Decides the verdict of a run of real processes, which may involve `[[known]]` entries and control runs.
 
 use std::sync::atomic::AtomicBool;
 
@@ -22,7 +22,8 @@ pub(super) struct Checked<'a> {
 }
 
 impl Checked<'_> {
-    /// Returns the verdict. If a known failure has cut the run short, `run` learns to avoid its faults.
+    /// Returns the verdict. If a known failure has ended the run early, this also records in `run.learned`
+    /// which fault the next runs should avoid.
     pub(super) fn decide(
         self,
         run: &mut Performed,

@@ -15,7 +15,8 @@ use crate::progress::{Event, Observer};
 
 /// How long a simulation may need from one tick to the next. It usually needs less than a millisecond.
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Number of slices of the timeout. Suspending the process uses up only one slice.
+/// The timeout is counted in this many separate waits. If the process is suspended for a long time, only one
+/// wait expires, so the simulation is not mistaken for stuck.
 const PARTS: u32 = 20;
 
 /// Passes events on, and notes the time of the simulation.
@@ -73,9 +74,11 @@ fn watch_with<T>(
             let mut parts = 0;
             while ended.recv_timeout(timeout / PARTS) == Err(RecvTimeoutError::Timeout) {
                 let at = now.load(Ordering::Relaxed);
-                (last, parts) = (at, if at == last { parts + 1 } else { 0 });
+                parts = if at == last { parts + 1 } else { 0 };
+                last = at;
                 if parts == PARTS {
-                    return stuck(Time(at));
+                    stuck(Time(at));
+                    return;
                 }
             }
         });

@@ -27,7 +27,7 @@ pub trait RunWorld: World {
         BTreeMap::new()
     }
 
-    /// Whether its time is real, so that a busy machine slows its nodes down.
+    /// Whether the world runs in real time, so that a busy machine slows its nodes down.
     fn is_real(&self) -> bool {
         true
     }
@@ -53,7 +53,7 @@ pub trait RunWorld: World {
         Ok(())
     }
 
-    /// A sign that this node keeps data where no power failure can lose it.
+    /// Evidence that this node stores data outside of its test disk, where a power failure cannot affect it.
     fn data_outside_disk(&mut self, _node: NodeId) -> Option<DataOutside> {
         None
     }

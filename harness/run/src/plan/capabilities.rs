@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
 
-/// Why a world cannot inject some faults, and which setup can.
+/// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
 
 /// Where a run happens.
@@ -13,7 +13,7 @@ pub enum Environment {
     /// In virtual time.
     #[default]
     Simulation,
-    /// As processes, connected by the fabric that the plan names.
+    /// As real processes, connected by the network backend (`fabric`) that the plan names.
     Processes,
 }
 

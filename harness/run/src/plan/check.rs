@@ -16,7 +16,7 @@ pub(crate) const LEAST_LATE: Duration = Duration::from_millis(100);
 const MAX_NODES: u16 = 32;
 const MAX_CONCURRENCY: usize = 1000;
 
-/// Checks that so many nodes can run, and fill the roles of the system.
+/// Checks that the number of nodes is within the limits, and enough for the roles of the system.
 pub(super) fn cluster_size(nodes: u16, system: &System) -> Result<(), String> {
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(format!("{nodes} nodes; from 1 to {MAX_NODES} can be run"));
@@ -32,7 +32,7 @@ pub(super) fn concurrency(clients: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks how long clients run.
+/// Checks that the time limit is above zero and at most a day.
 pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
     if limit.is_zero() || limit > Duration::from_hours(24) {
         return Err("the time limit must be above zero and at most a day".to_owned());
@@ -40,7 +40,8 @@ pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
     Ok(())
 }
 
-/// Validates a nemesis. An error has the wrong token and the reason.
+/// Validates a nemesis. An error consists of the token by which the offending line of the plan file is found,
+/// and the reason.
 pub(super) fn nemesis(
     nemesis: &Nemesis,
     system: &System,
@@ -146,7 +147,7 @@ pub(super) fn nemesis(
     }
 }
 
-/// Checks that the system and its world can have this fault.
+/// Checks that this fault can be injected into the system in this world, and that its targets exist.
 pub(super) fn fault_fits(
     fault: &Fault,
     system: &System,
@@ -281,7 +282,8 @@ pub(super) fn kind_fits(
     if nodes == 1 { survives_on_every_node(kind, system) } else { Ok(()) }
 }
 
-/// Refuses to end every process of a program that keeps its state only in memory.
+/// Refuses faults that could end all processes of a program that keeps its state only in memory. Such a fault
+/// would always lose the data, which is no bug.
 fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), (String, String)> {
     if system.durable || !system.kind.is_program() || !kind.ends_process() {
         return Ok(());
@@ -347,7 +349,7 @@ fn wipeable(wiped: &[NodeId], system: &System, nodes: u16) -> Result<(), String>
     Err(format!("{} does not promise to survive a wipe of {}", system.name, names.join(" ")))
 }
 
-/// Checks that every membership has a node.
+/// Checks that each step of a membership change leaves at least one member.
 fn never_empty(steps: &[Vec<NodeId>]) -> Result<(), String> {
     if steps.is_empty() || steps.iter().any(Vec::is_empty) {
         return Err("a membership needs at least one node".to_owned());
@@ -372,7 +374,8 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
         #[cfg(feature = "live")]
         SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
             Some(fields) => fields,
-            // Only the run shows which events an SDK sends, so the interpreter checks those.
+            // The events that a program sends through an SDK are not known before the run, so the interpreter
+            // checks those names.
             None => return Ok(()),
         },
     };

@@ -1,4 +1,5 @@
-//! The `[defaults]` of a system file, and the plans that such a file rules out.
+//! Applies the `[defaults]` of a system file to a plan, and refuses plans that the described program cannot
+//! run.
 
 use rashomon_core::{Disruption, FabricKind, FaultKind, Value};
 use rashomon_system_file::{PlanDefault, ProgramError};
@@ -92,7 +93,8 @@ fn list_text(kinds: &Value) -> String {
     }
 }
 
-/// A fault of `hosts` may have the name of a built-in one.
+/// Replaces built-in kinds of fault with the `custom` faults of the same name. A system file with `hosts` may
+/// define its own `kill`, for example.
 fn prefer_custom(nemesis: &mut Nemesis, custom: &[FaultKind]) {
     let own = |kind: FaultKind| custom.iter().copied().find(|own| own.name() == kind.name()).unwrap_or(kind);
     match nemesis {

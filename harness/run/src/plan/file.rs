@@ -76,7 +76,8 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
     pub concurrency: Option<usize>,
-    /// Whether half of the clients stay on their side of a fault, and one more for each node only reads.
+    /// Whether half of the clients keep using one node even when a fault cuts it off, with an extra read-only
+    /// client for each node. This keeps requests flowing on both sides of a partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub both_sides: Option<bool>,
@@ -126,7 +127,7 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub options: Map<String, Value>,
-    /// Other values for the `[settings]` of a system file.
+    /// Values that override the `[settings]` of a system file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub settings: BTreeMap<String, String>,
@@ -138,7 +139,7 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub nemesis: Option<Nemesis>,
-    /// How many nodes random faults may take away at once.
+    /// How many nodes random faults may make unavailable at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub max_down: Option<MaxDown>,
@@ -149,7 +150,8 @@ pub struct PlanFile {
         arg(long = "scenario", value_name = "NAMES", value_delimiter = ',', help_heading = "Faults")
     )]
     pub scenarios: Vec<String>,
-    /// Whether the scenarios without a failover are added. A seed draws this, and `all` or `none` sets it.
+    /// Whether to add the scenarios in which no node fails permanently. A sweep chooses this by seed, and
+    /// `--scenario all` or `none` sets it.
     #[serde(skip)]
     #[cfg_attr(feature = "live", arg(skip))]
     pub liveness: Option<bool>,
@@ -178,8 +180,8 @@ pub struct Simulation {
     /// Whether a duplicate between nodes is the copy of an older message of the same kind.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stale_duplicates: bool,
-    /// When a run backs off if few of its operations have succeeded. Random faults then stop for half of this
-    /// time, and clients wait longer until the time limit.
+    /// The time at which a run checks whether too few operations have succeeded to prove anything. If so,
+    /// random faults stop for half of this time, and clients use longer timeouts for the rest of the run.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub backoff_at: Option<Duration>,
 }
@@ -197,7 +199,7 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
-    /// The options of faults that are not listed one by one.
+    /// The options of random faults. `None` for scripted or recorded faults.
     pub fn random(&self) -> Option<&Random> {
         if let Nemesis::Random(random) = self { Some(random) } else { None }
     }
@@ -223,18 +225,18 @@ pub struct RecordedFault {
     /// list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u32>,
-    /// When it starts.
+    /// When the fault starts.
     #[serde(with = "humantime_serde")]
     pub at: Duration,
-    /// When it ends; by default at the end of the run.
+    /// When the fault is healed; by default at the end of the run.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub until: Option<Duration>,
-    /// The crash point that it waits for from its start.
+    /// The point that a node must reach, after `at`, before the fault is injected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<Point>,
-    /// The fault in the plan of that run.
+    /// The fault as the plan of the original run described it.
     pub fault: Fault,
-    /// The nodes and links that it targeted.
+    /// The nodes and links that the fault targeted.
     pub disruption: Disruption,
 }
 
@@ -392,7 +394,7 @@ pub struct ScriptStep {
     /// The fault to inject.
     #[serde(default, rename = "do", skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
-    /// The earlier steps to heal instead.
+    /// The names of earlier steps whose faults this step heals. A step either injects or heals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub heal: Vec<String>,
     /// How long the fault stays active; by default to the end of the run.
@@ -469,8 +471,10 @@ pub fn read(path: &Path) -> Result<(PlanFile, String), PlanError> {
     parse(&origin, &text).map(|file| (file, text))
 }
 
-/// Like [`read`], for a file that may name the nodes of a program that is not known yet. Its nemesis is
-/// wrong until [`resolve_names`] has replaced it.
+/// Like [`read`], for a plan that may refer to nodes by the names of their services.
+///
+/// Those names are not known before the system file is read, so each is parsed as a placeholder. Call
+/// [`resolve_names`] before using the nemesis of the result.
 pub fn read_with_names(path: &Path) -> Result<(PlanFile, String), PlanError> {
     NodeId::with_parser(|name| name.parse().or(Ok(NodeId(1))), || read(path))
 }
@@ -499,7 +503,8 @@ fn is_json(text: &str) -> bool {
 /// `TOKEN#N` is the table with the index N, if the token names an array of tables.
 pub(crate) fn line_of(text: &str, token: &str) -> Option<usize> {
     let (token, index) = token.split_once('#').unwrap_or((token, ""));
-    let name = token.strip_prefix('"').and_then(|name| name.strip_suffix('"')).filter(|_| !is_json(text));
+    let name =
+        if is_json(text) { None } else { token.strip_prefix('"').and_then(|name| name.strip_suffix('"')) };
     let has_name = |line: &str| {
         let code = line.split('#').next().unwrap_or_default();
         code.split(|c: char| c.is_whitespace() || "=.,'[]{}".contains(c)).any(|word| Some(word) == name)

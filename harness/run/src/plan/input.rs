@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use crate::System;
 
-/// Maximum input size in bytes, above the limit of every workload.
+/// Maximum number of bytes that are read. Every workload has a lower limit, so a longer file is refused and
+/// never silently truncated.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// The first workload of a system that takes an input.

@@ -10,8 +10,8 @@ use crate::{System, registry};
 /// The default faults that only programs have.
 pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
 
-/// The default faults that this cluster and its world support, and that fit into the run. Faults of
-/// connections need time for their rounds.
+/// The default kinds of fault that this cluster and its world support, and that fit into the time limit.
+/// Faults of connections are included only if `has_rounds`, since trying them at many messages takes long.
 pub(super) fn default_kinds(
     system: &System,
     nodes: u16,
@@ -22,10 +22,15 @@ pub(super) fn default_kinds(
     let kinds = DEFAULT_KINDS.iter().chain(&system.extra_faults).copied();
     let (rounds, others): (Vec<_>, Vec<_>) =
         kinds.filter(|kind| is_possible(*kind, system, nodes, world)).partition(|kind| kind.is_connection());
-    timetable.fitting(others).into_iter().chain(rounds.into_iter().filter(|_| has_rounds)).collect()
+    let mut kinds = timetable.fitting(others);
+    if has_rounds {
+        kinds.extend(rounds);
+    }
+    kinds
 }
 
-/// Whether this cluster and its world support a kind of fault, and it is applicable.
+/// Whether a kind of fault [is applicable](is_applicable), and can be injected into this system in this
+/// world.
 pub(crate) fn is_possible(kind: FaultKind, system: &System, nodes: u16, world: &Capabilities) -> bool {
     is_applicable(kind, system, nodes)
         && world.supports(kind, false).is_ok()
@@ -74,8 +79,8 @@ pub enum KindListError {
 }
 
 impl KindList {
-    /// Makes this list the pool of a search. There, `all` also has the operational faults that a search uses
-    /// by default.
+    /// Turns this list into the pool from which each seed of a search chooses its faults. In a search, `all`
+    /// also includes the operational faults that a search uses by default.
     pub(super) fn make_pool(&mut self) {
         for kind in FaultKind::builtin() {
             if self.kinds.contains(&kind) || self.excluded.contains(&kind) {
@@ -90,7 +95,7 @@ impl KindList {
         }
     }
 
-    /// Keeps the kinds that a seed draws from this pool.
+    /// Reduces this pool to the kinds that `seed` chooses.
     pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
         self.restrict(system, nodes, world);
         self.kinds = crate::search::sweep::draw_kinds(seed, system, std::mem::take(&mut self.kinds));

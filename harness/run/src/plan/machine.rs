@@ -11,7 +11,8 @@ use super::{
 };
 use crate::System;
 
-/// The fabric of a plan, and the faults that the plan would have without the limits of this machine.
+/// The network backend and disk chosen for a plan, and the faults that it would have on a machine without
+/// limits.
 pub(super) struct Choice {
     pub(super) fabric: FabricKind,
     /// The kind of disk, if the system is a program.
@@ -22,7 +23,8 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// `asked` is the plan before any random draws. `is_drawn` says whether a seed fills in its unset fields.
+    /// `asked` holds only what the user has set. `is_drawn` says whether a seed then fills in the other
+    /// fields randomly.
     pub(super) fn new(asked: &PlanFile, system: &System, faults: &Faults, is_drawn: bool) -> Choice {
         let is_real = faults.environment == Environment::Processes;
         let prefers_tun = system.kind.is_black_box() && is_real || system.kind.is_program();
@@ -47,8 +49,8 @@ impl Choice {
         Choice { fabric, disk, tun_error, wanted }
     }
 
-    /// Leaves out the slow disk before a power failure on ext4. Its syncs take time by themselves, and a
-    /// delay would need a trap.
+    /// On ext4, leaves out the slow disk that usually precedes a power failure. Real syncs already take time,
+    /// and delaying them would require intercepting the program's system calls.
     pub(super) fn adapt(&self, mut nemesis: Nemesis) -> Nemesis {
         if let Nemesis::Random(random) = &mut nemesis {
             random.no_slow_disk |= self.disk == Some(DiskKind::Ext4);

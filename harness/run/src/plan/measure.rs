@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "live", derive(clap::Args))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
-    /// Makes the run a trial. It begins with a steady state of this length, and ends when it has recovered
-    /// from its faults.
+    /// If set, the run is a measurement for `compare`. It begins with this much time without faults, and ends
+    /// when the system has recovered from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub steady: Option<Duration>,

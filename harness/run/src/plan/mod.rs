@@ -77,7 +77,7 @@ const DEFAULT_RATE: u32 = 500;
 /// The nemesis flags, and the environment that determines which faults are possible.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    /// The kinds of fault to draw from, instead of those in the file.
+    /// The kinds of fault from `--nemesis`, which replace those in the plan file.
     pub kinds: Option<KindList>,
     /// The mean interval of random faults.
     pub interval: Option<Duration>,
@@ -158,12 +158,12 @@ impl Faults {
     }
 }
 
-/// The time limit of a plan that has none. The adaptive nemesis gets time to wait for a slow system, and usually
-/// ends much earlier.
+/// The default time limit. For the adaptive nemesis, this is a generous upper bound that lets every trial
+/// wait for a slow system. Such a run usually ends much earlier.
 fn default_time_limit(nemesis: &Nemesis, system: &System) -> Duration {
     nemesis.random().zip(nemesis.adaptive()).map_or(DEFAULT_TIME_LIMIT, |(random, options)| {
-        let [timeout, settle] =
-            [system.recovery.timeout, system.settle].map(|time| time.min(Duration::from_hours(1)));
+        let timeout = system.recovery.timeout.min(Duration::from_hours(1));
+        let settle = system.settle.min(Duration::from_hours(1));
         let services = system.roles.iter().filter(|role| role.faults).count().max(1);
         let tests = system.kind.external().and_then(ExternalProgram::test_timeout);
         let trial = settle
@@ -248,19 +248,23 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
     PlanFile { version: 1, keys, simulation, nemesis, liveness, failover, command: None, ..merged }
 }
 
-/// Fills in the unset fields of a plan with the values drawn from a seed.
+/// Fills in the fields that the user has not `asked` for with the values that a seed has chosen randomly
+/// (`drawn`). Random values that conflict with the user's choices are dropped.
 fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Faults) -> PlanFile {
     if drawn.nemesis.as_ref().and_then(Nemesis::adaptive).is_some() {
-        // The values of the adaptive nemesis were already drawn to fit the requested plan.
+        // For the adaptive nemesis, the random values were already chosen to fit the requested plan.
         return overlay(drawn, asked);
     }
     let has_script = matches!(asked.nemesis, Some(Nemesis::Script(_) | Nemesis::Recorded(_)));
-    // Options depend on each other, and a script targets moments that depend on them.
+    // Drop all random options if the user has set any, since options depend on each other. Also drop them for
+    // a script, whose timing assumes particular options.
     if !asked.options.is_empty() || has_script {
         drawn.options.clear();
     }
     // Scripts and measurements need the same conditions during the whole run.
-    if let Some(simulation) = drawn.simulation.as_mut().filter(|_| has_script || asked.measure.is_some()) {
+    if (has_script || asked.measure.is_some())
+        && let Some(simulation) = &mut drawn.simulation
+    {
         simulation.backoff_at = None;
     }
     // Keep the workload: bugs, controls and isolation levels are each tied to a specific workload.
@@ -305,8 +309,8 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     overlay(drawn, asked)
 }
 
-/// Adds a liveness check to a drawn plan. A system is live only if it keeps up with its clients and its
-/// timeouts are long enough.
+/// Adds a liveness check to a random plan. Also lowers the rate, and resets timeouts and latencies: a system
+/// can promise progress only if it keeps up with its clients and its timeouts are long enough.
 fn with_liveness(mut drawn: PlanFile, system: &System) -> PlanFile {
     for option in system.options.iter().filter(|option| option.unit == Unit::Milliseconds) {
         drawn.options.remove(option.name);
@@ -315,20 +319,20 @@ fn with_liveness(mut drawn: PlanFile, system: &System) -> PlanFile {
     PlanFile { liveness: Some(true), rate: Some(50), simulation, ..drawn }
 }
 
-/// Some seeds have one node or two, if the system can run with so few. Then a quorum is one node alone, or
-/// all of them.
+/// Returns a cluster size of one or two if the seed's profile asks for it and the system can run with so few
+/// nodes. These sizes are edge cases: a quorum is a single node, or all nodes.
 fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
     let profile = Profile::of(drawn.seed?);
     let (_, nodes) =
         [(Feature::OneNode, 1), (Feature::TwoNodes, 2)].into_iter().find(|(size, _)| profile.has(*size))?;
-    // The drawn options may need more nodes, as observers do.
+    // The randomly chosen options may need more nodes, for example if they make some nodes observers.
     let setup = system.setup(nodes, &drawn.options)?;
     (nodes < system.nodes && system.tolerates.is_none_or(|tolerates| tolerates(&setup).is_ok()))
         .then_some(nodes)
 }
 
-/// Fills in the unset fields of a plan from the plans of its bugs, its control and the system's known flaw.
-/// `mixed` says whether a profile follows.
+/// Fills in the unset fields of a plan from the plans that come with its seeded bugs, its control and the
+/// system's known flaw. `mixed` says whether a seed fills in the remaining fields afterwards.
 fn onto_own_plans(
     mut asked: PlanFile,
     system: &System,
@@ -340,10 +344,13 @@ fn onto_own_plans(
             let known = system.bugs.iter().map(|bug| bug.name);
             wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
         })?;
-        if let Some(own) = bug.plan.filter(|_| !system.kind.is_black_box()) {
+        if !system.kind.is_black_box()
+            && let Some(own) = bug.plan
+        {
             let own = parse(&format!("the plan of bug {name}"), own)?;
-            // A drawn plan replaces the plan of a bug, unless the bug can be found only in simulation, by
-            // exact timing. The workload stays: other workloads may not reach the bug.
+            // In a sweep, the seed's random plan replaces the plan of a bug, unless the bug needs exact
+            // timing that only a simulation provides. The bug's workload stays, since other workloads may not
+            // reach the bug.
             let is_replaced = mixed && bug.found_in != FoundIn::Sim;
             let workload = PlanFile { version: 1, workload: own.workload.clone(), ..PlanFile::default() };
             asked = overlay(if is_replaced { workload } else { own }, asked);
@@ -427,7 +434,9 @@ impl Plan {
             return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
         }
         let is_search = base.as_ref().and_then(|base| base.nemesis.as_ref()?.adaptive()).is_some();
-        faults.kinds.iter_mut().filter(|_| is_search).for_each(KindList::make_pool);
+        if is_search && let Some(kinds) = &mut faults.kinds {
+            kinds.make_pool();
+        }
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
@@ -437,7 +446,7 @@ impl Plan {
         let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
-        let keys = asked.keys.filter(|_| has_keys(&system, workload));
+        let keys = if asked.keys.is_some() && has_keys(&system, workload) { asked.keys } else { None };
         if needs_keys && keys.is_none() {
             return Err(wrong("\"keys\"", format!("the keys of the workload {workload} are fixed")));
         }
@@ -448,11 +457,9 @@ impl Plan {
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
         let world = Capabilities::of(faults.environment, choice.fabric, choice.disk);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
-        faults
-            .kinds
-            .iter_mut()
-            .filter(|_| is_search)
-            .for_each(|pool| pool.draw(seed, &system, nodes, &world));
+        if is_search && let Some(pool) = &mut faults.kinds {
+            pool.draw(seed, &system, nodes, &world);
+        }
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
@@ -491,18 +498,19 @@ impl Plan {
         Ok(Plan { scenarios, ..plan })
     }
 
-    /// Whether a node can fail permanently.
+    /// Whether both the system and the workload tolerate the permanent failure of a node.
     pub(crate) fn can_fail_over(&self) -> bool {
         self.system.workload(&self.workload).is_none_or(|info| info.allows_failover)
             && self.tolerances().iter().any(|group| group.failures > 0)
     }
 
-    /// The names of its scenarios.
+    /// The names of the plan's scenarios.
     pub fn scenario_names(&self) -> Vec<&'static str> {
         self.scenarios.iter().map(|scenario| scenario.name()).collect()
     }
 
-    /// The failures that the cluster tolerates; none if it cannot start.
+    /// How many node failures each group of nodes tolerates. Empty if the system does not declare this, or
+    /// cannot start with these options.
     pub(crate) fn tolerances(&self) -> Vec<Tolerance> {
         let setup = self.system.setup(self.nodes, &self.options);
         self.system.tolerates.and_then(|tolerates| tolerates(&setup?).ok()).unwrap_or_default()

@@ -16,7 +16,8 @@ pub(crate) fn is_removal(operation: &str) -> bool {
     matches!(operation.split(' ').next(), Some("truncate" | "rename" | "unlink"))
 }
 
-/// Whether a fault with this point comes before the clients begin.
+/// Whether this point lies in the first start of a node, so that its fault is injected before the clients
+/// begin.
 pub(crate) fn is_first_start(point: Option<&Point>) -> bool {
     point.and_then(Point::file).is_some_and(|point| point.during == NodePhase::FirstStart)
 }
@@ -59,7 +60,7 @@ impl Nemesis {
         }
     }
 
-    /// The faults that name a point of the first start.
+    /// The faults that wait for a point in the first start of a node.
     pub(crate) fn first_start_crashes(&self) -> Vec<(Option<FaultId>, Fault, Point)> {
         self.named_points().into_iter().filter(|(.., point)| is_first_start(Some(point))).collect()
     }
@@ -77,7 +78,7 @@ impl super::Random {
 }
 
 impl Plan {
-    /// Whether the run has crashes before `setup`.
+    /// Whether the run crashes nodes during their first start, before the system file's `setup` runs.
     pub(crate) fn crashes_in_first_start(&self) -> bool {
         let Some(random) = self.nemesis.random() else {
             return !self.nemesis.first_start_crashes().is_empty();
@@ -92,14 +93,17 @@ fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
     system.kind.external()?.first_start_obstacle(nodes)
 }
 
-/// Validates the points of a nemesis. An error has the wrong token and the reason.
+/// Validates the points of a nemesis. An error consists of the token by which the offending line of the plan
+/// file is found, and the reason.
 pub(super) fn check(
     nemesis: &Nemesis,
     system: &System,
     nodes: u16,
     world: &Capabilities,
 ) -> Result<(), (String, String)> {
-    if let (true, Err(reason)) = (nemesis.has_crash_points(), &world.crash_points) {
+    if nemesis.has_crash_points()
+        && let Err(reason) = &world.crash_points
+    {
         let token = if nemesis.adaptive().is_some() { "\"crash-points\"" } else { "\"point\"" };
         return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
     }
@@ -127,7 +131,8 @@ pub(super) fn fits(
             Some("only `kill` and `power-off` can wait for a crash point")
         }
         Point::File(point) if point.after.len() > 2 => Some("`after` takes at most two operations"),
-        Point::File(_) => first_start_obstacle(system, nodes).filter(|_| is_first_start(Some(point))),
+        Point::File(_) if is_first_start(Some(point)) => first_start_obstacle(system, nodes),
+        Point::File(_) => None,
         Point::Message(_) if !point.takes(kind) => {
             Some("only `reset`, `stall`, `blackhole`, `kill` and `power-off` can wait for a message")
         }

@@ -1,6 +1,7 @@
 //! Copies the files that a plan names into its run's folder, and finds them when the plan is repeated.
 //!
-//! The originals take precedence, so that a repeated plan tests a fix. The copy is for other machines.
+//! The original files take precedence over the copies, so that repeating a plan after a fix tests the fixed
+//! files. The copies are for machines that lack the originals.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +13,7 @@ use rashomon_system_file::Sources;
 use crate::plan::{Plan, PlanError, PlanFile};
 use crate::registry::{read_program, split_variant};
 
-/// The name of the plan that `shrink` writes beside a run of it.
+/// The file name of the plan that `shrink` writes. The folder of a run of that plan lies beside it.
 pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
 /// The name of the copy of a workload's input.
 const INPUT: &str = "input.txt";
@@ -37,8 +38,8 @@ pub(crate) fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
     run.write_system(&copy, |name| &files[name].0)
 }
 
-/// Points the plan that was read from `path` to files that exist here, if it belongs to a run. Returns notes
-/// for the user.
+/// If `path` is the plan of a stored run, changes the file names in `plan` to files that exist on this
+/// machine: the originals, or else the run's copies. Returns notes for the user.
 pub fn locate(plan: &mut PlanFile, path: &Path) -> Result<Vec<String>, PlanError> {
     let wrong = |error: StoreError| PlanError::of_flags(error.to_string());
     let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));

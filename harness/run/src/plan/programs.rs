@@ -25,7 +25,8 @@ impl Plan {
         self.custom_workload().is_some_and(CustomWorkloadInfo::has_rules)
     }
 
-    /// Whether the workload is `recovery`, or the empty one of `[tests]`.
+    /// Whether no checker examines the data in replies. That is true of the workload `recovery`, and of the
+    /// empty workload of a system file that has only `[tests]`.
     pub(crate) fn is_unchecked(&self) -> bool {
         self.custom_workload().is_some_and(|workload| !workload.has_rules())
     }
@@ -50,7 +51,7 @@ impl Plan {
         self.system.kind.external().is_some_and(ExternalProgram::allows_lost_writes)
     }
 
-    /// Whether this plan has such a fault.
+    /// Whether this plan has a fault that the system file allows to lose acknowledged writes.
     pub(crate) fn may_lose_writes(&self) -> bool {
         self.allows_lost_writes()
             && (!self.scenarios.is_empty()
@@ -58,7 +59,8 @@ impl Plan {
     }
 }
 
-/// The `given` system, or else the system of that name, or the program that this file describes.
+/// Returns the `given` system if there is one. Otherwise `name` is the path of a system file, or the name of
+/// a registered system.
 pub(super) fn find_system(
     name: &str,
     given: Option<Arc<System>>,
@@ -84,14 +86,16 @@ pub(super) fn find_system(
     Ok(system)
 }
 
-/// Checks that some role of a system can have a kind of fault.
+/// Checks that at least one role of the system supports this kind of fault.
 pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     let program = system.kind.external();
     if system.roles.iter().any(|role| role.operational_faults.contains(&kind)) {
-        let upgrade =
-            program.and_then(ExternalProgram::upgrade).filter(|_| kind == FaultKind::RollingUpgrade);
-        return upgrade
-            .map_or(Ok(()), |upgrade| upgrade.installed().map(drop).map_err(|error| error.to_string()));
+        if kind == FaultKind::RollingUpgrade
+            && let Some(upgrade) = program.and_then(ExternalProgram::upgrade)
+        {
+            upgrade.installed().map_err(|error| error.to_string())?;
+        }
+        return Ok(());
     }
     match kind {
         FaultKind::Custom(name) => {
@@ -120,7 +124,8 @@ fn only_custom(kind: FaultKind) -> String {
     format!("{kind} cannot be injected: the only faults of `hosts` are those in [faults]")
 }
 
-/// Checks that the program nodes that a fault targets support the fault.
+/// Checks that each node that a fault names supports this kind of fault. Only the roles of programs differ in
+/// that.
 pub(super) fn supports_at(
     kind: FaultKind,
     target: Option<Target>,
@@ -128,7 +133,10 @@ pub(super) fn supports_at(
     nodes: u16,
 ) -> Result<(), String> {
     let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
-    let named = match target.filter(|_| system.kind.is_program()) {
+    if !system.kind.is_program() {
+        return Ok(());
+    }
+    let named = match target {
         Some(Target::Nodes(nodes)) => nodes,
         Some(Target::Role(role)) => roles.nodes(&role).to_vec(),
         _ => Vec::new(),
@@ -136,7 +144,8 @@ pub(super) fn supports_at(
     named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
         FaultKind::Custom(_) if role.operational_faults.contains(&kind) => Ok(()),
         FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
-        // The harness can stop exactly the roles that it starts.
+        // A role supports `stop` exactly if the harness starts its processes. Built-in faults need such a
+        // role.
         _ if role.operational_faults.contains(&FaultKind::Stop) => Ok(()),
         _ => Err(only_custom(kind)),
     })

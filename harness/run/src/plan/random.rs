@@ -10,14 +10,14 @@ use crate::nemesis::Learned;
 /// Random faults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Random {
-    /// The kinds to draw from. An empty list means no faults.
+    /// The kinds of fault to choose from. An empty list means no faults.
     pub kinds: Vec<FaultKind>,
     /// When the faults begin and end.
     pub pacing: Pacing,
     /// See [`PlanFile::max_down`](super::PlanFile::max_down).
     pub max_down: MaxDown,
-    /// Whether half of the faults that change messages affect those of clients instead of those between
-    /// nodes.
+    /// Whether message faults, such as delay and loss, affect client traffic half of the time. Otherwise they
+    /// affect only traffic between nodes.
     pub clients: bool,
     /// How late a message may arrive because of a fault. The default is three times the longest timeout of
     /// the system.
@@ -49,16 +49,16 @@ pub struct Timed {
     /// The mean time from the start of one fault to the start of the next. The default depends on the time
     /// limit.
     pub interval: Option<Duration>,
-    /// Whether events trigger faults: right after a probe, on the node that emitted it, and again at the same
-    /// node. Rare probes and syncs then cause further faults.
+    /// Whether events trigger faults. A fault may then come right after a probe, hit the node that emitted
+    /// it, or hit the same nodes as the previous fault. Rare probes and syncs also cause extra faults.
     pub triggered: bool,
     /// The maximum number of active faults; by default 2.
     pub at_once: Option<u8>,
     /// Whether `duplicate` and `reorder` make a few messages late all the time, instead of many for a while.
     /// With `clock`, each node then has its own clock rate all the time.
     pub delayed_messages: bool,
-    /// Whether a kind of fault that has not taken effect gets extra turns. A sweep relies on other seeds
-    /// instead.
+    /// Whether a kind of fault that has not taken effect is injected again early. A sweep does not need this,
+    /// because its other seeds cover that kind.
     pub retries: bool,
 }
 
@@ -83,14 +83,14 @@ pub struct AdaptiveOptions {
     pub only: Vec<String>,
 }
 
-/// How many nodes random faults may take away at once.
+/// How many nodes random faults may make unavailable at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MaxDown {
     /// Any number.
     #[default]
     All,
-    /// Less than half of the nodes, and of each role. One node is always allowed.
+    /// Fewer than half of all nodes, and fewer than half of each role. One node is always allowed.
     Minority,
 }
 

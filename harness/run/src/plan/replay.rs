@@ -30,7 +30,8 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     // took to start.
     let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
     if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::adaptive)) {
-        // The adaptive nemesis ends before its limit.
+        // The adaptive nemesis usually ends long before its time limit, so replay only as long as the run
+        // took.
         let tested = totals.tested.since(Time::ZERO).saturating_sub(waited(&schedule.entries, Time::MAX))
             + Duration::from_secs(1);
         file.time_limit = file.time_limit.min(Some(tested));
@@ -56,7 +57,7 @@ fn first_event(history: &Path) -> Option<Duration> {
         .map(Duration::from_nanos)
 }
 
-/// How long crashes have waited for their points until this time.
+/// The total time that faults have waited for their points before `until`.
 pub(crate) fn waited(entries: &[ScheduleEntry], until: Time) -> Duration {
     let waits = entries.iter().filter(|entry| entry.time <= until).filter_map(|entry| entry.waited);
     waits.map(|wait| wait.since(Time::ZERO)).sum()

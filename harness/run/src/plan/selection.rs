@@ -53,13 +53,13 @@ impl Plan {
         let only = selected.into_iter().map(str::to_owned).collect();
         let at_least = random.adaptive().and_then(|options| options.at_least);
         random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, ..AdaptiveOptions::default() });
-        // A trial that an earlier run has had must take place again.
+        // A selected trial must run even if the plan says that an earlier run has already done it.
         random.learned.trials.clear();
         Ok(self)
     }
 }
 
-/// The name that equals the pattern, or else those that have all its words.
+/// Returns the name that equals `pattern`, or else all names that contain every word of `pattern`.
 fn matching<'a>(names: &[&'a str], pattern: &str) -> Vec<&'a str> {
     if let Some(name) = names.iter().find(|name| **name == pattern) {
         return vec![name];

@@ -5,7 +5,8 @@ use rashomon_core::{Fault, FaultKind, Point};
 use super::{Capabilities, Environment, ExternalProgram, Plan, check};
 
 impl Plan {
-    /// The same plan without what a plan file, a bug or a system file adds to the workload.
+    /// Adapts the plan to operations that a user types: removes scenarios, measurements, key sizes and extra
+    /// clients.
     pub fn by_hand(self) -> Plan {
         Plan { scenarios: Vec::new(), measure: None, keys: None, both_sides: false, ..self }
     }
@@ -28,7 +29,7 @@ impl Plan {
             .collect()
     }
 
-    /// Checks a fault as if a script of the plan had it.
+    /// Validates a typed fault by the same rules as a step of a script.
     pub(crate) fn check_fault(&self, fault: &Fault, point: Option<&Point>) -> Result<(), String> {
         let world = &self.capabilities();
         check::fault_fits(fault, &self.system, self.nodes, world)?;

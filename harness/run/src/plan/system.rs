@@ -42,8 +42,8 @@ pub enum SystemKind {
 }
 
 impl SystemKind {
-    /// Whether the harness observes the system only from outside. A run then warms it up before the first
-    /// fault, and a fault that finds nothing to affect is only a note.
+    /// Whether the harness observes the system only from outside. Such a system is warmed up before the first
+    /// fault. A fault that finds nothing to affect then adds a note, and does not make the verdict unknown.
     pub fn is_black_box(&self) -> bool {
         !matches!(self, SystemKind::Reference(_))
     }
@@ -106,7 +106,8 @@ pub struct System {
     pub extra_faults: Vec<FaultKind>,
     #[serde(skip)]
     pub rules_out: RulesOut,
-    /// What the options of the plan rule out, each with the reason.
+    /// The faults and workloads that the system does not support with the plan's options, each with the
+    /// reason.
     #[serde(skip)]
     pub ruled_out: Vec<(RuledOut, &'static str)>,
     /// The factor by which the options of the plan lengthen deadlines. `recovery` and `settle` include it.
@@ -168,7 +169,7 @@ impl System {
         }
     }
 
-    /// The workload of that name: one of its own, or one of the registry.
+    /// Looks up a workload by name, first in `own_workloads` and then in the registry.
     pub(crate) fn workload(&self, name: &str) -> Option<WorkloadInfo> {
         self.own_workloads.iter().find(|info| info.name == name).copied().or_else(|| registry::workload(name))
     }
@@ -182,8 +183,9 @@ impl System {
 
     /// The system with the deadlines, faults and workloads that follow from these options.
     ///
-    /// It meets the usual deadlines with each time at the top of its range. So if no time is more than a
-    /// factor above its range, that factor is enough for the deadlines too.
+    /// A system must meet its usual deadlines even if all its timeouts are at the top of their declared
+    /// ranges. If an option exceeds its range by some factor, it is therefore enough to lengthen the
+    /// deadlines by that factor.
     pub(crate) fn with_options(self: Arc<System>, options: &Map<String, Value>) -> Arc<System> {
         if options.is_empty() {
             return self;
@@ -208,13 +210,13 @@ impl System {
         })
     }
 
-    /// The time that the system needs with the options of the plan, if it needs `usual` within their ranges.
+    /// Lengthens a `usual` deadline by [`Self::slowness`], for options that exceed their ranges.
     pub(crate) fn deadline(&self, usual: Duration) -> Duration {
         stretched(usual, self.slowness)
     }
 
-    /// The factor by which messages and disks must be faster, if one of these options is a time below its
-    /// range.
+    /// The factor by which simulated messages and disks must be faster, because an option sets a timeout
+    /// below its declared range. It is 1 if no option does.
     pub(crate) fn haste(&self, options: &Map<String, Value>) -> u32 {
         let factors = self.times(options).map(|(value, option)| option.range.0.div_ceil(value.max(1)));
         factors.fold(1, u64::max) as u32
@@ -254,7 +256,10 @@ impl System {
     /// The names of the nodes, if this is a program with several roles.
     pub fn names(&self) -> NodeNames {
         let roles = Roles::assign(&self.roles, &NodeId::first(self.nodes));
-        roles.ok().filter(|_| self.kind.is_program()).as_ref().map(NodeNames::new).unwrap_or_default()
+        match roles {
+            Ok(roles) if self.kind.is_program() => NodeNames::new(&roles),
+            _ => NodeNames::default(),
+        }
     }
 
     /// The container images of an external program.
@@ -284,12 +289,12 @@ impl System {
         self.times(options).map(|(value, _)| value).max().map(Duration::from_millis)
     }
 
-    /// Scales a tolerated `delay` down for these options. A shorter timeout leaves less time for messages,
-    /// and so may a longer interval. So the delay shrinks by the factor by which each time differs from its
-    /// default.
+    /// Scales down the message `delay` that the system tolerates with its default options. A shorter timeout
+    /// leaves less time for messages, and so may a longer interval. So the delay shrinks by the factor by
+    /// which each time differs from its default.
     ///
-    /// A count above its range can make a request pass more nodes, as more copies do in a pipeline. The delay
-    /// shrinks by that factor too, but no request passes more than all `nodes`.
+    /// A count above its range, such as the number of replicas in a pipeline, can make a request pass through
+    /// more nodes. The delay shrinks by that factor too, with the count limited to the number of `nodes`.
     pub fn delay_with(&self, delay: Duration, options: &Map<String, Value>, nodes: u16) -> Duration {
         let factor =
             |(value, default): (u64, u64)| value.min(default) as f64 / value.max(default).max(1) as f64;
@@ -305,7 +310,7 @@ impl System {
             .fold(delay, Duration::mul_f64)
     }
 
-    /// Each option that is a time, after its value.
+    /// The options that are durations, each with its value in milliseconds.
     fn times(&self, options: &Map<String, Value>) -> impl Iterator<Item = (u64, &OptionInfo)> {
         let times = self.options.iter().filter(|option| option.unit == Unit::Milliseconds);
         let value = |name| options.get(name).and_then(Value::as_u64);

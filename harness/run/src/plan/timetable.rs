@@ -7,7 +7,7 @@ use rashomon_core::FaultKind;
 /// Upper and lower bounds of the default interval between faults.
 const LONGEST: Duration = Duration::from_millis(1500);
 const SHORTEST: Duration = Duration::from_millis(300);
-/// The longest time before the first fault, and the shortest.
+/// Upper and lower bounds of the time before the first fault.
 const LONGEST_START: Duration = Duration::from_secs(1);
 const SHORTEST_START: Duration = Duration::from_millis(200);
 /// How long disks are slowed before a power failure, so that there are unsynced records to lose.

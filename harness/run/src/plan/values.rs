@@ -11,7 +11,10 @@ use crate::registry;
 
 fn values_per_reply(program: &Program, workload: &str) -> Option<ValuesPerReply> {
     let is_custom = program.custom_workloads.iter().any(|custom| custom.name == workload);
-    registry::workload(workload)?.values_per_reply.filter(|_| !is_custom)
+    if is_custom {
+        return None;
+    }
+    registry::workload(workload)?.values_per_reply
 }
 
 /// Refuses a `value-size` that no workload of the program can use, or that is too large for one.
@@ -55,7 +58,8 @@ pub(super) fn unused_value_size(program: &Program, workload: &str) -> Option<Not
     is_unused.then(|| Note::new(NoteKind::NotReached, text))
 }
 
-/// The sizes of keys. A key that collects large values retires before a read of it is too long.
+/// Limits the number of operations per key, so that a key that accumulates large values can still be read in
+/// one reply.
 pub(super) fn key_sizes(program: &Program, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes> {
     let Some((size, ValuesPerReply::OfKeys(keys))) = value_size(program, workload) else { return asked };
     let asked = asked.unwrap_or_default();

@@ -13,7 +13,8 @@ use super::{files, systems, workloads};
 use crate::verdict::check;
 use crate::{System, SystemKind};
 
-/// The default `recovery-timeout`. Circuit breakers and heartbeats of 60 s are common.
+/// The default `recovery-timeout`. It must be well above 60 s, a common period of circuit breakers and
+/// heartbeats.
 const MIN_RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The names of the programs with bundled system files.
@@ -69,10 +70,12 @@ fn name_of_project(file: &Path) -> String {
     }
 }
 
-/// The file or program in `shop.toml:racy` or `etcd:lock`, and the variant.
+/// Splits an argument such as `shop.toml:racy` or `etcd:lock` into the file or program, and the variant.
 pub fn split_variant(name: &str) -> (&str, Option<&str>) {
-    let split = name.rsplit_once(':').filter(|_| !is_path(name));
-    split.map_or((name, None), |(file, variant)| (file, Some(variant)))
+    match name.rsplit_once(':') {
+        Some((file, variant)) if !is_path(name) => (file, Some(variant)),
+        _ => (name, None),
+    }
 }
 
 /// Whether `name` refers to an external program: the path of a system file or Compose file, or the name
@@ -134,7 +137,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         extra_faults: if program.capabilities().supervised {
             crate::plan::PROGRAM_KINDS.to_vec()
         } else {
-            // The verdict names the last two as not possible.
+            // `reset` and `stall` are listed only so that the verdict reports them as impossible to inject.
             [program.custom_faults(), vec![FaultKind::Reset, FaultKind::Stall]].concat()
         },
         durable: !matches!(program.durable, Durable::No),

@@ -20,7 +20,7 @@ use crate::plan::{
 };
 use crate::registry;
 
-/// The largest file that is read.
+/// Maximum size of a schedule file, in bytes.
 const LARGEST: u64 = 64 << 20;
 /// Maximum number of operations, and of messages.
 const MAX: usize = 200_000;
@@ -75,7 +75,7 @@ struct MessageLine {
 
 /// Whether a file is a schedule, which contains a plan, and not a plan itself.
 pub fn is_schedule(path: &Path) -> bool {
-    // A pipe can be read only once.
+    // Look only at regular files. A pipe can be read only once, and the caller still needs its content.
     path.is_file()
         && std::fs::read_to_string(path).is_ok_and(|text| {
             serde_json::from_str::<BTreeMap<String, &RawValue>>(&text)
@@ -110,7 +110,9 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
     let line = |raw: &RawValue| line_at(text, raw);
     let flags: PlanFile =
         entry(file.plan).map_err(|(below, reason)| wrong(line(file.plan) + below, reason))?;
-    if let (true, Some(op)) = (file.generated, file.ops.first()) {
+    if file.generated
+        && let Some(op) = file.ops.first()
+    {
         return Err(wrong(
             line(op),
             "the operations of this schedule are `generated`, so it cannot list any".to_owned(),

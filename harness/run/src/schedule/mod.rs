@@ -30,8 +30,8 @@ pub struct Schedule {
     /// The system, its size, the seed and the time limit. Its nemesis contains the recorded faults. Its rate
     /// and number of clients are those of the original run, and matter only against real processes.
     pub plan: Plan,
-    /// Whether operations are drawn from the seed, instead of listed. The run then ends like any other, with
-    /// scenarios and final reads, and its faults may be drawn as well.
+    /// Whether the workload generates the operations from the seed, instead of `ops` listing them. The run
+    /// then ends like any other, with scenarios and final reads, and its faults may be random too.
     pub generated: bool,
     /// The operations of clients, in order of time.
     pub ops: Vec<ScheduledOp>,
@@ -44,11 +44,11 @@ pub struct Schedule {
 /// An operation of a client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ScheduledOp {
-    /// When it starts, or as soon afterwards as its client is free.
+    /// When the operation starts. If its client is busy then, it starts as soon as the client is free.
     pub at: Duration,
-    /// Which client.
+    /// The number of the client.
     pub process: u64,
-    /// The node to which it is sent first.
+    /// The node to which the operation is sent first.
     pub node: NodeId,
     /// The operation.
     pub invocation: Invocation,

@@ -3,7 +3,8 @@
 //! After Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input* (2002), in the variant
 //! that only removes: large pieces first, then smaller ones, then single items until each one is needed.
 
-/// Runs a number of candidates and returns the first that still fails.
+/// Given a number of candidates and a function that builds each, returns the index of the first that still
+/// fails.
 pub(super) type First<'a, T> = &'a dyn Fn(usize, &(dyn Fn(usize) -> Vec<T> + Sync)) -> Option<usize>;
 
 /// Removes items until each remaining one is needed. All items together are known to fail.

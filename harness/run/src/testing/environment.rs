@@ -1,4 +1,4 @@
-//! What a test knows of its runner: its name, Cargo's folder, and `RASHOMON_SEED`.
+//! Reads the environment of a test: its name, Cargo's target folder, and `RASHOMON_SEED`.
 
 use std::env;
 use std::path::PathBuf;
@@ -22,9 +22,10 @@ pub(super) fn seed() -> Result<Option<u64>, TestError> {
 /// The test that is running.
 #[derive(Clone, Debug)]
 pub(super) struct CurrentTest {
-    /// Its path, which the runner gives to its thread. `None` in any other thread.
+    /// The path of the test function, which the test runner uses as the thread's name. `None` in any other
+    /// thread.
     name: Option<String>,
-    /// The folder for its runs.
+    /// The folder in which the runs of the test are stored.
     pub(super) out: PathBuf,
 }
 
@@ -41,7 +42,8 @@ impl CurrentTest {
     pub(super) fn settings(&self, seed: u64) -> Settings {
         let mut words = vec![format!("{SEED}={seed} cargo test")];
         words.extend(env::var("CARGO_PKG_NAME").map(|package| format!("-p {package}")));
-        // Long sweeps are often marked `#[ignore]`. The command would then run nothing, and pass.
+        // Long sweeps are often marked `#[ignore]`. Without `--include-ignored`, the command would run
+        // nothing and pass.
         words.extend(self.name.iter().map(|name| format!("-- --include-ignored --exact {name}")));
         Settings {
             out: self.out.clone(),

@@ -85,7 +85,7 @@ impl Failure {
         let groups = suite.findings().into_iter();
         let mut failures: Vec<Failure> =
             groups.map(|group| Failure::new(group.title, &group.finding.sentence, &group.cases)).collect();
-        // A checker that gives up has no finding.
+        // If a checker ran out of time or memory, the case has no finding but still fails the test.
         for case in &suite.cases {
             if case.valid != Validity::Valid && !case.vacuous && case.findings.is_empty() {
                 failures.push(Failure::new(&case.summary, &case.summary, &[case]));

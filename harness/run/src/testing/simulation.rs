@@ -25,8 +25,8 @@ const PLAN: &str = "the plan";
 
 /// Begins a test of the system `S` in virtual time.
 ///
-/// Each seed draws its own cluster size, workload, load, latencies and faults, as in `rashomon sim`. The
-/// methods of [`Simulation`] fix what they name.
+/// Each seed chooses its own cluster size, workload, load, latencies and faults, as in `rashomon sim`. A
+/// value that you set with a method of [`Simulation`] is used for every seed instead.
 pub fn simulate<S: rashomon_core::System>() -> Simulation {
     Simulation::of(&AnySystem::of::<S>())
 }
@@ -48,7 +48,7 @@ pub struct Simulation {
 }
 
 impl Simulation {
-    /// Like [`simulate`], for a system from a list.
+    /// Like [`simulate`], for a system that is given as a value instead of a type.
     pub fn of(system: &AnySystem) -> Simulation {
         Simulation {
             system: System::from(*system),
@@ -181,7 +181,7 @@ impl Simulation {
         match self.run() {
             Ok(outcome) => {
                 outcome.assert_valid();
-                // This says what was not tested.
+                // Print a valid outcome too, since it lists what was not tested.
                 print!("{outcome}");
             }
             Err(error) => panic!("{error}"),
@@ -272,7 +272,8 @@ impl Simulation {
         let seed = case.info.seed.expect("each case is a seed");
         let never = AtomicBool::new(false);
         let run = match simulated(&self.plan_of(seed)?, &self.test.settings(seed), &mut NoObserver, &never) {
-            // Such a run has no report. Its case has the same reason, and also the seed.
+            // A system that does not start has no report. Its test case already gives the reason and the
+            // seed.
             Err(RunError::Start { .. }) => return Ok(()),
             result => result?,
         };

@@ -9,7 +9,8 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
     if system.name.is_empty() || system.workloads.is_empty() {
         return wrong("the system's `SystemInfo` needs a `name` and `workloads`".to_owned());
     }
-    // Only a failure gets a folder with this name. An error at that point would hide the failure.
+    // Check the name now. It becomes a folder name only after a failure, and an error then would hide that
+    // failure.
     let name = &system.name;
     if name.starts_with('.') || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         return wrong(format!("`{name}` cannot name a system: use letters, digits, `-` and `_`"));

@@ -12,7 +12,7 @@ use rashomon_live::logging::OrLog;
 use rashomon_results::{RunFolder, RunVerdict, index};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::shrink::live::{Original, Runner, Trial, sentence};
+use rashomon_run::shrink::live::{AttemptOutcome, Original, Runner, sentence};
 use rashomon_run::{FinishedRun, Plan, RunError};
 
 use super::{Size, command};
@@ -73,7 +73,7 @@ impl<'a> LiveRunner<'a> {
 
     /// Decides whether a run has repeated the failure. Deletes its folder, unless it is kept as the example
     /// of the failure or is needed to explain an error.
-    fn conclude(&mut self, plan: &Plan, outcome: Result<RunSummary, RunError>) -> (Trial, String) {
+    fn conclude(&mut self, plan: &Plan, outcome: Result<RunSummary, RunError>) -> (AttemptOutcome, String) {
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => {
@@ -86,27 +86,27 @@ impl<'a> LiveRunner<'a> {
                     }
                     _ => self.error = Some(error.to_string()),
                 }
-                return (Trial::NotStarted, error.to_string().lines().take(1).collect());
+                return (AttemptOutcome::NotStarted, error.to_string().lines().take(1).collect());
             }
         };
         self.failed_starts = 0;
-        let trial = self.original.compare(&outcome.verdict);
+        let attempt = self.original.compare(&outcome.verdict);
         if let Some(failure) = outcome.failure {
             // A fault may still be active, and `rashomon heal` needs the folder.
             self.error = Some(format!("{failure}\nthe run is in {}", outcome.folder.path().display()));
-        } else if trial == Trial::Failed && self.example.is_none() && text(plan) == self.best {
+        } else if attempt == AttemptOutcome::Failed && self.example.is_none() && text(plan) == self.best {
             self.example = Some(outcome.folder);
         } else {
             delete(outcome.folder.path());
         }
-        let result = match trial {
-            Trial::Failed => self.original.finding.anomaly.clone(),
-            Trial::Valid => "valid".to_owned(),
-            Trial::Other | Trial::NotStarted => {
+        let result = match attempt {
+            AttemptOutcome::Failed => self.original.finding.anomaly.clone(),
+            AttemptOutcome::Valid => "valid".to_owned(),
+            AttemptOutcome::Other | AttemptOutcome::NotStarted => {
                 format!("{} ({})", outcome.verdict.valid, outcome.verdict.summary)
             }
         };
-        (trial, result)
+        (attempt, result)
     }
 
     fn is_stopped(&self) -> bool {
@@ -115,7 +115,7 @@ impl<'a> LiveRunner<'a> {
 }
 
 impl Runner for LiveRunner<'_> {
-    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
+    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
         if self.is_stopped() {
             return None;
         }
@@ -132,10 +132,10 @@ impl Runner for LiveRunner<'_> {
             outcomes.insert(position, outcome);
             ControlFlow::Continue(())
         });
-        let mut trials = Vec::new();
+        let mut attempts = Vec::new();
         for (plan, outcome) in plans.iter().zip(outcomes.into_values()) {
-            let (trial, result) = self.conclude(plan, outcome);
-            trials.push(trial);
+            let (attempt, result) = self.conclude(plan, outcome);
+            attempts.push(attempt);
             self.runs += 1;
             if self.bar.is_hidden() && !self.is_stopped() {
                 errln!(
@@ -148,7 +148,7 @@ impl Runner for LiveRunner<'_> {
         }
         // Discard an interrupted batch. Failing runs end sooner, so its finished runs would overestimate the
         // failure rate.
-        (!self.is_stopped()).then_some(trials)
+        (!self.is_stopped()).then_some(attempts)
     }
 
     fn elapsed(&self) -> Duration {

@@ -20,7 +20,7 @@ pub(crate) trait ExternalProgram {
     /// The version that the program reports, if any. An error says that it is not installed.
     fn installed(&self) -> Result<Option<&str>, PlanError>;
 
-    /// Its container images.
+    /// The container images that the program uses.
     fn images(&self) -> Vec<UsedImage>;
 
     /// The variant that a rolling upgrade starts.
@@ -35,19 +35,19 @@ pub(crate) trait ExternalProgram {
     /// Whether all runs use the same cluster.
     fn is_exclusive(&self) -> bool;
 
-    /// The values from which each seed of a search draws a setting.
+    /// The settings that a search varies, each with the values from which a seed chooses.
     fn explored_settings(&self) -> &[(String, Vec<String>)];
 
-    /// The roles that keep running.
+    /// The names of the roles that keep running, as opposed to those that run once and exit.
     fn services(&self) -> Vec<&str>;
 
-    /// Each role that starts after another one, with that role.
+    /// The start order, as pairs of a role and a role that must start before it.
     fn dependencies(&self) -> Vec<(&String, &String)>;
 
     /// How long the slowest node may take until it is ready.
     fn start_timeout(&self) -> Duration;
 
-    /// Why the first start of so many nodes cannot be crashed, if it cannot.
+    /// The reason why a cluster of this size cannot be crashed during its first start, or `None` if it can.
     fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str>;
 
     /// Whether one crash in the first start may hit all nodes.
@@ -59,13 +59,13 @@ pub(crate) trait ExternalProgram {
     /// Whether a power failure may lose acknowledged writes.
     fn allows_lost_writes(&self) -> bool;
 
-    /// The anomalies in its `[[known]]` entries.
+    /// The anomalies that the `[[known]]` entries of the system file accept.
     fn known_anomalies(&self) -> Vec<KnownAnomaly>;
 
-    /// The file, line and key of a command of `[tests]`, if it has that command.
+    /// Where the system file defines this command of `[tests]`, as file, line and key. `None` if it does not.
     fn test_command(&self, command: TestCommand) -> Option<&str>;
 
-    /// How long a command of `[tests]` may take, if it has any.
+    /// The timeout of the commands in `[tests]`. `None` if the file has no such table.
     fn test_timeout(&self) -> Option<Duration>;
 
     /// The workload of that name, if the file defines it.
@@ -77,42 +77,43 @@ pub(crate) trait ExternalProgram {
     /// The `asked` sizes of keys, within the limits of `value-size`.
     fn key_sizes(&self, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes>;
 
-    /// A type of request as its developers know it, if the file has selectors for its reply.
+    /// Describes a type of request in the terms of the program's own protocol, for messages. `None` unless
+    /// the system file has selectors that extract values from the reply.
     fn describe(&self, kind: &str) -> Option<String>;
 
-    /// The same, with the address of a node.
+    /// Describes a type of request as it is sent to this host and port.
     fn describe_at(&self, kind: &str, host: &str, port: &str) -> String;
 
-    /// The command that writes a system file, if the user has none yet.
+    /// The command to suggest for creating a system file, if the user has given only a Compose file.
     fn new_command(&self) -> Option<&str>;
 
-    /// Adds advice to an error, if the user has no file to change.
+    /// Appends advice to an error message, if the user has no system file in which to fix the error.
     fn with_advice(&self, reason: &str) -> String;
 
-    /// Notes about the keys that have no effect in a run of this workload.
+    /// Notes about the keys of the system file that have no effect in a run of this workload.
     fn unused_keys(&self, workload: &str) -> Vec<Note>;
 }
 
 /// An anomaly that a `[[known]]` entry accepts. The verdict checks the other conditions of that entry.
 pub(crate) struct KnownAnomaly {
     pub(crate) name: String,
-    /// The fault that must come before it.
+    /// The kind of fault that must precede the anomaly, if the entry names one.
     pub(crate) fault: Option<FaultKind>,
 }
 
 /// A workload that a system file defines.
 pub(crate) trait CustomWorkloadInfo {
-    /// Whether it has rules that check its history.
+    /// Whether the workload has rules against which its history is checked.
     fn has_rules(&self) -> bool;
 
-    /// Whether it sends requests.
+    /// Whether the workload sends any requests.
     fn has_operations(&self) -> bool;
 
-    /// How its operations are typed in a shell.
+    /// The syntax of the workload's operations in `rashomon shell`.
     fn syntax(&self) -> Vec<Syntax>;
 }
 
-/// Sends the numbers of a workload as long strings.
+/// Encodes the numbers that a workload writes as long strings, to test a program with large values.
 pub(crate) trait ValueCodec {
     /// Replaces the numbers in a request.
     fn encode(&self, request: &mut Body);

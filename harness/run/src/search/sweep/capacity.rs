@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 
 use rashomon_linux::usage;
 
-/// The most clusters at once, since each has dozens of threads and open files.
+/// Maximum number of clusters at once. Even an idle cluster needs dozens of threads and open files.
 pub const MAX_CLUSTERS: usize = 16;
 /// The length of one measurement. It should include a restart, which needs the most CPU time.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The share of the CPUs that stays free, since clusters may restart nodes at the same moment.
 const HEADROOM: f64 = 1.0 / 3.0;
-/// With less than this share free, the machine is overloaded.
+/// The machine counts as overloaded if less than this share of its CPUs is free.
 const OVERLOADED: f64 = 0.05;
-/// A cluster may grow to this multiple of its measured memory.
+/// The memory reserved for a new cluster, as a multiple of the measured use, since a cluster may still grow.
 const GROWTH: f64 = 3.0;
 
-/// What the clusters have used together in one window, and what was left. CPUs are in cores, memory in bytes.
+/// The resources that all clusters used during one measurement, and those that stayed free. CPU is in cores,
+/// and memory in bytes.
 #[derive(Clone, Copy, Debug)]
 struct Load {
     cores: f64,
@@ -29,7 +30,7 @@ struct Load {
 }
 
 impl Load {
-    /// The number of clusters after a window with `running` of them. It at most doubles.
+    /// How many clusters may run, given that `running` clusters caused this load. The number at most doubles.
     fn clusters(self, running: usize) -> usize {
         if self.cpu_free < self.cores * OVERLOADED {
             return (running - 1).max(1);
@@ -40,7 +41,7 @@ impl Load {
     }
 }
 
-/// The counters of this process with its descendants, and of the machine.
+/// The CPU time of this process with its descendants, and the idle time of the machine, at one moment.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     at: Instant,
@@ -94,18 +95,20 @@ impl Capacity {
         }
     }
 
-    /// Never allows more than this many clusters again, but at least one.
+    /// Permanently lowers the limit to `clusters`, but not below one.
     pub fn restrict(&mut self, clusters: usize) {
         self.ceiling = clusters.clamp(1, self.ceiling);
         self.limit = self.limit.min(self.ceiling);
     }
 
     fn load(&self, start: Sample, end: Sample) -> Option<Load> {
-        // This respects the quota of a container, whose idle time is that of its host.
+        // `available_parallelism` respects the CPU quota of a container. The idle time does not: it is that
+        // of the whole host.
         let cores = std::thread::available_parallelism().ok()?.get() as f64;
         let length = end.at.duration_since(start.at);
         let idle = end.idle.checked_sub(start.idle)?.div_duration_f64(length);
-        // The time of a killed process can get lost, but the idle time still shows it.
+        // The CPU time of a killed process can be missing from our own counters, but it still reduces the
+        // idle time.
         let cpu_used = end.own.saturating_sub(start.own).div_duration_f64(length).max(cores - idle);
         let memory_free = usage::available_memory()?;
         Some(Load {

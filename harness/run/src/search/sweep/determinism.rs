@@ -1,4 +1,4 @@
-//! Compares two simulations of one seed.
+//! Checks that a system is deterministic, by comparing two simulations of one seed.
 //!
 //! Runs are equal if their histories, faults, network counters and findings are. The text of messages does
 //! not count, since the order of a serialized `HashMap` need not change what a system does.
@@ -40,7 +40,7 @@ pub struct Difference {
     traced: Option<Mismatch>,
 }
 
-/// The name of a part of a run, and what each of two runs has there.
+/// A difference between two runs: the name of the part that differs, and its content in each run.
 #[derive(Clone, Debug)]
 struct Mismatch {
     part: &'static str,
@@ -57,7 +57,8 @@ impl Mismatch {
     }
 
     fn of_findings(verdicts: [&RunVerdict; 2]) -> Option<Mismatch> {
-        // The time limit of a checker is real time.
+        // A checker may time out in only one of two equal runs, since its limit is real time. That is no
+        // difference.
         let mut rows = verdicts.iter().flat_map(|verdict| &verdict.checkers);
         if rows.any(|row| row.valid == Validity::Unknown && row.cause != Some(Cause::Vacuous)) {
             return None;
@@ -97,7 +98,7 @@ impl Difference {
         }
     }
 
-    /// The system has started once, and not the second time.
+    /// The difference if the system started in the first run, but failed to start in the second.
     pub(super) fn of_start(plan: &Plan, error: &WorldError) -> Difference {
         Difference::new(
             plan,
@@ -149,7 +150,7 @@ impl Difference {
         Ok(difference)
     }
 
-    /// A sentence, with the difference and its usual causes as the excerpt.
+    /// A note for the verdict, which shows the difference and lists its usual causes.
     pub(super) fn note(&self) -> Note {
         let mut excerpt = vec![format!("the first difference in their {}:", self.first.part)];
         excerpt.extend(self.first.lines());

@@ -1,5 +1,5 @@
-//! The drawn plan of a seed: values for all fields that the flags and the plan file leave unset.
-//! `docs/reference/seeds.md` has the distribution.
+//! The random plan of a seed: values for all fields that the flags and the plan file leave unset.
+//! `docs/reference/seeds.md` describes the distribution.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a run of a sweep is, unless a time limit is given.
 const TIME_LIMIT: Duration = Duration::from_secs(15);
 
-/// The drawn plan of a seed.
+/// Chooses the random plan of a seed.
 ///
 /// In a run that is shorter than usual, faults follow each other faster, and those that would not fit are
 /// left out.
@@ -30,13 +30,14 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     let profile = Profile::of(seed);
     let nodes = nodes(system, &mut rng);
     let mut kinds: Vec<FaultKind> = FaultKind::general()
-        // Only the disk of a program can be full. The other two are for systems that ask for them.
+        // Only the disk of a program can be full. Slow nodes and wipes are used only if the system lists them
+        // in `extra_faults`.
         .filter(|kind| !matches!(kind, FaultKind::FullDisk | FaultKind::SlowNode | FaultKind::Wipe))
         .chain(system.extra_faults.iter().copied())
         .filter(|kind| is_applicable(*kind, system, nodes))
-        // With every kind of fault at once, a system rarely makes progress.
-        .filter(|_| rng.random_range(0..3_u8) == 0)
         .collect();
+    // Keep a random third of the kinds. With every kind of fault at once, a system rarely makes progress.
+    kinds.retain(|_| rng.random_range(0..3_u8) == 0);
     let delayed_messages = profile.has(Feature::DelayedMessages);
     if delayed_messages {
         kinds = kinds_with_delayed_messages(seed, profile);
@@ -94,13 +95,14 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     }
 }
 
-/// When a run backs off if few operations succeed. A short run has no time to recover and get further faults.
+/// The value of [`Simulation::backoff_at`]. A short run never backs off, since it would have no time left to
+/// recover and get further faults.
 pub(super) fn backoff_at(time_limit: Duration) -> Option<Duration> {
     (time_limit >= TIME_LIMIT).then(|| time_limit / 5 * 2)
 }
 
-/// Late messages matter if something has changed meanwhile. So they come with faults that change leaders,
-/// processes and members.
+/// The kinds of fault for a profile with delayed messages. A late message does harm only if something has
+/// changed meanwhile, so these include faults that change leaders, restart processes and change members.
 fn kinds_with_delayed_messages(seed: u64, profile: &Profile) -> Vec<FaultKind> {
     use FaultKind::{Duplicate, Isolate, Kill, Membership, Partition, Pause, PowerOff, Reorder, Restart};
     let mut rng = Seed(seed).split("stragglers").rng();
@@ -108,14 +110,18 @@ fn kinds_with_delayed_messages(seed: u64, profile: &Profile) -> Vec<FaultKind> {
     let mut kinds: Vec<FaultKind> =
         groups.iter().filter_map(|group| group.choose(&mut rng)).copied().collect();
     kinds.extend([Duplicate, Reorder]);
-    kinds.extend(rng.random_bool(0.5).then_some(Membership));
+    if rng.random_bool(0.5) {
+        kinds.push(Membership);
+    }
     // With uneven clocks, timers of different nodes expire in otherwise impossible orders.
-    kinds.extend(profile.has(Feature::UnevenClocks).then_some(FaultKind::Clock));
+    if profile.has(Feature::UnevenClocks) {
+        kinds.push(FaultKind::Clock);
+    }
     kinds
 }
 
-/// The default workload in half of the seeds, and otherwise any. A separate random stream keeps the seed's
-/// other draws unchanged.
+/// Chooses the default workload for half of the seeds, and any workload for the others. It uses its own
+/// random stream, so that the seed's other choices do not depend on the list of workloads.
 fn workload(seed: u64, system: &System) -> Option<String> {
     let mut rng = Seed(seed).split("workload").rng();
     let drawn =
@@ -149,7 +155,8 @@ fn options(options: &[OptionInfo], rng: &mut Rng) -> Map<String, Value> {
     drawn.collect()
 }
 
-/// The value of an option: the default, the lowest, the highest, or one between, small ones more often.
+/// Chooses the value of an option: its default (`None`), an end of its range, or a value in between. Small
+/// values are more likely than large ones.
 fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
     match rng.random_range(0..8_u8) {
         0..=2 => None,
@@ -164,7 +171,7 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
     }
 }
 
-/// Describes a drawn plan in one line.
+/// Describes the random plan of a seed in one line.
 pub fn describe(plan: &Plan) -> String {
     let Plan { nodes, rate, concurrency, workload, .. } = plan;
     let mut text = format!(

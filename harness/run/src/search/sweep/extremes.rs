@@ -1,4 +1,4 @@
-//! Some profiles go beyond the usual sizes.
+//! The profiles that make a run unusually long, large or busy.
 //!
 //! A usual run is short and small, so it never fills a message or overflows a counter, and its faults end
 //! before the longest backoff. Each of these seeds makes one thing large, since all at once would take too
@@ -20,7 +20,7 @@ use crate::plan::{Nemesis, Pacing, PlanFile, Timetable};
 /// Long enough that a few dozen keys fill a message.
 const KEY_LENGTH: u16 = 200;
 
-/// Makes the drawn plan extreme, if the profile of its seed says so.
+/// Enlarges one dimension of a random plan, if the profile of its seed asks for that.
 pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
     let Some(seed) = drawn.seed else { return drawn };
     let extremes = [Feature::LongRun, Feature::LargeObjects, Feature::HighLoad, Feature::ManyNodes];
@@ -39,7 +39,8 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
             drawn.rate = Some(500);
             drawn.concurrency = Some(10);
         }
-        // No checker could order the operations of so many clients on one key.
+        // Each key gets few operations, since no checker could order so many concurrent operations on one
+        // key.
         Feature::HighLoad => {
             keys.ops = NonZeroU64::new(15);
             drawn.rate = Some(2000);
@@ -49,7 +50,9 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
         _ => {
             let nodes = Some(rng.random_range(system.nodes + 2..=system.nodes + 8));
             let larger = PlanFile { nodes, rate: Some(50), ..drawn.clone() };
-            drawn = if starts(&larger, system) { larger } else { drawn };
+            if starts(&larger, system) {
+                drawn = larger;
+            }
         }
     }
     if let Some(simulation) = &mut drawn.simulation {
@@ -78,7 +81,8 @@ fn set_times(drawn: &mut PlanFile, time_limit: Duration, interval: Option<Durati
 /// Raises some options above their range. The system must refuse to start with such a value, or else work
 /// with it.
 fn with_large_counts(mut drawn: PlanFile, system: &System, rng: &mut Rng) -> PlanFile {
-    // An option with one value is part of what the system promises, as the size of a quorum is.
+    // Skip options whose range is a single value, such as the size of a quorum. The system's guarantees
+    // depend on that value.
     let counts =
         system.options.iter().filter(|option| option.unit == Unit::Count && option.range.0 < option.range.1);
     for option in counts {
@@ -87,7 +91,9 @@ fn with_large_counts(mut drawn: PlanFile, system: &System, rng: &mut Rng) -> Pla
         let Some(value) = values.get(rng.random_range(0..2 * values.len())) else { continue };
         let mut larger = drawn.clone();
         larger.options.insert(option.name.to_owned(), (*value).into());
-        drawn = if starts(&larger, system) { larger } else { drawn };
+        if starts(&larger, system) {
+            drawn = larger;
+        }
     }
     drawn
 }

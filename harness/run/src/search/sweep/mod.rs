@@ -1,4 +1,4 @@
-//! Many runs: each seed draws its own mix of faults, rates and sizes.
+//! A sweep is a series of runs in which each seed chooses its own mix of faults, rates and sizes.
 //!
 //! One profile finds one kind of bug. A swarm of profiles, most of which leave something out, finds more
 //! (Groce et al., *Swarm Testing*, 2012). For example, a bug that needs kills and no partitions stays hidden
@@ -61,8 +61,8 @@ pub struct Sweep {
     pub failures: Vec<FailedSeed>,
 }
 
-/// Gets the verdict on each seed from `run`, `jobs` at a time. No seed is begun after the first failure that
-/// `is_last`.
+/// Calls `run` for each seed, `jobs` at a time, and collects the verdicts. No further seed begins after a
+/// failure for which `is_last` holds.
 pub fn sweep(
     seeds: impl Iterator<Item = u64> + Send,
     jobs: usize,
@@ -90,7 +90,7 @@ pub fn sweep(
     sweep
 }
 
-/// The verdict on a plan in virtual time.
+/// Simulates a plan in memory, and returns its verdict.
 pub fn check(plan: &Plan) -> RunVerdict {
     let begun = Instant::now();
     let verdict = in_memory(plan, Limits::default(), &AtomicBool::new(false))
@@ -107,7 +107,7 @@ pub fn not_run(plan: &Plan, reason: String) -> RunVerdict {
     }
 }
 
-/// Whether a run is unknown only because it proves nothing, as when a fault that its seed drew never took
+/// Whether a run is unknown only because it proves nothing, for example because one of its faults never took
 /// effect.
 pub fn is_vacuous(verdict: &RunVerdict) -> bool {
     let mut causes = verdict
@@ -120,7 +120,7 @@ pub fn is_vacuous(verdict: &RunVerdict) -> bool {
         && causes.all(|cause| cause == Some(Cause::Vacuous))
 }
 
-/// The plan of a seed. Fields that the flags leave unset are drawn at random.
+/// The plan of a seed. Fields that the flags leave unset are chosen randomly.
 pub fn plan_of(seed: u64, flags: &PlanFile) -> Result<Plan, PlanError> {
     plan_in(Environment::Simulation, seed, flags)
 }
@@ -133,18 +133,19 @@ pub(crate) fn plan_in(environment: Environment, seed: u64, flags: &PlanFile) -> 
     plan(Some(draw_for(&plan(None)?, environment, flags.time_limit)))
 }
 
-/// Draws the plan fields of a seed. `asked` is the plan before any draws, and `time_limit` is the user's
-/// limit.
+/// Chooses the random plan fields of a seed. `asked` is the plan without random choices, and `time_limit` is
+/// the limit that the user has set.
 pub fn draw_for(asked: &Plan, environment: Environment, time_limit: Option<Duration>) -> PlanFile {
     if asked.system.kind.is_reference_as_black_box() || environment == Environment::Processes {
         observed::draw_observed(asked, environment)
     } else {
         let mut drawn = draw(asked.seed.0, &asked.system, time_limit);
         let haste = asked.system.haste(&asked.options);
-        for timing in drawn.simulation.iter_mut().map(|simulation| &mut simulation.timing) {
+        if let Some(simulation) = &mut drawn.simulation {
+            let timing = &mut simulation.timing;
             for range in [&mut timing.message, &mut timing.sync] {
-                range.at_least = range.at_least / haste;
-                range.at_most = range.at_most / haste;
+                range.at_least /= haste;
+                range.at_most /= haste;
             }
         }
         drawn

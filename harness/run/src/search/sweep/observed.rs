@@ -1,7 +1,7 @@
-//! Applies a profile to a system that is observed from outside.
+//! The random plan of a seed for real processes, or for a system that is tested as a black box.
 //!
-//! A real run takes as long as a thousand simulated ones. So it has more kinds of fault, and the adaptive nemesis
-//! times them.
+//! A real run takes as long as a thousand simulated runs, so a search has few of them. Each therefore gets
+//! more kinds of fault, and uses the adaptive nemesis.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::plan::{
 /// Minimum length of a run.
 const LENGTH: Duration = Duration::from_secs(30);
 
-/// The drawn plan of a seed, with the adaptive nemesis. `asked` is the plan before any draws.
+/// Chooses the random plan of a seed, with the adaptive nemesis. `asked` is the plan without random choices.
 pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile {
     let system = &asked.system;
     let profile = Profile::of(asked.seed.0);
@@ -45,20 +45,20 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     let least_rate = if crash_points && asked.nodes == 1 { 500 } else { 50 };
     let is_busy = profile.has(Feature::HighLoad);
     let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
+    let has_default_isolation = asked.isolation.is_none()
+        || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok());
     PlanFile {
         version: 1,
         // A requested isolation level is tied to the workload.
-        workload: drawn.workload.filter(|_| {
-            asked.isolation.is_none()
-                || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok())
-        }),
+        workload: if has_default_isolation { drawn.workload } else { None },
         rate: if is_busy { Some(1000) } else { drawn.rate.max(Some(least_rate)) },
-        // Every node has clients that stay on its side, and others that do not.
+        // At least two clients per node: one that stays with the node during a fault, and one that moves on.
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
         ),
         keys: profile.has(Feature::LargeObjects).then_some(keys),
-        // A program's other valid settings are unknown. Its quorums may also depend on its number of nodes.
+        // Options are not varied for a black box, whose valid values are unknown. Nor are they if the number
+        // of nodes differs from the one that they were chosen for, since quorums may depend on it.
         options: if system.kind.is_black_box()
             || !asked.options.is_empty()
             || drawn.nodes != Some(asked.nodes)
@@ -72,10 +72,12 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     }
 }
 
-/// Draws the faults of a seed from a pool: one kind each from at least half of the groups.
+/// Chooses the kinds of fault for a seed from `pool`: one kind each from at least half of the
+/// [`SearchGroup`]s.
 ///
-/// A short search may have only one run. So every run also has the kinds that its early trials need: the
-/// default faults, the actions of the system file, and between services the faults of connections.
+/// A short search may have only one run. So every run also gets the kinds that its first trials need: the
+/// default faults, the operator actions of the system file, and faults of connections if there are several
+/// services.
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let rng = &mut seed.split("kinds").rng();
     let profile = Profile::of(seed.0);
@@ -92,7 +94,8 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
             Some(SearchGroup::Clock) => profile.has(Feature::UnevenClocks),
             _ => false,
         };
-        // After a wrong clock, a failed recovery needs a second run to find its cause.
+        // Clock faults are chosen less often, because a failed recovery after one costs a control run to find
+        // its cause.
         if is_required || rng.random_ratio(if kind == FaultKind::Clock { 1 } else { 2 }, 3) {
             kinds.push(kind);
         } else {

@@ -1,4 +1,4 @@
-//! The kinds of run in a sweep, and how often each is drawn.
+//! Profiles are the kinds of run in a sweep. Each has a weight that says how often it is chosen.
 //!
 //! A hash of the seed selects the profile. So every range of seeds, and every shard of a sweep, gets the same
 //! share of each.
@@ -26,9 +26,9 @@ pub(crate) enum Feature {
     Liveness,
     /// The run ends with a failover. So does a third of all other runs.
     Failover,
-    /// A quorum is one node alone.
+    /// The cluster has one node, which is a quorum by itself.
     OneNode,
-    /// A quorum is all nodes.
+    /// The cluster has two nodes, so a quorum needs all of them.
     TwoNodes,
     /// The cluster has two to eight more nodes than usual.
     ManyNodes,
@@ -78,7 +78,7 @@ const fn profile(name: &'static str, weight: u32, features: &'static [Feature]) 
 }
 
 impl Profile {
-    /// The profile that a seed draws.
+    /// The profile that a seed selects.
     pub(crate) fn of(seed: u64) -> &'static Profile {
         let mut rng = Seed(seed).split("profile").rng();
         PROFILES.choose_weighted(&mut rng, |profile| profile.weight).expect("the weights are positive")
@@ -88,7 +88,7 @@ impl Profile {
         self.features.contains(&feature)
     }
 
-    /// The seeds below 10,000 that draw the profile of this name.
+    /// The seeds below 10,000 that select the profile of this name.
     #[cfg(test)]
     pub(crate) fn seeds(name: &str) -> impl Iterator<Item = u64> {
         (0..10_000).filter(move |seed| Profile::of(*seed).name == name)

@@ -11,7 +11,8 @@ use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
 use crate::nemesis::Learned;
 use crate::{FinishedRun, Nemesis, Plan, TimeBudget};
 
-/// What the runs of a search have shown. Its clones share their state.
+/// What the runs of a search have learned about the system and about their own duration. Clones share their
+/// state.
 #[derive(Clone, Debug, Default)]
 pub struct Experience(Arc<Mutex<State>>);
 
@@ -21,9 +22,9 @@ struct State {
     learned: Learned,
     /// The runs that are under way, by their seeds.
     running: BTreeMap<u64, Running>,
-    /// The time that the latest run has needed apart from its faults.
+    /// The time that the latest finished run needed for its start and its final checks.
     overhead: Duration,
-    /// Why that run has ended long after the deadline, if it has.
+    /// Why the latest run ended long after the deadline, if it did.
     overrun: Option<Note>,
     /// Whether a trial of any run has had an effect.
     has_effect: bool,
@@ -31,11 +32,11 @@ struct State {
 
 #[derive(Debug, Default)]
 struct Running {
-    /// Its observations so far. `None` before its first trial.
+    /// The observations of the run so far. `None` before its first trial.
     learned: Option<Learned>,
     /// Whether another run has been under way at the same time.
     has_overlapped: bool,
-    /// Its latest estimate of the time that a run needs apart from its faults.
+    /// The run's latest estimate of the time that its start and its final checks take.
     overhead: Duration,
 }
 
@@ -58,7 +59,8 @@ impl Experience {
         let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
         match plan.nemesis.adaptive() {
             Some(_) => budget.fits_run(overhead),
-            // Timed faults have no trials that could be left out.
+            // With faults on a timer, a run cannot be shortened by leaving out trials, so its whole time
+            // limit must fit.
             None => budget.fits(overhead + plan.time_limit),
         }
     }
@@ -83,7 +85,7 @@ impl Experience {
         self.state().running.len()
     }
 
-    /// The number of those that have begun their trials.
+    /// The number of runs under way that have begun their trials.
     pub fn testing(&self) -> usize {
         self.state().running.values().filter(|run| run.learned.is_some()).count()
     }
@@ -94,7 +96,7 @@ impl Experience {
     }
 }
 
-/// The connection of one run to its search.
+/// The handle through which one run exchanges observations with its search.
 #[derive(Clone, Debug)]
 pub struct SearchRun {
     search: Experience,
@@ -107,8 +109,9 @@ impl SearchRun {
         self.search.state().running.get(&self.seed).is_some_and(|run| run.has_overlapped)
     }
 
-    /// Publishes the observations of this run, which needs `overhead` for its start and its end. Returns
-    /// those of all runs, unless no other one can have added any.
+    /// Publishes the observations of this run, and the `overhead` that it needs for its start and final
+    /// checks. Returns the merged observations of all runs, or `None` if no other run has overlapped with
+    /// this one.
     pub(crate) fn exchange(&self, own: Learned, overhead: Duration) -> Option<Learned> {
         let mut state = self.search.state();
         let run = state.running.get_mut(&self.seed)?;

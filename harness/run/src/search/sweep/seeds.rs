@@ -1,7 +1,8 @@
 //! The results of simulated seeds, for `rashomon sim` and for tests.
 //!
-//! Seeds run in memory. The simplest failure of each finding then runs again, and writes all its files. That
-//! is only evidence if the system is deterministic, so the failure stays in memory until both are compared.
+//! Seeds run in memory. For each finding, the simplest failing seed then runs again and writes its files.
+//! Those files show the same failure only if the system is deterministic, so the first run stays in memory
+//! until the two have been compared.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +19,7 @@ use crate::progress::NoObserver;
 use crate::shrink::sim::{Kept, NotShrunk};
 use crate::{FinishedRun, Plan, RunError, Settings, info, simulated};
 
-/// How many findings of a sweep have a run that is kept and shrunk.
+/// Maximum number of findings for which a sweep stores and shrinks a run.
 const MAX_KEPT: usize = 5;
 
 /// The case name of a seed in a suite.
@@ -26,7 +27,7 @@ pub fn seed_name(seed: u64) -> String {
     format!("seed {seed}")
 }
 
-/// The case of a seed in a sweep, with a description of its drawn plan.
+/// Creates the test case that represents a seed in the results, with a description of its random plan.
 pub fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
     let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
     case.details.insert("profile".to_owned(), describe(plan).into());
@@ -40,7 +41,7 @@ fn is_failure(verdict: &RunVerdict) -> bool {
 /// The result of one seed.
 #[derive(Debug)]
 pub struct SeedRun {
-    /// Its row in the suite.
+    /// The seed's test case in the results of the sweep.
     pub case: Case,
     plan: Plan,
     settings: Settings,
@@ -50,7 +51,8 @@ pub struct SeedRun {
 }
 
 impl SeedRun {
-    /// Simulates a plan. A failure and the first seed of a sweep run twice, and the worse run counts.
+    /// Simulates a plan. Failing seeds and the first seed of a sweep run twice, to check determinism. The
+    /// worse of the two verdicts counts.
     pub fn new(plan: Plan, settings: Settings, is_first: bool) -> SeedRun {
         let begun = Instant::now();
         let result = determinism::run(&plan, None);
@@ -94,12 +96,13 @@ impl SeedRun {
         self.case.valid != Validity::Valid && !self.case.vacuous
     }
 
-    /// The order of the violations of one finding, as in [`Suite::findings`].
+    /// The key by which the simplest run with a finding is selected. It matches the order of
+    /// [`Suite::findings`].
     fn complexity(&self) -> (u64, u64) {
         (self.case.findings[0].events, self.plan.seed.0)
     }
 
-    /// Writes the files of a violation, and passes it to `shrink` if it repeats.
+    /// Stores the run of a violation, and passes it to `shrink` if a second run gives the same result.
     fn keep(&mut self, shrink: &Shrink<'_>) -> Result<Kept, RunError> {
         let mut run = self.run.take().expect("a system with a violation has started");
         if self.difference.is_none() {
@@ -160,7 +163,7 @@ impl SeedResults {
 
     /// Decides the verdict on `expected` seeds, and writes the folders of their violations.
     ///
-    /// A seed that did not repeat makes a valid sweep unknown, unless `allows_nondeterminism` is set.
+    /// If two runs of a seed differed, a valid sweep becomes unknown, unless `allows_nondeterminism` is set.
     pub fn conclude(
         self,
         info: RunInfo,

@@ -19,7 +19,7 @@ use crate::plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use crate::progress::NoObserver;
 use crate::search::sweep::{check, is_vacuous, plan_in, plan_of, sweep};
 
-/// How far apart the first seeds of two searches are.
+/// The distance between the first seeds of two searches, which keeps their ranges of seeds from overlapping.
 const APART: u64 = 1_000_000;
 
 /// How hard to search.
@@ -309,7 +309,10 @@ impl Subject {
             };
             let has_bug = is_faulty && !invalid.is_empty();
             // Ignore seeds after the first violation: which of them ran depends on thread timing.
-            let last = invalid.first().filter(|_| is_faulty).map_or(u64::MAX, |failure| failure.seed);
+            let last = match invalid.first() {
+                Some(failure) if is_faulty => failure.seed,
+                _ => u64::MAX,
+            };
             let unexpected = others
                 .into_iter()
                 .filter(|failure| failure.seed < last && is_problem(&failure.verdict, has_bug));
@@ -353,7 +356,9 @@ impl Subject {
                 };
                 let verdict = &outcome.verdict;
                 let mut controls = verdict.controls.iter().map(|seen| seen.control.as_str());
-                search.seen += u64::from(controls.any(|control| Some(control) == self.variant.name()));
+                if controls.any(|control| Some(control) == self.variant.name()) {
+                    search.seen += 1;
+                }
                 if self.is_find(verdict) {
                     search.add_find(seed, verdict);
                     runs.push(run);

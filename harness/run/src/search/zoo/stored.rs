@@ -40,7 +40,8 @@ fn errors(system: &SystemInfo) -> Vec<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file);
     let old = fs::read_to_string(&path).unwrap_or_default();
     let mut unused: Vec<&str> = old.lines().collect();
-    let (mut new, mut errors) = (String::new(), Vec::new());
+    let mut new = String::new();
+    let mut errors = Vec::new();
     for subject in Subject::all([*system]).iter().filter(|subject| subject.variant != Variant::Correct) {
         let line = unused.extract_if(.., |line| is_of(subject, line)).next();
         match line.ok_or("no schedule".to_owned()).and_then(|line| verify(subject, line).map(|()| line)) {
@@ -73,7 +74,7 @@ fn verify(subject: &Subject, line: &str) -> Result<(), String> {
     let mut schedule = schedule::parse("", line).map_err(|error| error.to_string())?;
     let verdict = repeat(&schedule);
     let require = |holds: bool, expected: &str, verdict: &RunVerdict| {
-        holds.then_some(()).ok_or_else(|| format!("expected {expected}, but got: {}", verdict.summary))
+        if holds { Ok(()) } else { Err(format!("expected {expected}, but got: {}", verdict.summary)) }
     };
     if let Variant::Control { control } = subject.variant {
         let is_seen = verdict.controls.iter().any(|seen| seen.control == control);
@@ -99,9 +100,9 @@ fn search(subject: &Subject) -> String {
     let candidate = |seed| {
         let plan = subject.plan(seed).unwrap();
         if subject.variant.is_faulty() {
-            return is_find(&check(&plan)).then(|| shrunk(&plan))?;
+            return if is_find(&check(&plan)) { shrunk(&plan) } else { None };
         }
-        // Only failures can be shrunk. So a control begins with short runs, which grow with the seed.
+        // A control is a valid run, which cannot be shrunk. To keep it small, try short time limits first.
         let time_limit = plan.time_limit.min(Duration::from_secs(1 + seed / 8));
         Some(Schedule::generated(Plan { time_limit, scenarios: Vec::new(), ..plan }))
     };

@@ -1,4 +1,4 @@
-//! A candidate of the search: its faults, times and number of clients.
+//! A candidate is a smaller version of the failed run: its faults, their times, and the number of clients.
 
 use std::time::Duration;
 
@@ -18,13 +18,14 @@ pub(super) struct TimedFault {
     pub(super) until: Duration,
     /// The fault, with the nodes of the original run.
     pub(super) fault: Fault,
-    /// The point that it waits for. The times leave out that wait.
+    /// The point that the fault waits for. `at` and `until` do not include that wait.
     pub(super) point: Option<Point>,
-    /// Its id in that run.
+    /// The id of the fault in the original run.
     pub(super) id: Option<u32>,
-    /// The leader of that run when the fault began.
+    /// The leader of the original run when the fault began.
     pub(super) leader: Option<NodeId>,
-    /// Its position in order of distance from the anomaly; 0 is the nearest.
+    /// The position of the fault when all faults are sorted by their distance in time from the anomaly; 0 is
+    /// the nearest.
     pub(super) rank: usize,
 }
 
@@ -34,7 +35,7 @@ impl TimedFault {
     }
 }
 
-/// A time in which no fault begins or ends.
+/// An interval in which no fault begins or ends. It is idle if no fault is active.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Period {
     end: Duration,
@@ -54,7 +55,7 @@ impl Candidate {
         self
     }
 
-    /// Its periods, in order of time.
+    /// Splits the run at each start and end of a fault, and returns the periods in order.
     pub(super) fn periods(&self) -> Vec<Period> {
         let mut times = vec![Duration::ZERO, self.end];
         times.extend(self.faults.iter().flat_map(|fault| [fault.at, fault.until]));
@@ -68,7 +69,8 @@ impl Candidate {
         times.windows(2).map(period).collect()
     }
 
-    /// Cuts a period to at most `length`. All that follows moves with it, so faults overlap as before.
+    /// Shortens a period to at most `length`. All later times move forward equally, so faults overlap as
+    /// before.
     pub(super) fn shortened(mut self, period: Period, length: Duration) -> Candidate {
         let times = self.faults.iter_mut().flat_map(|fault| [&mut fault.at, &mut fault.until]);
         for time in times.chain([&mut self.end]).filter(|time| **time >= period.end) {

@@ -1,8 +1,8 @@
 //! Shrinks a failed run of real processes to a small scripted plan.
 //!
-//! Such runs take seconds or minutes, and no two are equal. So the search begins with short guesses around
-//! the anomaly, and a candidate must fail several times. Runs that select a plan overestimate its rate, so
-//! fresh runs measure the result.
+//! Such runs take seconds or minutes, and are not deterministic. So the search begins with short candidates
+//! made of the faults near the anomaly, and accepts a candidate only if it fails several times. The attempts
+//! that selected a plan overestimate how often it fails, so new runs measure the failure rate of the result.
 
 mod candidate;
 mod original;
@@ -23,19 +23,19 @@ pub use sentence::sentence;
 
 /// Runs the plans of a search, and receives its progress.
 pub trait Runner {
-    /// Runs these plans side by side. `None` ends the search at once.
-    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<Trial>>;
+    /// Runs these plans in parallel. Returning `None` ends the search at once.
+    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>>;
 
     /// The time since the search began.
     fn elapsed(&self) -> Duration;
 
-    /// Receives each plan that replaces the best one.
+    /// Called whenever the search has found a smaller plan that still fails.
     fn improved(&mut self, plan: &Plan);
 }
 
-/// How one run ended.
+/// The outcome of one attempt to reproduce the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum AttemptOutcome {
     /// The run failed in the same way as the original.
     Failed,
     /// The run was valid.
@@ -47,22 +47,22 @@ pub enum Trial {
     NotStarted,
 }
 
-/// How several runs ended.
+/// The outcomes of several attempts, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
-    /// All runs that started.
+    /// The number of attempts in which the system started.
     pub runs: usize,
-    /// See [`Trial::Failed`].
+    /// See [`AttemptOutcome::Failed`].
     pub failed: usize,
-    /// See [`Trial::Other`].
+    /// See [`AttemptOutcome::Other`].
     pub other: usize,
 }
 
 impl Tally {
-    fn add(&mut self, trial: Trial) {
-        self.runs += usize::from(trial != Trial::NotStarted);
-        self.failed += usize::from(trial == Trial::Failed);
-        self.other += usize::from(trial == Trial::Other);
+    fn add(&mut self, attempt: AttemptOutcome) {
+        self.runs += usize::from(attempt != AttemptOutcome::NotStarted);
+        self.failed += usize::from(attempt == AttemptOutcome::Failed);
+        self.other += usize::from(attempt == AttemptOutcome::Other);
     }
 
     fn misses(self) -> usize {
@@ -90,7 +90,7 @@ pub struct Reduction {
     pub plan: Option<Plan>,
     /// The runs of all candidates.
     pub searched: Tally,
-    /// The fresh runs of `plan`.
+    /// The additional runs that measured how often `plan` fails.
     pub measured: Tally,
     /// Whether the search ended before it had tried everything.
     pub unfinished: bool,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_core::{History, Point, Target, Time, Validity};
 use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 
-use super::Trial;
+use super::AttemptOutcome;
 use super::candidate::{Candidate, TimedFault};
 use super::script::Layout;
 use crate::plan::replay::{recorded, waited};
@@ -15,7 +15,8 @@ use crate::plan::{self, Environment, Faults, Plan, PlanError, is_first_start};
 use crate::shrink::sim::search::found_at;
 use crate::verdict::check::{HistoryFile, Limits};
 
-/// Extra run time, in case the violation that ended the original run occurs later.
+/// Extra run time for candidates if a violation ended the original run early. It may occur later in another
+/// run.
 const MARGIN: Duration = Duration::from_secs(2);
 /// The precision of times in a plan.
 const PRECISION: Duration = Duration::from_millis(10);
@@ -25,11 +26,12 @@ const PRECISION: Duration = Duration::from_millis(10);
 pub struct Original {
     /// The plan of the run.
     pub plan: Plan,
-    /// How it failed.
+    /// The failure that shrinking must preserve.
     pub finding: Finding,
-    /// For how long its clients ran.
+    /// For how long the clients of the run sent requests.
     pub duration: Duration,
-    /// Whether its finding is new, and other runs must not confuse it with a known one.
+    /// Whether attempts apply the `[[known]]` entries of the system file. They do if the finding is new, so
+    /// that a known failure is not mistaken for it.
     pub use_known: bool,
     pub(super) whole: Candidate,
     /// The points that may replace the time of a crash.
@@ -81,7 +83,10 @@ impl Original {
         // Later faults belong to scenarios, which the plan repeats by itself.
         let faults = recorded(entries).into_iter().filter_map(|fault| {
             let (at, until) = if is_first_start(fault.point.as_ref()) {
-                (fault.id == first_start).then_some((Duration::ZERO, Duration::ZERO))?
+                if fault.id != first_start {
+                    return None;
+                }
+                (Duration::ZERO, Duration::ZERO)
             } else {
                 (during_workload(fault.at)?, fault.until.and_then(during_workload).unwrap_or(end))
             };
@@ -92,10 +97,11 @@ impl Original {
                 at,
                 until,
                 point: fault.point,
-                id: fault.id.filter(|_| plan.system.kind.is_program()),
+                id: if plan.system.kind.is_program() { fault.id } else { None },
                 leader: entries
                     .iter()
-                    .find_map(|entry| entry.leader.filter(|_| Some(entry.id.0) == fault.id)),
+                    .filter(|entry| Some(entry.id.0) == fault.id)
+                    .find_map(|entry| entry.leader),
                 fault: if is_at_message {
                     fault.fault.at(Target::One)
                 } else {
@@ -123,7 +129,8 @@ impl Original {
         for (rank, fault) in nearest.into_iter().enumerate() {
             fault.rank = rank;
         }
-        // An entry that was added after the run may accept its finding.
+        // Ignore `[[known]]` if its number of entries has changed since the run: a new entry may accept the
+        // very finding that is being shrunk.
         let entries = verdict.unused_known.len() + verdict.findings.iter().flat_map(|one| &one.known).count();
         let use_known = verdict.status == Status::Invalid
             && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
@@ -137,29 +144,36 @@ impl Original {
         })
     }
 
-    /// The number of its faults.
+    /// The number of faults in the original run.
     pub fn faults(&self) -> usize {
         self.whole.faults.len()
     }
 
-    /// The original failure in another run, if it is there. A write that a crash has lost gets one of two
-    /// names, depending on the operations around it.
+    /// Looks for the original failure in the verdict of another run.
+    ///
+    /// A write that a crash has lost is reported as `lost-write` or as `stale-read`, depending on the
+    /// operations around it. For crash points of a single node, both names therefore count as the same
+    /// failure.
     pub fn finding_in(&self, verdict: &RunVerdict) -> Option<Finding> {
         const LOSS: [&str; 2] = ["lost-write", "stale-read"];
         let name = self.finding.anomaly.as_str();
         let is_loss = LOSS.contains(&name) && self.plan.nodes == 1 && self.plan.nemesis.has_crash_points();
-        std::iter::once(name)
-            .chain(LOSS.into_iter().filter(|_| is_loss))
+        let mut names = vec![name];
+        if is_loss {
+            names.extend(LOSS);
+        }
+        names
+            .into_iter()
             .map(|name| Finding { anomaly: name.to_owned(), ..self.finding.clone() })
             .find(|finding| finding.among(&verdict.checkers).next().is_some())
     }
 
     /// Compares the verdict of another run with the original failure.
-    pub fn compare(&self, verdict: &RunVerdict) -> Trial {
+    pub fn compare(&self, verdict: &RunVerdict) -> AttemptOutcome {
         match verdict.status {
-            Status::Valid | Status::Known => Trial::Valid,
-            Status::Invalid if self.finding_in(verdict).is_some() => Trial::Failed,
-            Status::Invalid | Status::Unknown => Trial::Other,
+            Status::Valid | Status::Known => AttemptOutcome::Valid,
+            Status::Invalid if self.finding_in(verdict).is_some() => AttemptOutcome::Failed,
+            Status::Invalid | Status::Unknown => AttemptOutcome::Other,
         }
     }
 }

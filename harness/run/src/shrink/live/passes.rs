@@ -1,4 +1,5 @@
-//! The candidates, in the order in which they are tried.
+//! The passes of live shrinking. Each proposes smaller candidates. A *miss* is an attempt that does not show
+//! the failure.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -15,21 +16,22 @@ use crate::shrink::minimize::minimize;
 
 /// How many of the faults nearest to the anomaly are tried alone at first.
 const SINGLE_GUESSES: usize = 3;
-/// How many of the lowest skips are tried.
+/// How many values, counting from zero, are tried for the `skip` of a point.
 const SKIP_GUESSES: u32 = 3;
 /// Minimum idle time left in place of removed faults.
 const MIN_RECOVERY: Duration = Duration::from_secs(3);
-/// A shorter period saves little, since the start of a cluster takes longer.
+/// Periods are not shortened below this length. That would save little, since starting a cluster takes
+/// longer.
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
-/// The smallest candidate that fails repeatedly.
+/// Runs all passes, and returns the smallest candidate that fails repeatedly.
 pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate, points: &[Point]) -> Option<Candidate> {
-    // The system never had more time to recover than this.
+    // The longest idle period of the original run is enough for the system to recover between two faults.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
     let mut best = reproduce(search, whole, recovery)?;
     best = fewer_faults(search, &best, recovery);
-    // The failure may need the time that the faults took, and not the faults.
+    // Try again without shortening the run: the failure may need only the time that the removed faults took.
     best = fewer_faults(search, &best, Duration::MAX);
     best = at_a_point(search, &best, points).unwrap_or(best);
 
@@ -58,7 +60,8 @@ type Pass = fn(&Plan, &mut Candidate, Attempt<'_>);
 /// Replaces the best candidate if the new candidate fails often enough. Returns true if replaced.
 type Attempt<'a> = &'a mut dyn FnMut(&mut Candidate, Candidate) -> bool;
 
-/// Tries short guesses around the anomaly and then the whole run, with one more miss allowed in each round.
+/// Finds a first candidate that fails. Tries the faults near the anomaly, and then the whole run. If none
+/// fails often enough, tries them all again and allows one more miss.
 fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duration) -> Option<Candidate> {
     let count = whole.faults.len();
     let singles = (0..count.min(SINGLE_GUESSES)).map(|only| whole.keeping(|rank| rank == only));
@@ -66,7 +69,8 @@ fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duratio
     let nearest = sizes.map(|size| whole.keeping(|rank| rank < size));
     let mut guesses: Vec<Candidate> =
         singles.chain(nearest).map(|guess| guess.idle_at_most(recovery)).collect();
-    // A round has many faults, and its failure may show only at the end of the run.
+    // Also try each series of faults at message points as a whole. Its damage may show only at the end of the
+    // run, so the distance from the anomaly is no guide.
     let rounds =
         whole.faults.chunk_by(|one, next| one.fault.kind() == next.fault.kind() && next.is_at_message());
     let mut rounds: Vec<_> = rounds.filter(|round| (2..count).contains(&round.len())).collect();
@@ -86,7 +90,8 @@ fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duratio
     None
 }
 
-/// Removes faults, first those far from the anomaly. At most `idle` stays between the others.
+/// Removes faults, beginning with those far from the anomaly. Gaps between the remaining faults are cut to
+/// `idle`.
 fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration) -> Candidate {
     let threshold =
         Threshold { failures: 2, misses: search.budget.tries.max(search.tally(from).misses() + 1) };
@@ -118,8 +123,9 @@ fn at_a_point(search: &mut LiveShrinker<'_>, from: &Candidate, points: &[Point])
     Some(candidates.swap_remove(found))
 }
 
-/// Lowers the skip of each crash point, and removes the operations that must come before it. A `write` or an
-/// `fsync` keeps an earlier removal, since it would otherwise match every request.
+/// Simplifies each point: lowers its `skip`, and removes the operations that must precede it (`after`). A
+/// `write` or `fsync` that follows the removal of a file keeps that condition, since it would otherwise match
+/// every request.
 fn simpler_points(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
     for position in 0..best.faults.len() {
         let Some(point) = best.faults[position].point.clone() else { continue };

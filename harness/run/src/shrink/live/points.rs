@@ -1,6 +1,7 @@
 //! Adds crash points to the script of a candidate.
 //!
-//! The wait for a point has no fixed length. So the steps after it count their time from its crash.
+//! The wait for a point has no fixed length. So later steps are timed relative to the crash at that point,
+//! and not to the start of the run.
 
 use std::time::Duration;
 
@@ -10,14 +11,16 @@ use rashomon_results::PointCoverage;
 use super::candidate::TimedFault;
 use crate::plan::{ScriptStep, is_first_start, is_removal, takes_crash_point};
 
-/// A wait that begins this soon after the end of a crash covers the whole restart.
+/// If the wait for a point began within this time after the previous crash was healed, the script begins it
+/// while the nodes are still down, so that it covers their whole restart.
 const WITH_RESTART: Duration = Duration::from_millis(20);
-/// The length of a kill that only causes a recovery.
+/// The length of the kill that is inserted before a point in recovery, which only a restarting node reaches.
 const SHORT_KILL: Duration = Duration::from_millis(50);
-/// How many points are tried in place of a time.
+/// Maximum number of crash points that are tried in place of a crash at a fixed time.
 const GUESSES: usize = 6;
 
-/// The points to try in place of a time. Data is most at risk after an older copy was destroyed.
+/// The points to try in place of a crash at a fixed time. Points after a removal come first, since data is
+/// most at risk after an older copy was destroyed.
 pub(super) fn guesses(seen: &PointCoverage) -> Vec<Point> {
     let mut points: Vec<_> = seen
         .iter()
@@ -31,14 +34,14 @@ pub(super) fn guesses(seen: &PointCoverage) -> Vec<Point> {
     points.into_iter().take(GUESSES).cloned().map(Point::File).collect()
 }
 
-/// `timed` has one step for each fault.
+/// Adds the points of `faults` to the script `timed`, which has one step for each fault.
 pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptStep> {
     let mut steps: Vec<ScriptStep> = Vec::new();
     // The position and time of the last step with a point, and the position and end of the last crash.
     let mut anchor: Option<(usize, Duration)> = None;
     let mut crash: Option<(usize, Duration)> = None;
     for (mut step, TimedFault { at, until, fault, point, id, .. }) in timed.into_iter().zip(faults) {
-        let id = id.filter(|_| fault.kind() == FaultKind::PowerOff);
+        let id = if fault.kind() == FaultKind::PowerOff { *id } else { None };
         if is_first_start(point.as_ref()) {
             steps.push(ScriptStep {
                 id,
@@ -51,7 +54,8 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
         if let Some((position, time)) = anchor {
             follow(&mut step, &mut steps, position, at.saturating_sub(time));
         }
-        // A message may depend on a fault that was removed, so no step waits for one.
+        // Later steps wait only for crashes at file operations. A message may never be sent once another
+        // fault was removed.
         if let Some(Point::File(point)) = point {
             let restart = crash.filter(|(_, end)| *at <= *end + WITH_RESTART).map(|(position, _)| position);
             if restart.is_none() && point.during == NodePhase::Recovery {
@@ -61,7 +65,7 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
             if restart.is_some() || point.during == NodePhase::Recovery {
                 let position = restart.unwrap_or(steps.len() - 1);
                 follow(&mut step, &mut steps, position, Duration::ZERO);
-                // No node may lead while these are down.
+                // Do not wait for a leader: there may be none while the crashed nodes are down.
                 step.leader_as = None;
                 step.fault = Some(fault.clone());
             }

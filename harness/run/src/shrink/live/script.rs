@@ -8,7 +8,7 @@ use rashomon_core::{Cluster, Disruption, Fault, Link, NodeId, Reconfiguration, R
 use super::candidate::{Candidate, TimedFault};
 use crate::plan::{Nemesis, Plan, Script, ScriptStep};
 
-/// The nodes of a plan.
+/// The nodes of a plan and their roles.
 pub(super) struct Layout {
     nodes: Vec<NodeId>,
     roles: Roles,
@@ -65,7 +65,8 @@ impl Layout {
             }),
             _ => disruption.nodes().to_vec(),
         };
-        Some(fault.clone().at(Target::All)).filter(is_exact).unwrap_or_else(|| fault.at(Target::Nodes(nodes)))
+        let on_all = fault.clone().at(Target::All);
+        if is_exact(&on_all) { on_all } else { fault.at(Target::Nodes(nodes)) }
     }
 
     /// One step per fault. Each step looks up the leader again, unless it reuses the nodes of an earlier
@@ -73,18 +74,20 @@ impl Layout {
     fn steps(&self, faults: &[TimedFault]) -> Vec<ScriptStep> {
         let mut steps = Vec::new();
         let mut targeted = BTreeSet::new();
-        // The leader that was named last, and until when that fault lasts.
-        let mut named = (None, Duration::ZERO);
+        // The leader that the latest `leader-as` has named, and when the fault of that step ends.
+        let mut named_leader = None;
+        let mut named_until = Duration::ZERO;
         for TimedFault { at, until, fault, leader, .. } in faults {
             let targets = targets(fault);
-            let is_follow_up = *leader == named.0 && *at < named.1
+            let is_follow_up = *leader == named_leader && *at < named_until
                 || !targets.is_empty()
                     && targets.iter().all(|node| targeted.contains(node) && Some(*node) != *leader);
             targeted.extend(targets);
-            let leader_as = leader.filter(|_| names_nodes(fault) && !is_follow_up);
+            let leader_as = if names_nodes(fault) && !is_follow_up { *leader } else { None };
             let mut fault = fault.clone();
             if leader_as.is_some() {
-                named = (leader_as, *until);
+                named_leader = leader_as;
+                named_until = *until;
                 let symbolic = match fault {
                     Fault::Partition { .. } => Fault::Partition { shape: Shape::Leader },
                     _ => fault.clone().at(Target::Leader),
@@ -124,10 +127,10 @@ pub(super) fn on_leader_only(base: &Plan, timed: &TimedFault) -> Option<Fault> {
         let alone = Fault::Partition { shape: Shape::Leader };
         let disruption = layout.resolve(&alone, timed.leader, Seed(0))?;
         layout.pinned(alone, &disruption)
+    } else if targets(&timed.fault).contains(&leader) {
+        timed.fault.clone().at(Target::Nodes(vec![leader]))
     } else {
-        targets(&timed.fault)
-            .contains(&leader)
-            .then(|| timed.fault.clone().at(Target::Nodes(vec![leader])))?
+        return None;
     };
     (fault != timed.fault).then_some(fault)
 }

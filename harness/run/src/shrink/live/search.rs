@@ -1,20 +1,20 @@
-//! Runs candidates until it is decided whether they fail often enough, within the budget.
+//! Runs each candidate until it is clear whether it fails often enough, or until the time budget is used up.
 
 use std::iter::repeat_n;
 use std::time::Duration;
 
 use super::candidate::Candidate;
-use super::{Budget, Reduction, Runner, Tally, Trial, script};
+use super::{AttemptOutcome, Budget, Reduction, Runner, Tally, script};
 use crate::plan::Plan;
 
-/// A candidate is accepted if it reaches `failures` failures before `misses` misses.
+/// A candidate is accepted if `failures` attempts show the failure before `misses` attempts do not.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Threshold {
     pub(super) failures: usize,
     pub(super) misses: usize,
 }
 
-/// The runs of one plan.
+/// The attempts with one plan, and their total duration.
 struct Record {
     plan: Plan,
     tally: Tally,
@@ -27,7 +27,7 @@ pub(super) struct LiveShrinker<'a> {
     runner: &'a mut dyn Runner,
     records: Vec<Record>,
     searched: Tally,
-    /// The part of the budget that the measurement of the best plan needs.
+    /// The part of the time budget that is kept for measuring how often the best plan fails.
     reserve: Duration,
     unfinished: bool,
     stopped: bool,
@@ -48,13 +48,14 @@ impl<'a> LiveShrinker<'a> {
         }
     }
 
-    /// The position of a candidate's record. Passes propose some plans more than once, and their earlier runs
-    /// count.
+    /// Finds or creates the record of a candidate, and returns its index. Passes propose some plans more than
+    /// once, and the earlier attempts with such a plan still count.
     fn record(&mut self, candidate: &Candidate) -> usize {
         let plan = script::plan(self.base, candidate);
         let is_same = |Record { plan: known, .. }: &Record| {
-            (known.time_limit, known.concurrency, &known.nemesis)
-                == (plan.time_limit, plan.concurrency, &plan.nemesis)
+            known.time_limit == plan.time_limit
+                && known.concurrency == plan.concurrency
+                && known.nemesis == plan.nemesis
         };
         self.records.iter().position(is_same).unwrap_or_else(|| {
             self.records.push(Record { plan, tally: Tally::default(), took: Duration::ZERO });
@@ -109,28 +110,29 @@ impl<'a> LiveShrinker<'a> {
 
     fn try_batch(&mut self, phase: &str, batch: &[usize]) -> Option<()> {
         let begun = self.runner.elapsed();
-        // A candidate that has always failed is probably the next best one, and then cheaper to measure.
+        // A candidate that has failed in every attempt may use the reserved time. It will probably become the
+        // best plan, and is then quicker to measure than the current one.
         let first = self.records[batch[0]].tally;
         let reserve = if first.failed > 0 && first.misses() == 0 { Duration::ZERO } else { self.reserve };
         if begun + reserve >= self.budget.time {
             return None;
         }
         let plans: Vec<Plan> = batch.iter().map(|record| self.records[*record].plan.clone()).collect();
-        for (record, trial) in batch.iter().zip(self.run(phase, &plans)?) {
-            self.searched.add(trial);
-            self.records[*record].tally.add(trial);
+        for (record, attempt) in batch.iter().zip(self.run(phase, &plans)?) {
+            self.searched.add(attempt);
+            self.records[*record].tally.add(attempt);
             self.records[*record].took += self.runner.elapsed().saturating_sub(begun);
         }
         Some(())
     }
 
-    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
-        let trials = if self.stopped { None } else { self.runner.run(phase, plans) };
-        self.stopped = trials.is_none();
-        trials
+    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
+        let attempts = if self.stopped { None } else { self.runner.run(phase, plans) };
+        self.stopped = attempts.is_none();
+        attempts
     }
 
-    /// Measures the result on fresh runs. One batch runs even if the budget is used up.
+    /// Measures how often the best plan fails, with new runs. One batch runs even if the budget is used up.
     pub(super) fn measure(mut self, best: Option<&Candidate>) -> Reduction {
         let plan = best.map(|best| script::plan(self.base, best));
         let mut measured = Tally::default();
@@ -139,9 +141,9 @@ impl<'a> LiveShrinker<'a> {
             && (measured.runs == 0 || self.runner.elapsed() < self.budget.time)
         {
             let count = self.budget.jobs.min(self.budget.times - measured.runs);
-            let Some(trials) = self.run("measuring", &vec![plan.clone(); count]) else { break };
-            for trial in trials {
-                measured.add(trial);
+            let Some(attempts) = self.run("measuring", &vec![plan.clone(); count]) else { break };
+            for attempt in attempts {
+                measured.add(attempt);
             }
         }
         Reduction { plan, searched: self.searched, measured, unfinished: self.unfinished }

@@ -125,7 +125,7 @@ fn failover() -> FakeRunner {
 }
 
 impl Runner for FakeRunner {
-    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
+    fn run(&mut self, phase: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
         if self.runs.len() >= self.interrupted_after {
             return None;
         }
@@ -135,7 +135,7 @@ impl Runner for FakeRunner {
             let plan = assembled(json!(plan.to_file())).expect("every candidate is a valid plan file");
             let has_bug = (self.has_bug)(&plan, &effects(&plan, NodeId(self.runs.len() as u16 % 5 + 1)));
             self.runs.push(plan);
-            if has_bug && self.rng.random_bool(rate) { Trial::Failed } else { Trial::Valid }
+            if has_bug && self.rng.random_bool(rate) { AttemptOutcome::Failed } else { AttemptOutcome::Valid }
         };
         Some(plans.iter().map(run).collect())
     }
@@ -227,7 +227,7 @@ fn the_budget_leaves_time_to_measure() {
 fn another_anomaly_is_not_the_same_failure() {
     assert_eq!(
         ["lost", "stale"].map(|name| original().compare(&verdict(name))),
-        [Trial::Failed, Trial::Other]
+        [AttemptOutcome::Failed, AttemptOutcome::Other]
     );
 }
 
@@ -266,9 +266,14 @@ fn names_of_leaders_and_links_must_exist() {
 fn shrink_crash(point: Value, endings: &[&str]) -> String {
     struct Endings<'a>(&'a [&'a str]);
     impl Runner for Endings<'_> {
-        fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<Trial>> {
+        fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
             let fails = |plan| self.0.iter().any(|ending| sentence(plan).ends_with(ending));
-            Some(plans.iter().map(|plan| if fails(plan) { Trial::Failed } else { Trial::Valid }).collect())
+            Some(
+                plans
+                    .iter()
+                    .map(|plan| if fails(plan) { AttemptOutcome::Failed } else { AttemptOutcome::Valid })
+                    .collect(),
+            )
         }
 
         fn elapsed(&self) -> Duration {

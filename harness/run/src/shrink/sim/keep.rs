@@ -10,7 +10,7 @@ use super::{NotShrunk, trace};
 use crate::progress::NoObserver;
 use crate::{FinishedRun, Plan, RunError, Schedule, Settings, scheduled_in};
 
-/// A failing run as it is kept.
+/// A failing run that has been stored, after an attempt to shrink it.
 #[derive(Debug)]
 pub struct Kept {
     /// The run: the shrunk one, if it could be shrunk.
@@ -19,8 +19,8 @@ pub struct Kept {
     pub shrunk: Result<Shrunk, NotShrunk>,
 }
 
-/// Runs the result of [`shrink`](super::shrink) with all its files, and moves `original` into its folder.
-/// Keeps only `original` if there is no schedule, or if that no longer fails.
+/// Runs the shrunk `schedule`, stores its files, and moves `original` into the new folder. Keeps only
+/// `original` if shrinking gave no schedule, or if the schedule no longer fails.
 ///
 /// `replay` returns the command that repeats the schedule in a file.
 pub fn keep(
@@ -35,7 +35,8 @@ pub fn keep(
     let schedule = match schedule {
         Ok(schedule) => schedule,
         Err(reason) => {
-            // The rest of an interrupted run may be very long.
+            // Tracing repeats the whole plan, which may take very long for a run that the user has
+            // interrupted.
             if original.verdict.ended != Ended::Interrupted {
                 trace(plan, &original, &never)?;
             }
@@ -65,7 +66,7 @@ impl Kept {
         Kept { outcome, shrunk: Err(reason) }
     }
 
-    /// What shrinking changed, as indented lines. Empty if it is turned off.
+    /// Describes what shrinking changed, as indented lines. Empty if shrinking is turned off.
     pub fn summary(&self) -> String {
         let Shrunk { before, after, attempts, took_ms, unfinished, .. } = match &self.shrunk {
             Ok(shrunk) => shrunk,

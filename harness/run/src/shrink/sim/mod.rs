@@ -51,7 +51,7 @@ pub enum NotShrunk {
     /// Two runs of the same plan or schedule were different.
     #[error("the run is not deterministic; the report shows the one that failed")]
     Nondeterministic,
-    /// The user did not want it.
+    /// The user has turned shrinking off.
     #[error("shrinking is turned off")]
     Disabled,
 }
@@ -67,8 +67,8 @@ pub fn shrink(
     let begun = Instant::now();
     let limits = Limits::default();
     let run = |plan: &Plan| simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted);
-    // A schedule checks recovery after its last fault. The restarts of a scenario could repair earlier
-    // damage.
+    // Drop the trailing scenarios that the finding does not need. A schedule checks recovery only after its
+    // last fault, and by then the restarts of such a scenario could have repaired the damage.
     let mut plan = plan.clone();
     let mut original = run(&plan)?;
     for count in 0..plan.scenarios.len() {
@@ -80,13 +80,15 @@ pub fn shrink(
             break;
         }
     }
-    let finding = Finding::first(&original.verdict.checkers)
-        .filter(|_| original.verdict.valid == Validity::Invalid)
-        .ok_or(NotShrunk::NotInvalid(original.verdict.valid))?;
+    let finding = match Finding::first(&original.verdict.checkers) {
+        Some(finding) if original.verdict.valid == Validity::Invalid => finding,
+        _ => return Err(NotShrunk::NotInvalid(original.verdict.valid)),
+    };
     let whole = Schedule::of(&plan, &original.history, &original.schedule);
     let search = Shrinker::new(finding.clone(), effort, begun, interrupted, watch);
     let generated = Schedule::generated(plan.clone());
-    // A checker's claim that work is stuck needs the whole closing phase, after all faults.
+    // A finding that work is stuck holds only if the system had the whole closing phase to finish that work.
+    // A list of operations has no such phase, so the operations must stay generated.
     let needs_closing = original
         .verdict
         .checkers
@@ -130,7 +132,8 @@ fn size(schedule: &Schedule, run: &SimulatedRun) -> Size {
     };
     let is_message = |event: &TraceEvent| matches!(event, TraceEvent::Message { .. });
     let (messages, touched) = if traced(is_message) > 0 && run.trace.left_out == 0 {
-        // The trace knows which messages passed in spite of a fault.
+        // Prefer the trace to the counters, since only the trace shows which messages were exempted from a
+        // fault.
         (traced(is_message), traced(|event| search::touched(event).is_some()))
     } else {
         let touched = counts()
@@ -157,14 +160,14 @@ fn size(schedule: &Schedule, run: &SimulatedRun) -> Size {
     }
 }
 
-/// Writes the trace of a run around its anomaly, and the report: for a run that was not shrunk.
+/// Adds a trace of the events around the anomaly to a run that was not shrunk, and rewrites its report.
 pub fn trace(plan: &Plan, outcome: &FinishedRun, interrupted: &AtomicBool) -> Result<(), StoreError> {
     let found = found_at(&outcome.verdict, &outcome.history);
     let from = found.unwrap_or_default() - BEFORE;
     let run = simulate(Source::Plan(plan), Limits::default(), Some(from), &mut NoObserver, interrupted);
     // The verdict stands even if the traced run fails to start; the report then has no drawing.
     let Ok(SimulatedRun { trace, verdict, .. }) = run else { return Ok(()) };
-    // The trace of another execution would not explain this one.
+    // If the second run has another finding, the system is not deterministic, and this trace would mislead.
     if Finding::first(&verdict.checkers) != Finding::first(&outcome.verdict.checkers) {
         return Ok(());
     }
@@ -175,7 +178,7 @@ pub fn trace(plan: &Plan, outcome: &FinishedRun, interrupted: &AtomicBool) -> Re
     outcome.folder.write_report().map(|_| ())
 }
 
-/// When the first anomaly was complete: at the probe or the last operation that shows it.
+/// The time of the first anomaly: that of the probe, or of the last operation, that shows it.
 fn found_at(verdict: &RunVerdict, history: &rashomon_core::History) -> Option<Time> {
     let finding = Finding::first(&verdict.checkers)?;
     search::found_at(&finding, verdict, history)

@@ -86,7 +86,10 @@ impl<'a> Shrinker<'a> {
     /// Runs a candidate. Returns the time of the anomaly if it fails in the same way.
     pub(super) fn fails(&self, schedule: &Schedule) -> Option<Time> {
         let run = self.run(schedule, None)?;
-        found_at(&self.finding, &run.verdict, &run.history).filter(|_| run.verdict.valid == Validity::Invalid)
+        if run.verdict.valid != Validity::Invalid {
+            return None;
+        }
+        found_at(&self.finding, &run.verdict, &run.history)
     }
 
     /// The messages that faults dropped, delayed, duplicated or corrupted in a run.
@@ -126,7 +129,8 @@ impl<'a> Shrinker<'a> {
         let work = || {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
-                // Candidates start in order, so all before the best one are running or done.
+                // Candidates start in order, so every candidate before the one that was found is running or
+                // done.
                 if number >= count || number > found.load(Ordering::Relaxed) || self.is_over() {
                     break;
                 }
@@ -162,7 +166,8 @@ impl Observer for Clock<'_> {
     }
 }
 
-/// When the first anomaly of that kind was complete: at the probe or the last operation that shows it.
+/// The time of the earliest anomaly of this finding: that of the probe, or of the last operation, that shows
+/// it.
 pub(in crate::shrink) fn found_at(
     finding: &Finding,
     verdict: &RunVerdict,

@@ -12,7 +12,8 @@ use rashomon_core::{Call, Event, Time, Value};
 use super::world::{Command, Turns};
 use super::{RequestError, Service};
 
-/// The duration of an attempt that took no time. Otherwise retries could keep a virtual clock from advancing.
+/// The pause after an attempt that took no time. Without it, endless retries could keep a virtual clock from
+/// advancing.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 
 /// Carries out the commands of the interpreter until it has no more.

@@ -19,7 +19,7 @@ pub(super) enum Command {
     Call(Call),
     /// Start the faults of the service.
     InjectFaults,
-    /// End those faults, and answer.
+    /// End the faults of the service, and send an answer when they have ended.
     Heal,
     /// Answer with the next event, at this time at the latest.
     Poll(Time),
@@ -34,7 +34,7 @@ pub(super) struct Turns {
     pub(super) answers: Sender<Answer>,
 }
 
-/// Runs the plan in a new thread. The commands end when it begins to check the history.
+/// Runs the plan in a new thread. That thread closes the channel of commands before it checks the history.
 pub(super) fn start(
     plan: Plan,
     settings: Settings,
@@ -73,7 +73,8 @@ impl ServiceWorld {
         }
     }
 
-    /// Waits for the answer to a command. Without a task, the time jumps to `until`, so that the run ends.
+    /// Sends a command and waits for its answer. If the test has dropped its future, the time jumps to
+    /// `until`, so that the run still reaches its end.
     fn ask(&mut self, command: Command, until: Time) -> Option<Event> {
         self.send(command);
         let (now, event) = self.answers.recv().unwrap_or((until, None));
@@ -128,7 +129,7 @@ impl World for ServiceWorld {
 
 impl RunWorld for ServiceWorld {
     fn is_real(&self) -> bool {
-        // The clock may be virtual, and delays of the machine would then excuse a failure wrongly.
+        // The test's clock may be virtual. Delays of the machine are then no reason to tolerate a failure.
         false
     }
 

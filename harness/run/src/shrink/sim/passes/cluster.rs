@@ -1,4 +1,4 @@
-//! Fewer nodes, and fewer clients.
+//! Reduces the number of nodes and of clients.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule
     current
 }
 
-/// Every subset of `left` nodes.
+/// The first few subsets that have `left` of the `nodes`.
 fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
     const MAX: usize = 24;
     let all = NodeId::first(nodes);

@@ -57,7 +57,8 @@ pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule
     current
 }
 
-/// The fewest targets that a fault needs, at least one.
+/// Reduces `all` targets of the fault at index `place` to those that the failure needs, but keeps at least
+/// one.
 fn fewest<T: Clone + Sync>(
     search: &Shrinker<'_>,
     current: &Schedule,
@@ -68,7 +69,7 @@ fn fewest<T: Clone + Sync>(
     let fault = &current.faults()[place];
     let kept = all.clone();
     let left = minimize(all, &|count, things| {
-        // An earlier pass has tried to remove the whole fault.
+        // Never try an empty list of targets: an earlier pass has already tried to remove the whole fault.
         let some = |number: usize| {
             let things = things(number);
             if things.is_empty() { kept.clone() } else { things }

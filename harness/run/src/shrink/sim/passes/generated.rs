@@ -1,9 +1,9 @@
 //! Shrinks a run whose failure needs clients that react to the system, such as a system that does not
 //! recover.
 //!
-//! Any system fails a list of operations that come too early, or are too few. So the operations stay
-//! generated, and the scenarios and final reads keep their time limits. Only the plan shrinks: its scenarios,
-//! faults, time and load.
+//! Even a correct system seems not to recover if a fixed list of operations comes too early or is too short.
+//! So the workload still generates the operations, and scenarios and final reads keep their time limits. Only
+//! the plan shrinks: its scenarios, faults, duration and load.
 
 use std::time::Duration;
 
@@ -13,18 +13,19 @@ use crate::plan::{Nemesis, Plan, RecordedFault};
 use crate::schedule::Schedule;
 use crate::shrink::minimize::minimize;
 
-/// With fewer operations per second, a scenario would see too few of them.
+/// The lowest rate that is tried, in operations per second. Below it, a scenario would see too few
+/// operations.
 const MIN_RATE: u32 = 10;
 const MIN_TIME: Duration = Duration::from_millis(100);
 
-/// Simplifies a failing run until the time is up. `injected` are the faults that its plan and its scenarios
-/// drew.
+/// Simplifies a failing run until the time is up. `injected` are the faults that the original run injected.
 pub(in crate::shrink::sim) fn all(
     search: &Shrinker<'_>,
     mut current: Schedule,
     injected: &[RecordedFault],
 ) -> Schedule {
-    // This fails if a scenario needs more random faults. They then stay random.
+    // Try to replace the random faults with the recorded ones. If the failure then disappears, for example
+    // because a scenario needs further random faults, the faults stay random.
     let recorded = up_to(&current.with_faults(injected.to_vec()), current.plan.time_limit);
     current = first(search, current, &[recorded]);
     loop {
@@ -59,19 +60,28 @@ fn first(search: &Shrinker<'_>, current: Schedule, candidates: &[Schedule]) -> S
 /// change comes first.
 fn smaller(current: &Schedule) -> Vec<Schedule> {
     let plan = &current.plan;
-    let mut all = Vec::from_iter((!plan.kinds().is_empty()).then(|| current.with_faults(Vec::new())));
+    let mut all = Vec::new();
+    if !plan.kinds().is_empty() {
+        all.push(current.with_faults(Vec::new()));
+    }
     for eighths in [1, 2, 4, 6] {
         let time_limit = Duration::from_millis((plan.time_limit * eighths / 8).as_millis() as u64);
         let rate = plan.rate / 8 * eighths;
         let concurrency = plan.concurrency * eighths as usize / 8;
-        all.extend((time_limit >= MIN_TIME).then(|| match plan.nemesis {
-            Nemesis::Recorded(_) => up_to(current, time_limit),
-            Nemesis::Random(_) | Nemesis::Script(_) => {
-                Schedule::generated(Plan { time_limit, ..plan.clone() })
-            }
-        }));
-        all.extend((rate >= MIN_RATE).then(|| Schedule::generated(Plan { rate, ..plan.clone() })));
-        all.extend((concurrency > 0).then(|| Schedule::generated(Plan { concurrency, ..plan.clone() })));
+        if time_limit >= MIN_TIME {
+            all.push(match plan.nemesis {
+                Nemesis::Recorded(_) => up_to(current, time_limit),
+                Nemesis::Random(_) | Nemesis::Script(_) => {
+                    Schedule::generated(Plan { time_limit, ..plan.clone() })
+                }
+            });
+        }
+        if rate >= MIN_RATE {
+            all.push(Schedule::generated(Plan { rate, ..plan.clone() }));
+        }
+        if concurrency > 0 {
+            all.push(Schedule::generated(Plan { concurrency, ..plan.clone() }));
+        }
     }
     all
 }

@@ -7,9 +7,10 @@ use super::super::search::Shrinker;
 use crate::plan::RecordedFault;
 use crate::schedule::{Schedule, ScheduledOp};
 
-/// Gaps up to this length stay.
+/// Gaps between events of up to this length are not shortened.
 const SHORT: Duration = Duration::from_millis(4);
-/// The parts of a gap that may stay, in sixteenths.
+/// The lengths to which a gap is shortened, in sixteenths of the gap and in the order in which they are
+/// tried.
 const LEFT: [u32; 5] = [0, 2, 4, 8, 12];
 
 /// Moves faults and operations closer to the events before them.
@@ -35,7 +36,7 @@ pub(super) fn round(search: &Shrinker<'_>, current: Schedule) -> Schedule {
         [Duration::from_millis(10), Duration::from_millis(1), Duration::from_micros(10)];
     let candidate = |number: usize| {
         let unit = UNITS[number].as_nanos();
-        // A schedule lasts a day at most.
+        // The cast loses nothing, since a schedule lasts at most a day.
         moved(&current, |time| Duration::from_nanos((time.as_nanos() / unit * unit) as u64))
     };
     match search.first(UNITS.len(), &candidate) {
@@ -63,7 +64,7 @@ fn earlier(current: &Schedule, when: Duration, by: Duration) -> Schedule {
     moved(current, |time| if time >= when { time.saturating_sub(by) } else { time })
 }
 
-/// The schedule with other times, in the same order.
+/// Applies `to` to the time of each fault and operation. `to` must preserve the order of times.
 fn moved(current: &Schedule, to: impl Fn(Duration) -> Duration) -> Schedule {
     let faults = current.faults().iter().map(|fault| RecordedFault {
         at: to(fault.at),

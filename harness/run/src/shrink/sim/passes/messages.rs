@@ -9,7 +9,8 @@ use super::super::search::Shrinker;
 use crate::schedule::Schedule;
 use crate::shrink::minimize::minimize;
 
-/// The number of repetitions: a message that passes can cause others that faults then affect.
+/// How often the pass repeats. A message that is now delivered can cause new messages, which faults then
+/// affect.
 const ROUNDS: u32 = 4;
 
 /// Restores normal delivery of dropped, delayed, duplicated or corrupted messages, as long as the run still

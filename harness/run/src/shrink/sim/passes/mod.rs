@@ -39,7 +39,8 @@ pub(super) fn all(search: &Shrinker<'_>, whole: &Schedule) -> Schedule {
         let before = current.clone();
         search.step("faults", &current);
         current = cut(search, fewer_faults(search, &current));
-        if std::mem::take(&mut first) {
+        if first {
+            first = false;
             search.step("nodes", &current);
             current = cut(search, cluster::smaller(search, whole, current));
             search.step("faults", &current);
@@ -80,7 +81,7 @@ fn cut(search: &Shrinker<'_>, current: Schedule) -> Schedule {
     }
 }
 
-/// The run up to a time.
+/// The schedule with only the faults and operations that begin before `limit`.
 fn up_to(current: &Schedule, limit: Duration) -> Schedule {
     let begun = current.faults().iter().filter(|fault| fault.at < limit);
     // A fault that would end later is healed at the end.
