@@ -62,7 +62,7 @@ pub enum InterpreterError {
     NoService(String),
 }
 
-/// The result of an action that only the harness can make fail.
+/// The result of an action whose error ends the run without being a violation of the system.
 type Fallible<T = ()> = Result<T, InterpreterError>;
 
 pub(crate) fn names(nodes: &[NodeId]) -> String {

@@ -16,7 +16,7 @@ use crate::plan::Plan;
 use crate::secrets;
 use pool::Open;
 
-/// How the clients differ from those of the plan.
+/// Temporary changes to how clients send requests, for a scenario or a check. The default changes nothing.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Load {
     /// The mean time between two operations.
@@ -35,20 +35,21 @@ pub(crate) struct Load {
 pub(crate) struct Completed {
     pub(crate) open: Open,
     pub(crate) op: Op,
-    /// The node that executed it.
+    /// The node that executed the operation, if any did.
     pub(crate) answered: Option<NodeId>,
-    /// Why no node executed it. `None` also for a malformed reply.
+    /// Why the operation failed or timed out. `None` if a node executed it, and for a malformed reply.
     pub(crate) failure: Option<ReasonKind>,
-    /// The reply as it was sent, in a shell.
+    /// The raw reply. It is kept only in a shell, which prints it.
     pub(crate) reply: Option<Body>,
     pub(crate) is_write: bool,
-    /// A compare-and-set mismatch is `ok`, but not a success.
+    /// Whether the operation did what it asked for. A compare-and-set that found another value is `ok` in the
+    /// history, but is no success.
     pub(crate) is_success: bool,
     pub(crate) is_malformed: bool,
 }
 
 impl Completed {
-    /// The sample of an operation that did not work.
+    /// How this operation counts in a recovery check, given that it did not succeed.
     pub(crate) fn error(&self) -> SampleResult {
         self.failure.map_or(SampleResult::Error, SampleResult::of_error)
     }
@@ -59,7 +60,7 @@ pub(super) fn mean_interval(plan: &Plan) -> Duration {
     Duration::from_secs(1).checked_div(plan.rate).unwrap_or_default()
 }
 
-/// An event of an operation, with the value of its invocation.
+/// Creates a history event for an operation, with the value of its invocation. The index is assigned later.
 pub(super) fn op(time: Time, kind: Kind, process: u64, invocation: &Invocation, node: NodeId) -> Op {
     Op {
         index: 0,
@@ -74,8 +75,8 @@ pub(super) fn op(time: Time, kind: Kind, process: u64, invocation: &Invocation, 
     }
 }
 
-/// Replaces the strings of `value-size` by their numbers. If one is damaged, makes the outcome malformed
-/// and returns false.
+/// Decodes the long strings of `value-size` in a reply back into numbers. If a string is damaged, this makes
+/// the outcome malformed and returns false.
 pub(super) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
     if let (Outcome::Ok(node, reply), Some(size)) = (&mut *outcome, plan.value_size())
         && let Err(damage) = size.decode(reply)

@@ -14,7 +14,8 @@ const CONTEXT: &str = "context";
 /// Maximum number of keys for which a process keeps a context. Workloads use far fewer at a time.
 const MAX_CONTEXTS: usize = 1_000;
 
-/// The client threads. The workload uses the first ones; later ones make reads for the harness.
+/// The client threads. The workload uses the first `concurrency` threads. The harness adds further threads
+/// for its own reads.
 pub(crate) struct ClientPool {
     threads: Vec<Thread>,
     /// Number of threads that the workload uses.
@@ -35,7 +36,7 @@ pub(crate) struct Open {
     pub(crate) invoked: Time,
     pub(crate) is_read: bool,
     pub(crate) is_recorded: bool,
-    /// The error of an attempt, if a retry has hidden it.
+    /// The error of an earlier attempt, if the client has retried the request.
     pub(crate) hidden_error: Option<Reason>,
 }
 
@@ -46,7 +47,8 @@ impl Open {
     }
 }
 
-/// A client thread. It runs one process at a time.
+/// A client thread. As in Jepsen, it runs one logical *process* at a time, and gets a new process after an
+/// operation with an unknown outcome.
 struct Thread {
     process: u64,
     sequence: u64,
@@ -139,6 +141,7 @@ impl ClientPool {
 
     /// Replaces the process of a thread by a new one.
     pub(crate) fn retire(&mut self, thread: usize) {
+        assert!(!self.is_busy(thread), "thread {thread} gets a new process while its operation is open");
         self.threads[thread] = Thread::new(self.new_process(), self.home(thread));
     }
 
@@ -153,6 +156,7 @@ impl ClientPool {
     }
 
     pub(crate) fn begin(&mut self, process: u64, open: Open) {
+        assert!(!self.is_open(process), "process {process} begins an operation while another is open");
         self.free.retain(|free| *free != open.thread);
         self.open.insert(process, open);
     }

@@ -1,11 +1,12 @@
-//! Finds out whether anything notices the absence of each service.
+//! Finds out, for each service, whether the test would notice if that service were down.
 //!
-//! A recovery check says nothing about a service that none of its signals depends on. Traffic does not show
-//! that either, since services also send heartbeats and metrics. So this module compares each source of
-//! samples while one service is away with the same source before the first fault.
+//! A recovery check proves nothing about a service on which no request or health check depends. Traffic to
+//! the service does not prove such a dependency, since services also exchange heartbeats and metrics. So this
+//! module looks at requests, health checks and the backlog while one service is down, and compares them with
+//! the time before the first fault. If they get worse, the service is *observed*.
 //!
-//! The commands of `[tests]` are the exception: `verify` never runs during a fault. They observe a service if
-//! each of their runs causes much more traffic there than the idle system has.
+//! That does not work for the commands of `[tests]`, because `verify` never runs during a fault. A command
+//! observes a service if each of its runs causes much more traffic there than the idle system has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -20,16 +21,18 @@ use crate::plan::ExternalProgram;
 
 /// A sample is blocked if it takes this much longer than the slowest one before the first fault.
 const BLOCKED: Duration = Duration::from_millis(500);
-/// Errors and traffic must exceed this multiple of their usual amount.
+/// Errors and traffic count as increased if they exceed this multiple of their usual amount.
 const FACTOR: f64 = 2.0;
-/// A source that fails without a fault also has this many errors by chance, and any other has one.
+/// The number of extra errors that are put down to chance, for a source that also fails without a fault. For
+/// any other source, one error is.
 const CHANCE_ERRORS: f64 = 4.0;
-/// Errors in a row count if their probability without a fault is below this.
+/// Consecutive errors count as an effect of the fault if their probability without a fault is below this.
 const CHANCE: f64 = 0.001;
 /// The traffic of the idle system is measured for as long as `verify` takes, within these bounds.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(2);
 const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
-/// A command that runs for longer may meet a heartbeat of so many packets, which that measurement has missed.
+/// The assumed number of packets of a rare heartbeat. A command that runs longer than the idle measurement
+/// may coincide with a heartbeat that the measurement has missed.
 const HEARTBEAT: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,19 +72,23 @@ impl Samples {
 
 #[derive(Debug, Default)]
 pub(super) struct Absence {
-    /// `None` until the warm-up has ended, and if the program has only one service.
+    /// The samples before the first fault. `None` until the warm-up has ended, and if the program has only
+    /// one service.
     baseline: Option<BTreeMap<Source, Samples>>,
-    /// The latest fault, if it has hit a healthy system, and the samples while it was active.
+    /// The latest fault, if it was injected alone into a healthy system.
     fault: Option<FaultId>,
+    /// The samples taken while that fault was active.
     samples: BTreeMap<Source, Samples>,
     /// The sources whose latest sample was an error.
     failing: BTreeSet<Source>,
     noticed: BTreeSet<String>,
     /// The packets that each link had delivered when the current measurement began.
     packets: BTreeMap<Link, u64>,
-    /// The traffic of the idle system, and the least in any run of `load` and of `verify`.
+    /// The traffic of the idle system.
     idle: Traffic,
+    /// The lowest traffic on each link in any run of `load`.
     load: Option<Traffic>,
+    /// The lowest traffic on each link in any run of `verify`.
     verify: Option<Traffic>,
 }
 
@@ -89,7 +96,7 @@ pub(super) struct Absence {
 struct Traffic {
     /// Packets per second.
     rates: BTreeMap<Link, f64>,
-    /// For how long they were counted.
+    /// For how long the packets were counted.
     time: Duration,
 }
 
@@ -120,7 +127,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Collects the samples of a fault that is about to begin, unless an earlier one still has an effect.
+    /// Begins to collect samples for a fault that is about to be injected. If an earlier fault still has an
+    /// effect, errors could be due to either, so none are collected.
     pub(super) fn observe_absence(&mut self, id: FaultId) {
         let is_alone = self.faults.active.values().all(|fault| fault.kind() == FaultKind::SlowDisk);
         let is_healthy = self.absence.failing.is_empty() || !self.is_recovering(Duration::ZERO);
@@ -162,7 +170,8 @@ impl Interpreter<'_> {
         }
         let baseline = baseline.entry(source).or_default();
         if self.faults.changed == Time::ZERO {
-            // No request can be blocked for longer than one that has timed out.
+            // Ignore the duration of errors. If a timeout were the slowest sample of the baseline, no later
+            // request could count as blocked.
             baseline.add(if is_error { Duration::ZERO } else { span.end.since(span.start) }, is_error);
             return;
         }
@@ -171,7 +180,7 @@ impl Interpreter<'_> {
         if Some(last.id) != *fault || !last.kind.is_outage() || span.start >= last.until || is_own {
             return;
         }
-        // The slow disks before a power failure delay every service.
+        // Ignore durations while disks are slowed before a power failure, since that delays every service.
         let has_slow_disks = earlier.last().is_some_and(|other| other.until > last.from);
         let length = span.end.min(last.until).since(span.start.max(last.from));
         let own = samples.entry(source).or_default();
@@ -181,7 +190,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Measures the traffic that the services have by themselves.
+    /// Measures the traffic between the services while no client or test runs.
     pub(super) fn measure_idle_traffic(&mut self) -> Step {
         if !self.services().is_empty() {
             self.begin_counting_packets();
@@ -207,7 +216,8 @@ impl Interpreter<'_> {
         Traffic { rates, time }
     }
 
-    /// The link between the first nodes of the same roles.
+    /// Maps both ends of a link to the first node of their role, so that traffic is counted per pair of
+    /// roles.
     fn between_roles(&self, link: Link) -> Link {
         let roles = &self.faults.roles;
         let first = |node| roles.of(node).map_or(node, |role| roles.nodes(&role.name)[0]);
@@ -228,7 +238,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// What is known so far about each service.
+    /// For each service, what has been seen so far to depend on it.
     pub(super) fn observed_services(&self) -> BTreeMap<String, Observed> {
         self.services().into_iter().map(|name| (name.to_owned(), self.observer_of(name))).collect()
     }

@@ -1,18 +1,19 @@
-//! Helps a drawn run in which almost no operation succeeds.
+//! Eases a simulated run with a random plan in which almost no operation succeeds.
 //!
-//! A seed draws faults, latencies and options independently. Its faults may leave no time to recover, or a
+//! A seed chooses faults, latencies and options independently. Its faults may leave no time to recover, or a
 //! write may take longer than a client waits. Further faults then test little, since there is no acknowledged
-//! data to lose. So such a run suspends its faults once, and its clients wait longer. Other runs do not
-//! change.
+//! data to lose. So such a run *backs off*: it suspends its faults once, and its clients wait longer. Other
+//! runs are not affected.
 
 use rashomon_core::Time;
 
 use super::Interpreter;
 use crate::verdict::Work;
 
-/// A run backs off if nodes executed fewer than one in this many operations, or writes.
+/// A run backs off if nodes executed fewer than one in this many of its operations, or of its writes.
 const MIN_EXECUTED: u64 = 5;
-/// A run also backs off if nodes executed fewer than this number, and fewer than half.
+/// A run also backs off if nodes executed fewer than this many operations, and these are fewer than half of
+/// all.
 const FEW_OPERATIONS: u64 = 20;
 /// The factor by which the timeouts of clients grow.
 const TIMEOUT_FACTOR: u32 = 3;
@@ -34,7 +35,7 @@ impl Interpreter<'_> {
         if self.backoff != Backoff::Undecided || now.since(record.totals.start) < at {
             return;
         }
-        if !is_stalled(record.operations) && !is_stalled(record.writes) {
+        if !is_mostly_failing(record.operations) && !is_mostly_failing(record.writes) {
             self.backoff = Backoff::Unneeded;
             return;
         }
@@ -52,6 +53,6 @@ impl Interpreter<'_> {
     }
 }
 
-fn is_stalled(Work { ended, executed }: Work) -> bool {
+fn is_mostly_failing(Work { ended, executed }: Work) -> bool {
     executed * MIN_EXECUTED < ended || (executed < FEW_OPERATIONS && executed * 2 < ended)
 }

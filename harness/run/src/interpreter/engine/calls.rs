@@ -26,7 +26,8 @@ impl Interpreter<'_> {
         let roles = &self.faults.roles;
         let mut home = self.pool.home(thread);
         if self.plan.is_unchecked() && thread < self.pool.concurrency() {
-            // `recovery` may have a single client, which must sample every copy of a service.
+            // Rotate through the nodes: the workload `recovery` may have a single client, which must reach
+            // every replica.
             let servers = serving(roles, &request.body);
             home = servers[(thread + sequence as usize) % servers.len()];
         }
@@ -43,7 +44,9 @@ impl Interpreter<'_> {
         let is_recorded = !self.load.is_unrecorded;
         let op = if is_recorded { self.write(op)? } else { op };
         self.workload.update(thread, &op);
-        if let Some(meter) = self.meter.as_mut().filter(|_| thread < self.pool.concurrency()) {
+        if thread < self.pool.concurrency()
+            && let Some(meter) = &mut self.meter
+        {
             meter.sent(process, op.time, self.workload.inner().is_write(&invocation));
         }
         if let Some(size) = self.plan.value_size() {
@@ -67,7 +70,7 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe(open.invoked, Observation::Sent(open.as_write()));
         }
         self.pool.begin(process, open);
-        // `recovery` counts failed requests, which another attempt would hide.
+        // The workload `recovery` counts failed requests, and a retry at another node would hide them.
         let fallback = if self.plan.is_unchecked() { Fallback::Never } else { fallback };
         self.world.call(Call { process, sequence, nodes, read_only, body, fallback, reserved });
         Ok(())
@@ -103,8 +106,8 @@ impl Interpreter<'_> {
             clients::completion_of(self.workload(), self.world.now(), process, &open, outcome);
         let op = if open.is_recorded { self.write(op)? } else { op };
         if self.load.is_unrecorded && op.kind == Kind::Fail {
-            // An object may be full, so the write at the end must also try new keys. Indeterminate operations
-            // retire a key.
+            // The write at the end of a run may fail because its object is full. Reporting it to the workload
+            // as indeterminate makes the workload move on to a new key.
             self.workload.update(open.thread, &Op { kind: Kind::Info, ..op.clone() });
         } else {
             self.workload.update(open.thread, &op);
@@ -146,7 +149,7 @@ impl Interpreter<'_> {
                 self.workload.inner_mut().observe_crash();
             }
         }
-        // The final reads must not ask for a typed key that the system refuses.
+        // In a shell, add each typed key to the final reads, unless the system has refused it.
         if self.is_by_hand
             && self.last_ok.is_some()
             && open.thread < self.pool.concurrency()
@@ -162,7 +165,11 @@ impl Interpreter<'_> {
     fn observe_completion(&mut self, completed: &Completed) -> Fallible {
         let &Completed { ref open, ref op, answered, is_write, is_success, .. } = completed;
         let is_black_box = self.plan.system.kind.is_black_box();
-        if let Some(node) = answered.filter(|_| is_black_box && is_success && op.kind == Kind::Ok && is_write)
+        if is_black_box
+            && is_write
+            && is_success
+            && op.kind == Kind::Ok
+            && let Some(node) = answered
         {
             let ack = AnyProbe::event(ProbeKind::ACK.record().with("f", &*open.invocation.f));
             self.observe_event(op.time, node, &ack);
@@ -179,8 +186,8 @@ impl Interpreter<'_> {
         if self.last_ok.is_none() {
             return Ok(());
         }
-        // Our own faults may fail any number of requests. The recovery check judges those that fail
-        // afterwards.
+        // Injected faults may make any number of requests fail, so those failures do not count against the
+        // run. The recovery check deals with requests that still fail after the healing.
         let is_expected = answered.is_none() && self.is_after_first_fault();
         if !is_expected {
             self.reporter.record.count_work(is_write, answered.is_some());
@@ -199,7 +206,8 @@ impl Interpreter<'_> {
         if self.plan.both_sides { self.read_back(&open.invocation, writer) } else { Ok(()) }
     }
 
-    /// Lets the free readers of other nodes read what `writer` has acknowledged.
+    /// Reads the key of a write that `writer` has just acknowledged from the other nodes, to find stale
+    /// reads.
     fn read_back(&mut self, write: &Invocation, writer: NodeId) -> Fallible {
         let Some(read) = self.workload.inner().read_back(write) else { return Ok(()) };
         let now = self.world.now();

@@ -16,7 +16,8 @@ use crate::nemesis::{AdaptiveNemesis, FaultCommand, Observation};
 use crate::progress::Event;
 use crate::verdict::{Deadline, Symptom};
 
-/// A process may look ready for this long while it still reads its files.
+/// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
+/// served a request. A process may look ready while it still reads its files.
 const STARTING: Duration = Duration::from_secs(5);
 
 impl Interpreter<'_> {
@@ -137,7 +138,9 @@ impl Interpreter<'_> {
         match event {
             WorldEvent::Completion { process, outcome } => {
                 let now = self.world.now();
-                self.meter.iter_mut().for_each(|meter| meter.returns.completed(now, process, &outcome));
+                if let Some(meter) = &mut self.meter {
+                    meter.returns.completed(now, process, &outcome);
+                }
                 // An operation is no longer open if it outlasted the end of the run.
                 if !self.faults.completed(now, process, &outcome) && self.pool.is_open(process) {
                     let completed = self.complete(process, outcome)?;
@@ -151,7 +154,8 @@ impl Interpreter<'_> {
             WorldEvent::Sync { node, .. } if self.plan.system.kind.is_reference_as_black_box() => {
                 self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
             }
-            // The assertion may be a known one. The verdict reads it from the node's output in any case.
+            // Do not end the run, since a `[[known]]` entry may accept the assertion. The verdict still reads
+            // it from the node's output.
             WorldEvent::Assertion { .. } if !self.reporter.known.is_empty() => {}
             WorldEvent::Assertion { node, report } => {
                 self.reporter.observer.event(&Event::Violation(&format!("{report} on {node}")));
@@ -184,7 +188,8 @@ impl Interpreter<'_> {
                 );
                 self.reporter.record.crashed.insert(node);
             }
-            // This is no violation. But as after a crash, the system need not recover without this node.
+            // This is a failure of the harness, not a violation. The node counts as crashed, so that the
+            // system is not required to recover without it.
             WorldEvent::LostControl { node } => {
                 self.reporter.record.crashed.insert(node);
                 let text = format!("the harness lost control of the clock or disk of {node}, and ended it");
@@ -220,7 +225,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Passes an event to the nemesis and the timeline. Other probes are hidden in a black box.
+    /// Passes an event of a black box to the nemesis and to the report. Probes that are not events are
+    /// ignored, since an external program would not have them.
     pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let Some(event) = probe.as_event() else { return };
         self.history.sink().probe(at, node, probe);
@@ -229,8 +235,11 @@ impl Interpreter<'_> {
             return;
         }
         self.faults.observe(self.world.now(), node, probe);
-        // An inferred leader is noticed too late to time its election.
-        if let Some(meter) = self.meter.as_mut().filter(|_| self.plan.system.leads.is_some()) {
+        // Measure elections only if the system reports its leader. An inferred leader is noticed too late for
+        // that.
+        if self.plan.system.leads.is_some()
+            && let Some(meter) = &mut self.meter
+        {
             meter.count_leaders(at, self.faults.leader_changes());
         }
         self.events.add(event);
@@ -258,7 +267,9 @@ impl Interpreter<'_> {
             self.reporter.record.crashed.insert(node);
         } else if self.world.revive(node) {
             // A fault that asks a node to stop counts the restart itself.
-            self.faults.restarts += u64::from(exit.stop_request.is_none());
+            if exit.stop_request.is_none() {
+                self.faults.restarts += 1;
+            }
             if exit.has_damage && exit.stop_request.is_none() {
                 // The recovery begins when the files are restored.
                 self.faults.disturb(exit.at);

@@ -20,7 +20,8 @@ use crate::interpreter::{Completed, Failure, Fallible, Halt, Load, Record, Repor
 use crate::nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use crate::plan::Plan;
 
-/// Sees what happens during a wait, and may end it. `()` sees nothing.
+/// Observes completions and probes while clients run, and may end the wait early. `()` is a watcher that does
+/// nothing.
 pub(crate) trait Watcher {
     fn completed(&mut self, _completed: &Completed) {}
 
@@ -86,14 +87,22 @@ impl<'a> Interpreter<'a> {
     /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
     pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
         debug_assert!(self.load == Load::default(), "another load is active");
-        load.interval.inspect(|interval| self.workload.set_mean(*interval));
-        load.timeouts.inspect(|factor| self.world.scale_timeouts(*factor));
+        if let Some(interval) = load.interval {
+            self.workload.set_mean(interval);
+        }
+        if let Some(factor) = load.timeouts {
+            self.world.scale_timeouts(factor);
+        }
         let paused = load.threads.as_ref().map(|threads| self.pool.pause_except(threads));
         self.load = load;
         let result = steps(self);
         let load = std::mem::take(&mut self.load);
-        load.interval.inspect(|_| self.workload.set_mean(mean_interval(self.plan)));
-        load.timeouts.inspect(|_| self.world.scale_timeouts(1));
+        if load.interval.is_some() {
+            self.workload.set_mean(mean_interval(self.plan));
+        }
+        if load.timeouts.is_some() {
+            self.world.scale_timeouts(1);
+        }
         self.pool.resume(paused.unwrap_or_default());
         result
     }
@@ -109,8 +118,8 @@ impl<'a> Interpreter<'a> {
         planned(fault, point, &cluster, &mut self.rng)
     }
 
-    /// Makes the world wait for this attempt alone. Returns true if a node has reached its point, and is held
-    /// until the next call.
+    /// Replaces all breakpoints with that of `attempt`. Returns true if a node has reached the breakpoint.
+    /// That node stays blocked until this method is called without an attempt.
     pub(crate) fn watch(&mut self, attempt: Option<&Attempt>) -> Step<bool> {
         let is_reached = attempt.is_some() && self.faults.breakpoints.reached.is_some();
         if !is_reached {
@@ -120,13 +129,13 @@ impl<'a> Interpreter<'a> {
         Ok(is_reached)
     }
 
-    /// An active fault with its nodes, links or point: `kill n2`.
+    /// Describes an active fault with its nodes, links or point, as in `kill n2`.
     pub(crate) fn describe_fault(&self, id: FaultId) -> String {
         let fault = &self.faults.active[&id];
         format!("{} {}", fault.kind(), self.faults.describe(id, fault))
     }
 
-    /// Draws the nodes or links of a fault. `None` if it finds nothing to hit.
+    /// Chooses the nodes or links that a fault affects. `None` if it has no possible target.
     pub(crate) fn resolve(&mut self, fault: &Fault) -> Option<Disruption> {
         let nodes = &self.nodes;
         let roles = &self.faults.roles;
@@ -144,8 +153,8 @@ impl<'a> Interpreter<'a> {
         Ok(id)
     }
 
-    /// Runs `steps` while this nemesis, or else the plan's, injects random faults. Returns false, and skips
-    /// the steps, if it has none.
+    /// Runs `steps` while `nemesis`, or else the plan's nemesis, injects random faults. If that nemesis has
+    /// no random faults, skips the steps and returns false.
     pub(crate) fn with_nemesis(
         &mut self,
         nemesis: Option<FaultScheduler>,
@@ -179,8 +188,10 @@ impl<'a> Interpreter<'a> {
             is_ending |= !self.world.prepare_heal(id);
             self.carry_out(FaultCommand::Heal { id })?;
         }
+        assert!(self.faults.active.is_empty(), "a fault is still active after all were healed");
         while let Err(error) = self.world.verify_healed() {
-            // A node that is down has an event with the reason. A program may be revived then.
+            // If a node is down, a pending event says why. Handling a tolerated exit restarts the node, so
+            // verify again then.
             let mut has_exit = false;
             while let Some(event) = self.world.poll(Time::ZERO) {
                 has_exit |= matches!(event, Event::Exit { .. });
@@ -210,7 +221,7 @@ impl<'a> Interpreter<'a> {
 
     // Wait.
 
-    /// Leaves the system alone for a while.
+    /// Handles events for `duration`, without starting operations or faults.
     pub(crate) fn wait(&mut self, duration: Duration) -> Step {
         let end = self.world.now() + duration;
         while self.world.now() < end {
@@ -279,7 +290,7 @@ impl<'a> Interpreter<'a> {
         Ok(self.handle_event(event, &mut ())?)
     }
 
-    /// Waits for open operations for one deadline. The rest becomes `info`.
+    /// Waits up to one client timeout for the open operations. Those still open then are recorded as `info`.
     pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
         let end = self.world.now() + self.world.call_limit() + TICK;
         while !self.pool.is_idle() && self.world.now() < end {
@@ -342,7 +353,8 @@ impl<'a> Interpreter<'a> {
 
     // Report and read.
 
-    /// Records something that does not end the caller's steps. A [`Failure`] is returned instead.
+    /// Records a finding or a note, and lets the caller continue. To end its steps, a caller returns a
+    /// [`Failure`] instead.
     pub(crate) fn report(&mut self, report: Report) {
         self.reporter.add(self.world.now(), report);
     }
@@ -398,7 +410,7 @@ impl<'a> Interpreter<'a> {
         self.faults.leader(nodes)
     }
 
-    /// `None` for a system without leaders.
+    /// The number of leader changes so far. `None` for a system without leaders.
     pub(crate) fn leader_changes(&self) -> Option<u64> {
         self.faults.leader_changes()
     }

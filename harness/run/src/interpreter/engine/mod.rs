@@ -46,8 +46,9 @@ pub struct Interpreter<'a> {
     interrupted: &'a AtomicBool,
     history: HistoryLog<'a>,
     reporter: Reporter<'a>,
-    /// The workload at the plan's rate, and its random numbers.
+    /// The workload, limited to the plan's rate.
     workload: Stagger<&'a mut dyn Workload, Invocation>,
+    /// The random stream of the workload.
     rng: Rng,
     pool: ClientPool,
     load: Load,
@@ -67,10 +68,11 @@ pub struct Interpreter<'a> {
     meter: Option<Meter>,
     /// The last request of each operation, if the run has scenarios.
     last_requests: BTreeMap<String, Body>,
-    /// When the last operation succeeded, while the workload runs under the plan's faults.
+    /// When the last operation succeeded. `None` outside of the main phase, in which the plan's faults are
+    /// injected.
     last_ok: Option<Time>,
-    /// Whether the workload has no new write for the end: it only repeats a list of operations, or it has
-    /// closed.
+    /// Whether the workload cannot supply a new write for the final check, because it only replays a list of
+    /// operations or has run its closing phase.
     is_exhausted: bool,
     /// Whether a shell supplies the operations and faults.
     is_by_hand: bool,
@@ -93,7 +95,8 @@ impl<'a> Interpreter<'a> {
         workload.set_nodes(&|request| roles.serving(request));
         let timeouts = Timeouts {
             run: plan.time_limit,
-            // The default timeout says little about how long failure detection takes.
+            // The default `recovery-timeout` is generous, and says little about how long failure detection
+            // takes. So the nemesis uses a shorter one.
             recovery: if plan.system.recovery.is_adaptive {
                 rashomon_core::Recovery::PROGRAM.timeout
             } else {
@@ -141,7 +144,8 @@ impl<'a> Interpreter<'a> {
         self
     }
 
-    /// Records the measured delay with each missed deadline. This is for runs in real time.
+    /// Uses `monitor` to record, with each missed deadline, how overloaded the machine was. Only runs in real
+    /// time have one.
     pub(crate) fn with_monitor(mut self, monitor: Option<Box<dyn Monitor>>) -> Interpreter<'a> {
         self.reporter.monitor = monitor;
         self

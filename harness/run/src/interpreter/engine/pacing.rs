@@ -12,7 +12,8 @@ use super::Interpreter;
 use crate::budget::{SHORTEST_TRIAL, TimeBudget};
 use crate::interpreter::{Completed, health};
 
-/// The baseline gets at most one part in this many of the budget, and so do the crashes in the first start.
+/// The remaining budget is divided by this number to limit each step before the first trial, such as the
+/// baseline and the crashes during the first start.
 const PREPARATION: u32 = 6;
 /// The time to stop the nodes.
 const SHUTDOWN: Duration = Duration::from_secs(1);
@@ -26,18 +27,20 @@ pub(super) struct Pacing {
     pub(super) first_start: Duration,
     /// How long each recovery check after a trial has taken, in ascending order.
     checks: Vec<Duration>,
-    /// The time that was reserved after the latest trial.
+    /// The latest estimate of the time that the run needs after its last trial.
     reserved: Duration,
-    /// The time from the start of the nodes to the first trial.
+    /// The time from the start of the main phase to the first trial.
     baseline: Option<Duration>,
     /// The time that another run would need apart from its faults.
     pub(super) overhead: Duration,
-    /// The requests that were answered without a fault, and the reads among them.
+    /// The requests that were answered while no fault was active.
     requests: BusyTime,
+    /// The reads among those requests.
     reads: BusyTime,
 }
 
-/// The time in which at least one request was open. A server needs at most that long for these requests.
+/// The total time in which at least one request was open. It is an upper bound of the time that the system
+/// needed for those requests, and is used to estimate how long the final reads will take.
 #[derive(Debug, Default)]
 struct BusyTime {
     total: Duration,
@@ -71,19 +74,20 @@ impl Pacing {
         self.budget.left().map_or(Duration::MAX, |left| left / PREPARATION)
     }
 
-    /// How long a search for crash points may go on repeating the first start. Its last crash needs two more
-    /// starts.
+    /// For how long a search for crash points may keep repeating the first start. This leaves time for two
+    /// more starts: one up to the last crash, and the restart after it.
     pub(super) fn time_for_first_starts(&self) -> Duration {
         self.time_to_prepare().saturating_sub(self.first_start * 2)
     }
 }
 
-/// The time for the end of a run.
+/// An estimate of the time that a run needs after its last fault.
 #[derive(Clone, Copy, Debug)]
 struct Reserve {
     /// The part that does not depend on the length of the run.
     fixed: Duration,
-    /// The part that grows with the run, in seconds for each of its seconds.
+    /// The additional seconds for each second of the run. A longer run has more keys to read and more history
+    /// to check.
     growth: f64,
 }
 
@@ -94,16 +98,18 @@ impl Reserve {
 
     /// How long the trials can go on, after `elapsed` time of requests and with `left` until the deadline.
     fn time_for_trials(self, elapsed: Duration, left: Duration) -> Duration {
-        // A budget may be too long for the times of a run.
+        // Limit absurdly long budgets, which would overflow a `Time`.
         let left = left.min(Duration::from_hours(24 * 365));
         left.saturating_sub(self.after(elapsed)).div_f64(1.0 + self.growth)
     }
 }
 
 impl Interpreter<'_> {
-    /// Gives the next trial its deadline, or ends the trials if it does not fit. A search always has one
-    /// trial with an effect, since it proves nothing otherwise. `check` is the time that the last recovery
-    /// check has taken.
+    /// Sets the deadline of the next trial, or ends the trials if another does not fit into the budget.
+    /// `check` is the duration of the last recovery check.
+    ///
+    /// Even without time, trials continue until a fault has taken effect, since the search would prove
+    /// nothing otherwise. That is limited to one trial per node.
     pub(super) fn pace_trials(&mut self, check: Duration) {
         let Some(left) = self.pacing.budget.for_estimates().left() else { return };
         if self.is_after_first_fault() {
@@ -118,7 +124,7 @@ impl Interpreter<'_> {
         let start = self.record().totals.start;
         let baseline = *self.pacing.baseline.get_or_insert(now.since(start));
         let trials = self.pacing.checks.len();
-        // Until a recovery check has been measured, it counts as another baseline.
+        // Until a recovery check has been measured, assume that it takes as long as the baseline.
         let requests = if trials == 0 { baseline * 2 } else { baseline };
         self.pacing.overhead = self.pacing.first_start + requests + reserve.after(requests + SHORTEST_TRIAL);
         let mut has_effect =
@@ -130,7 +136,7 @@ impl Interpreter<'_> {
             self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials();
             return;
         }
-        // The next run would begin after the end of this one.
+        // Another run could begin only after the final checks of this one.
         let is_last_run = !self.pacing.budget.fits_run(self.pacing.reserved + self.pacing.overhead);
         self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
     }

@@ -1,8 +1,8 @@
 //! The phases of a run: the warm-up, the workload under faults, and the end.
 //!
-//! After the time limit, open operations have one more deadline to end; the rest becomes `info`. The
-//! interpreter heals every fault and verifies that. After the scenarios with clients, its backlog and its
-//! settle time, the system must be healthy.
+//! After the time limit, open operations get one more client timeout, and are then recorded as `info`. The
+//! interpreter heals every fault and verifies the healing. It runs the scenarios, waits for queued work and
+//! for the settle time, and then checks that the system is healthy.
 
 use std::time::Duration;
 
@@ -30,12 +30,13 @@ use crate::verdict::Deadline;
 const POLL: Duration = Duration::from_millis(10);
 
 impl Interpreter<'_> {
-    /// Runs the plan to its end. The record is complete up to a failure of the harness.
+    /// Runs the plan to its end. If the harness fails, returns its error together with the record up to that
+    /// moment.
     pub fn run(self) -> (Record, Option<InterpreterError>) {
         self.run_with(None)
     }
 
-    /// The same, with the commands of a shell in place of the plan's operations and faults, if there is one.
+    /// Like [`Self::run`]. If there is a `shell`, its commands replace the plan's operations and faults.
     pub(crate) fn run_with(mut self, shell: Option<&mut Shell>) -> (Record, Option<InterpreterError>) {
         self.is_by_hand = shell.is_some();
         let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
@@ -141,7 +142,8 @@ impl Interpreter<'_> {
         health::await_first_write(self)
     }
 
-    /// Returns whether the last first start had a crash.
+    /// Repeats the first start of the cluster, each time with a crash at another point. Returns whether the
+    /// last repetition had a crash.
     fn crash_first_starts(&mut self) -> Step<bool> {
         let nodes = self.nodes.clone();
         let roles = self.faults.roles.clone();
@@ -174,8 +176,8 @@ impl Interpreter<'_> {
         Ok(has_crashed)
     }
 
-    /// Starts the cluster from empty folders. A failure before any crash says nothing about the program,
-    /// which may keep state in other places.
+    /// Starts the cluster again from empty folders. If that fails, it is a usage error and no violation: the
+    /// program may keep state outside of those folders.
     fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
         self.handle_events(Time::ZERO, &mut ())?;
         self.check_nodes()?;
@@ -190,8 +192,8 @@ impl Interpreter<'_> {
         self.await_start()
     }
 
-    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. The world ends a
-    /// node that is late.
+    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. This needs no
+    /// timeout, because the world ends a node that takes too long to start.
     fn await_start(&mut self) -> Step<Option<NodeId>> {
         loop {
             self.check_interruption()?;
@@ -210,6 +212,7 @@ impl Interpreter<'_> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
+        assert!(self.last_ok.is_none(), "the main phase has already begun");
         self.begin_observing_services();
         self.gather_baseline()?;
         self.world.end_warm_up().map_err(InterpreterError::from)?;
@@ -266,10 +269,14 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Warms the system up, and returns its usage so far. `None` if the run is not measured: listed
-    /// operations have no rate.
+    /// Warms the system up for a measurement, and returns its resource usage so far. Returns `None` if the
+    /// plan measures nothing, or if the run replays a list of operations, which has no rate to measure
+    /// against.
     fn prepare_measurement(&mut self) -> Step<Option<Usage>> {
-        let Some(measure) = self.plan.measure.filter(|_| !self.is_exhausted) else { return Ok(None) };
+        let Some(measure) = self.plan.measure else { return Ok(None) };
+        if self.is_exhausted {
+            return Ok(None);
+        }
         self.workload.set_mean(mean_interval(self.plan));
         let warm = self
             .run_clients(self.baseline.recovery_timeout, &mut until(|run| run.record().totals.ok > 0))
@@ -287,6 +294,7 @@ impl Interpreter<'_> {
 
     /// Runs clients and faults, records the measurement and checks its limits.
     fn run_measured(&mut self, start: Time, usage: Usage) -> Step {
+        assert!(self.meter.is_none(), "another measurement is under way");
         self.workload.catch_up();
         self.meter = Some(Meter::new(self.plan, start, self.faults.leader_changes()));
         let steady = self.plan.measure.and_then(|measure| measure.steady);
@@ -295,7 +303,7 @@ impl Interpreter<'_> {
             Some(_) if is_all_steady => self
                 .run_clients(self.plan.time_limit, &mut ())
                 .and_then(|()| self.await_calm(start, self.world.now() + CALM, false)),
-            Some(steady) => self.run_trial(start, steady, usage),
+            Some(steady) => self.run_with_steady_state(start, steady, usage),
             None => self.run_and_recover(),
         };
         let end = self.world.now();
@@ -316,29 +324,33 @@ impl Interpreter<'_> {
         result
     }
 
-    /// The steady state, the faults and the recovery, all within the time limit.
-    fn run_trial(&mut self, start: Time, steady: Duration, before: Usage) -> Step {
+    /// Runs a measurement for `compare`: a steady state without faults, then the faults, then the recovery,
+    /// all within the time limit.
+    fn run_with_steady_state(&mut self, start: Time, steady: Duration, before: Usage) -> Step {
         let end = start + self.plan.time_limit;
         self.run_clients(steady.min(self.plan.time_limit), &mut ())?;
         // A system that falls behind without a fault will never catch up.
         let keeps_up = self.backlog() < steady / 4;
         let now = self.world.now();
         let after = self.world.usage();
-        self.meter.iter_mut().for_each(|meter| meter.end_steady_state(now, before, after));
+        if let Some(meter) = &mut self.meter {
+            meter.end_steady_state(now, before, after);
+        }
         let is_over =
             |run: &Interpreter<'_>| run.faults.next_due().is_none() && run.faults.active().is_empty();
         self.run_clients(end.since(self.world.now()), &mut until(is_over))?;
         self.run_until_recovered(end, keeps_up)
     }
 
-    /// The faults until the time limit, and then the recovery from those that are still active.
+    /// Runs clients and faults until the time limit, heals the active faults, and waits for the recovery.
     fn run_and_recover(&mut self) -> Step {
         self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
         self.faults.stop();
         for id in self.faults.active() {
             self.carry_out(FaultCommand::Heal { id })?;
         }
-        // Limits on outage and recovery alone need not wait for the late requests.
+        // Latencies are complete only when the clients have sent all overdue requests. Limits on outage and
+        // recovery do not need those.
         let needs_all = |measure: Measure| measure.max_p99.is_some() || measure.limits().next().is_none();
         let must_catch_up = self.plan.measure.is_some_and(needs_all);
         self.run_until_recovered(self.world.now() + self.baseline.recovery_timeout, must_catch_up)?;
@@ -370,6 +382,8 @@ impl Interpreter<'_> {
     /// Heals all faults, runs the scenarios, and checks that the system is healthy. Returns a summary of the
     /// evidence.
     fn end(&mut self) -> Step<String> {
+        assert!(self.faults.is_stopped(), "the final checks begin while the nemesis runs");
+        assert!(self.pool.is_idle(), "the final checks begin while an operation is open");
         self.reporter.observer.event(&Event::Phase(Phase::Healing));
         self.heal_all()?;
         self.check_interruption()?;
@@ -386,13 +400,16 @@ impl Interpreter<'_> {
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
         let first = self.history.next_index();
-        let reads = health::final_reads(self, &[])
-            .inspect(|_| self.reporter.record.final_reads = first..self.history.next_index());
-        // A known failure must not hide those of other trials, so these need a fresh cluster.
+        let reads = health::final_reads(self, &[]);
+        if reads.is_ok() {
+            self.reporter.record.final_reads = first..self.history.next_index();
+        }
+        // A run that has dropped trials is not complete. If its failure is known, a fresh cluster then runs
+        // those trials, so that the known failure hides no other.
         self.reporter.record.is_complete =
             reads.is_ok() && self.check_nodes().is_ok() && !self.recovery.has_dropped_trials;
         if self.recovery.status == Status::Failed && matches!(reads, Err(Halt::Failed(_))) {
-            // This is the failure that the recovery check has reported.
+            // The recovery check has already reported this failure.
             return Err(Halt::Reported);
         }
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.

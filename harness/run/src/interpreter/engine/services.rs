@@ -24,7 +24,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Each role that needs another which faults may hit, with that role: by `after`, or by a connection.
+    /// The dependencies between roles, as pairs of caller and callee. They come from `after` in the system
+    /// file and from observed connections. Only callees that faults may target are included.
     fn calls(&self) -> BTreeSet<(String, String)> {
         let roles = &self.faults.roles;
         let observed = self.world.connections().into_iter();
@@ -47,10 +48,12 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Gives a caller that waits on a silent connection the recovery timeout to notice that. Otherwise the
-    /// final reads after `settle` could mistake a slow heartbeat for lost work, or come before a hang shows.
+    /// Waits up to the recovery timeout for a node to notice that one of its connections has gone silent.
+    /// Without this wait, the final reads could report work as lost that only waits for a slow heartbeat, or
+    /// they could finish before a hang shows.
     ///
-    /// The budget ends this wait, unless work may still be under way that no backlog shows.
+    /// The time budget cuts this wait short, unless the system may have work in progress that the workload
+    /// cannot track as a backlog.
     pub(super) fn await_silent_connections(&mut self) -> Step {
         let may_have_work =
             !self.plan.system.settle.is_zero() && self.workload.inner_mut().backlog().is_none();

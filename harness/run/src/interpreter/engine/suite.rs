@@ -13,16 +13,16 @@ use rashomon_results::{Ended, Note, NoteKind, VERIFY_FAILED, counted, failed_tes
 use super::Interpreter;
 use crate::interpreter::{Failure, Fallible, Halt, InterpreterError, Report, Step};
 
-/// The row of the verdict.
+/// The name of this check in the verdict.
 const CHECK: &str = "tests";
-/// How long `load` may take to end by itself before `verify`, and to reach a node before a fault.
+/// How long to wait for `load` to finish before `verify`, and for its first reply before a fault.
 const LOAD_WAIT: Duration = Duration::from_secs(20);
 /// The shortest time between two starts of `load`.
 const LOAD_INTERVAL: Duration = Duration::from_millis(200);
-/// The pause before `verify` is repeated, and the time that `load` has before a fault.
+/// The pause before `verify` is repeated. An endless `load` also runs this long before the next fault.
 const PAUSE: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(10);
-/// The number of last lines that show why a command has failed.
+/// How many of the last output lines of a failed command are shown.
 const LAST_LINES: usize = 20;
 /// The exit status with which a shell or a container reports a missing program.
 const NOT_FOUND: i32 = 127;
@@ -34,29 +34,33 @@ pub(super) const SKIPPED: &str = "exited with status 0, but got no reply from an
 pub(super) struct Suite {
     /// The command that runs, and its process in the history.
     running: Option<(TestCommand, u64)>,
-    /// When the last command started, and how many replies the nodes had sent by then.
-    started: (Time, Option<u64>),
+    /// When the last command started.
+    started: Time,
+    /// How many replies the nodes had sent to clients by then, if the network can count them.
+    replies_at_start: Option<u64>,
     /// The commands that have had a reply from a node.
     answered: Vec<TestCommand>,
-    /// When the last `load` started that had a reply.
+    /// The start time of the latest `load` that got a reply.
     last_load: Time,
-    /// Whether the first `load` had to be interrupted.
+    /// Whether `load` runs until it is interrupted. `None` until its first run has ended.
     is_endless: Option<bool>,
     /// How often `verify` has passed since the warm-up.
     passes: u64,
-    /// The faults after which `verify` passed only when it was repeated, and its first such failure.
+    /// The occasions, such as "after `kill db`", on which `verify` passed only when it was repeated.
     repeated: Vec<String>,
+    /// How `verify` failed on the first of those occasions.
     first_failure: Option<String>,
-    /// The latest failure of `verify`, and whether no attempt has passed since.
+    /// The latest failure of `verify`.
     last_failure: String,
+    /// Whether the latest run of `verify` has failed.
     is_failing: bool,
-    /// Whether that failure is only that `verify` got no reply.
+    /// Whether that run exited with status 0, and failed only because no node sent it a reply.
     pub(super) has_skipped_tests: bool,
     /// How long `verify` took when it last passed.
     pub(super) verify_time: Duration,
 }
 
-/// How a command ended, with the failed tests and the last lines of its output.
+/// Describes how a command ended, with its failed tests and the last lines of its output.
 fn shortened(command: TestCommand, failure: &TestFailure) -> String {
     let lines: Vec<&str> = failure.output.lines().filter(|line| !line.trim().is_empty()).collect();
     let is_shown = |at: &usize| at + LAST_LINES >= lines.len() || failed_test(lines[*at]).is_some();
@@ -120,7 +124,7 @@ impl<'a> Interpreter<'a> {
             return Ok(());
         }
         self.poll_test()?;
-        let is_due = self.last_ok.is_some() && self.now() >= self.suite.started.0 + LOAD_INTERVAL;
+        let is_due = self.last_ok.is_some() && self.now() >= self.suite.started + LOAD_INTERVAL;
         if is_due && self.suite.running.is_none() { self.start_test(Load) } else { Ok(()) }
     }
 
@@ -130,13 +134,15 @@ impl<'a> Interpreter<'a> {
         let start = self.now();
         self.end_load().map(drop)?;
         let has_passed = self.attempt_verify()?.is_ok();
-        self.suite.passes += u64::from(has_passed);
+        if has_passed {
+            self.suite.passes += 1;
+        }
         if self.last_ok.is_some() {
             let totals = &mut self.reporter.record.totals;
             totals.served = totals.served + self.world.now().since(start);
             self.last_ok = Some(self.now());
         }
-        Ok((self.suite.started.0, has_passed))
+        Ok((self.suite.started, has_passed))
     }
 
     pub(super) fn report_failed_verify(&mut self, symptom: &str, waited: Duration) {
@@ -166,7 +172,8 @@ impl<'a> Interpreter<'a> {
         self.check_load()
     }
 
-    /// Checks that `load` still gets replies. Otherwise the system hangs, or the faults had no load.
+    /// Checks that `load` has had a reply since the last fault. If not, either the system hangs or the faults
+    /// were injected without load, so the result is inconclusive.
     fn check_load(&mut self) -> Step {
         let end = self.now() + self.baseline.recovery_timeout;
         while !self.is_by_hand
@@ -200,7 +207,7 @@ impl<'a> Interpreter<'a> {
     fn await_first_pass(&mut self) -> Step<Result<(), TestFailure>> {
         let end = self.now() + self.plan.system.settle + self.baseline.warm_up_timeout;
         while let Err(failure) = self.attempt_verify()? {
-            if self.suite.started.0 >= end || failure.status == Some(NOT_FOUND) {
+            if self.suite.started >= end || failure.status == Some(NOT_FOUND) {
                 return Ok(Err(failure));
             }
             // The system may not have been ready for the data that `verify` expects.
@@ -245,14 +252,14 @@ impl<'a> Interpreter<'a> {
         self.end_load()
     }
 
-    /// Starts a `load` that is known to reach a node, and waits until it does. A tool may need seconds for
-    /// that.
+    /// Starts `load` again if an earlier run of it got a reply, and waits for its first reply. A load
+    /// generator may need seconds to start.
     pub(super) fn resume_load(&mut self) -> Step {
         if !self.suite.answered.contains(&Load) || self.suite.running.is_some() {
             return Ok(());
         }
         self.start_test(Load)?;
-        while !self.has_reply() && self.now() < self.suite.started.0 + LOAD_WAIT {
+        while !self.has_reply() && self.now() < self.suite.started + LOAD_WAIT {
             if self.await_test(self.now() + POLL)?.is_some() {
                 return Ok(());
             }
@@ -260,7 +267,8 @@ impl<'a> Interpreter<'a> {
         self.wait(if self.suite.is_endless == Some(true) { PAUSE } else { Duration::ZERO })
     }
 
-    /// Lets `load` end by itself if it does that, since `verify` may need its last output.
+    /// Waits for `load` to finish, since `verify` may need its last output. Interrupts a `load` that does not
+    /// end by itself.
     pub(super) fn end_load(&mut self) -> Step<Result<(), TestFailure>> {
         if self.suite.running.is_none() {
             return Ok(Ok(()));
@@ -279,18 +287,21 @@ impl<'a> Interpreter<'a> {
     }
 
     fn start_test(&mut self, command: TestCommand) -> Fallible {
+        assert!(self.suite.running.is_none(), "`{command}` starts while another command of [tests] runs");
         self.suite.running = Some((command, self.pool.new_process()));
-        self.suite.started = (self.now(), self.world.replies_to_clients());
+        self.suite.started = self.now();
+        self.suite.replies_at_start = self.world.replies_to_clients();
         self.begin_counting_packets();
         self.record_test(Kind::Invoke, None)?;
         Ok(self.world.start_test(command)?)
     }
 
     fn has_reply(&self) -> bool {
-        self.world.replies_to_clients() > self.suite.started.1
+        self.world.replies_to_clients() > self.suite.replies_at_start
     }
 
-    /// Waits for the result of the command. After a crash or a violation, that would add nothing.
+    /// Waits until the running command ends, or until `until`. Stops early after a crash or a violation,
+    /// since the result would then add nothing to the verdict.
     fn await_test(&mut self, until: Time) -> Step<Option<Result<(), TestFailure>>> {
         loop {
             if self.reporter.observer.has_violation() {
@@ -314,14 +325,14 @@ impl<'a> Interpreter<'a> {
         if has_reply && !was_answered {
             self.suite.answered.push(command);
         } else if command == Verify && result.is_ok() && was_answered && !has_reply {
-            // Some suites skip their tests if the server is away.
+            // Count this as a failure: some suites skip their tests and report success if the server is down.
             result = Err(TestFailure { status: Some(0), ending: SKIPPED.to_owned(), output: String::new() });
         }
         if command == Load && has_reply {
-            self.suite.last_load = self.suite.started.0;
+            self.suite.last_load = self.suite.started;
         }
         let is_ok = result.is_ok() || command == Load && has_reply;
-        let time = self.now().since(self.suite.started.0);
+        let time = self.now().since(self.suite.started);
         if is_ok && command == Verify {
             self.suite.verify_time = time;
         }
@@ -334,11 +345,13 @@ impl<'a> Interpreter<'a> {
         Ok(Some(result))
     }
 
-    /// Without clients, the commands are the operations of the history.
+    /// Records the start or end of a command in the history. This happens only in runs without clients, whose
+    /// history would otherwise be empty.
     fn record_test(&mut self, kind: Kind, end: Option<&str>) -> Fallible {
-        let Some((command, process)) = self.suite.running.filter(|_| !self.plan.has_clients()) else {
+        if self.plan.has_clients() {
             return Ok(());
-        };
+        }
+        let (command, process) = self.suite.running.expect("only a running command is recorded");
         let (value, error) =
             if kind == Kind::Ok { (end.into(), None) } else { (Value::Null, end.map(str::to_owned)) };
         let time = self.now();

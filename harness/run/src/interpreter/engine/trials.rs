@@ -40,7 +40,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Ends the current trial, if any. One that has not passed is reported later, with its finding.
+    /// Ends the current trial, if any. A trial that has passed is reported now. A failed trial is reported
+    /// later, together with its finding.
     pub(super) fn end_trial(&mut self, has_passed: bool) {
         let latest = self.current_recovery();
         let observed = self.observed_services();

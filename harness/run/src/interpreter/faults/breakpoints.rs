@@ -10,13 +10,14 @@ use crate::plan::{Plan, takes_crash_point};
 
 #[derive(Default)]
 pub(crate) struct Breakpoints {
-    /// The breakpoints that the world has.
+    /// The breakpoints that are currently set in the world.
     set: Vec<Breakpoint>,
-    /// Whether the world may hold an operation or a message.
+    /// Whether the world may be blocking a file operation or a message at a breakpoint.
     is_holding: bool,
     /// Since when the breakpoints and the active faults are unchanged.
     pub(crate) since: Time,
-    /// The node that waits for its fault.
+    /// The node that is blocked at a breakpoint until its fault is injected, and the point that it has
+    /// reached.
     pub(crate) reached: Option<(NodeId, Point)>,
 }
 
@@ -42,14 +43,16 @@ impl Faults {
         let Some(awaited) = awaited.min_by_key(|awaited| awaited.skip()) else {
             return state.replace(state.set.clone(), world);
         };
-        // A replay must count the same operations, which may be more than one class.
+        // With a skip, record the breakpoint's pattern instead of the exact point. The pattern may match
+        // several points, and a replay must count the same operations.
         let point = if awaited.skip() > 0 { awaited.clone() } else { point };
         self.scheduler.observe(world.now(), Observation::Point(node, &point));
         state.reached = Some((node, point));
         Ok(())
     }
 
-    /// Only a crash can act on a node whose disk holds an operation. Other faults would wait for that disk.
+    /// Removes all breakpoints before a command that could block on them. While a breakpoint holds a file
+    /// operation, only crashes and faults of connections can proceed; other faults would wait for that disk.
     pub(crate) fn release_disks_for(&mut self, command: &FaultCommand, world: &mut dyn World) -> Fallible {
         let kind = match command {
             FaultCommand::Inject { fault, .. } => Some(fault.kind()),
@@ -98,7 +101,8 @@ impl Faults {
     }
 }
 
-/// Lists the messages that occurred, or the operations in the phase of a point, for the end of a sentence.
+/// Explains why `point` was never reached, by listing the similar points that did occur. The result is the
+/// end of a sentence.
 pub(crate) fn seen_instead_of(record: &Record, point: &Point) -> String {
     let point = match point {
         Point::File(point) => point,

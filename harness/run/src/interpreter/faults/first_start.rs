@@ -13,11 +13,11 @@ use crate::interpreter::record::reporter::Reporter;
 use crate::nemesis::{Attempt, FaultScheduler, Moment, planned};
 use crate::plan::Plan;
 
-/// A search begins no further first start after this time, or after a quarter of the time limit.
-/// The time is doubled while most of these points have had no crash.
+/// For how long a search repeats the first start, but at most a quarter of the time limit. The time is
+/// doubled while most points of the first start have had no crash.
 const SEARCH_TIME: Duration = Duration::from_secs(4);
 
-/// One crash, in a first start of its own.
+/// A crash during the first start. The cluster starts from empty folders again for each such crash.
 pub(crate) struct Crash {
     pub(crate) id: Option<FaultId>,
     pub(crate) attempt: Attempt,
@@ -42,7 +42,7 @@ impl<'a> FirstStarts<'a> {
         FirstStarts { plan, cluster, rng: plan.seed.split("first-start").rng(), planned: 0, end: None }
     }
 
-    /// The next crash. A search ends `at_most` this long after its first one.
+    /// The next crash, if any. A search begins no crash later than `at_most` after its first.
     pub(crate) fn next(
         &mut self,
         now: Time,
@@ -65,13 +65,14 @@ impl<'a> FirstStarts<'a> {
         if let Some(program) = self.plan.system.kind.external()
             && !program.can_crash_all_first_starts()
         {
-            // A role may need the roles before it for its first start, or must be spared in it.
+            // Crash only the node at the point. Other roles may need it to be up for their first start, or
+            // may not allow crashes in theirs.
             attempt.fault = attempt.fault.at(Target::Source);
         }
         Some(Crash { id: None, attempt, named: None })
     }
 
-    /// Draws the nodes of a crash whose point `source` has reached.
+    /// Chooses the nodes to crash, now that the node `source` has reached the point.
     pub(crate) fn resolve(
         &mut self,
         crash: &Crash,

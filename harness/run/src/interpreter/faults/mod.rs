@@ -58,8 +58,10 @@ pub(crate) struct Faults {
     late_until: Option<Time>,
     /// The latest arrival time of any message that a fault delayed. The fault has an effect until then.
     pub(super) last_arrival: Time,
-    /// The faults that are due to be healed, but still in progress, and when to ask again.
-    ending: (Vec<FaultId>, Time),
+    /// The faults that are due to be healed, but are still in progress, such as a rolling restart.
+    ending: Vec<FaultId>,
+    /// When to try again to heal those faults.
+    next_ending_poll: Time,
 }
 
 impl Faults {
@@ -88,40 +90,43 @@ impl Faults {
             last_id: None,
             late_until: None,
             last_arrival: Time::ZERO,
-            ending: (Vec::new(), Time::ZERO),
+            ending: Vec::new(),
+            next_ending_poll: Time::ZERO,
         }
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {
-        self.scheduler
-            .next_due()
-            .into_iter()
-            .chain(self.membership.next_due())
-            .chain((!self.ending.0.is_empty()).then_some(self.ending.1))
-            .min()
-            .filter(|_| !self.stopped)
+        if self.stopped {
+            return None;
+        }
+        let ending = if self.ending.is_empty() { None } else { Some(self.next_ending_poll) };
+        [self.scheduler.next_due(), self.membership.next_due(), ending].into_iter().flatten().min()
     }
 
     /// Lets the nemesis begin.
     pub(super) fn start(&mut self, now: Time) {
+        assert!(self.stopped, "the nemesis starts while it is running");
         self.scheduler.start(now);
         self.stopped = false;
     }
 
-    /// Start of the current fault-free period. `None` before the first fault, and during a fault.
+    /// Since when no fault has kept the system from serving; [mild](is_mild) faults may still be active.
+    /// `None` before the first fault, and during any other fault.
     pub(super) fn calm_since(&self) -> Option<Time> {
         let is_calm = self.membership.is_settled()
             && self.active.values().all(|fault| is_instant(fault) || is_mild(fault));
-        self.disturbed.filter(|_| is_calm)
+        if is_calm { self.disturbed } else { None }
     }
 
-    /// Since when no fault at all is active, or has a late effect. `None` during a fault.
+    /// Since when no fault has been active, not even a mild one, and no delayed message has been under way.
+    /// `None` during a fault.
     pub(super) fn quiet_since(&self) -> Option<Time> {
         let is_quiet = self.membership.is_settled() && self.active.values().all(is_instant);
         is_quiet.then(|| self.changed.max(self.disturbed.unwrap_or_default()))
     }
 
-    /// The roles that a fault hits alone, or [`ALL`].
+    /// The roles that this fault affects without affecting any other role, or [`ALL`] if it targets every
+    /// node.
     fn services(&self, disruption: &Disruption) -> Vec<String> {
         if disruption.kind().is_connection() {
             return Vec::new();
@@ -145,7 +150,7 @@ impl Faults {
         services
     }
 
-    /// An active fault under which a recovery is still watched.
+    /// An active [mild](is_mild) fault, if any. Recovery is still tracked under such a fault.
     pub(super) fn active_mild_fault(&self) -> Option<&Disruption> {
         self.active.values().find(|fault| is_mild(fault))
     }
@@ -204,7 +209,8 @@ impl Faults {
         self.disturbed = None;
     }
 
-    /// Completes the intent of a fault whose node waits at a point, and counts the fault.
+    /// If a node waits at a point for this fault, adds that point to the schedule `entry`, and counts the
+    /// point as tried.
     fn record_point(&mut self, entry: &mut ScheduleEntry, disruption: &Disruption, record: &mut Record) {
         let kind = disruption.kind();
         let reached = &mut self.breakpoints.reached;
@@ -215,7 +221,8 @@ impl Faults {
         if let Some(search) = self.scheduler.crash_search() {
             search.hit(&point, kind);
         }
-        // Stalls overlap, and would get shorter if these waits were left out of a replay.
+        // A replay subtracts `waited` from later times. Stalls overlap with the waits for later stalls, so
+        // that would shorten them.
         entry.waited = (!is_first_start(Some(&point)) && kind != FaultKind::Stall)
             .then(|| entry.time.since(self.breakpoints.since).into());
         entry.point = Some(point);
@@ -238,6 +245,7 @@ impl Faults {
 
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
     pub(super) fn resume(&mut self, now: Time) -> bool {
+        assert!(self.stopped, "the nemesis resumes while it is running");
         self.stopped = !self.scheduler.resume(now, self.unused_id());
         !self.stopped
     }
@@ -279,23 +287,26 @@ impl Faults {
         // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier leader for
         // the successor.
         let leader = self.leader(if self.scheduler.adaptive().is_some() { &self.nodes } else { &running });
-        let is_settled = self.ending.0.is_empty() && self.membership.is_settled();
+        let is_settled = self.ending.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
         self.scheduler.observe(now, Observation::Ready(&ready));
         let cluster =
             Cluster { nodes: &self.nodes, roles: &self.roles, running: &running, leader, source: None };
         let mut commands = self.scheduler.due(now, &cluster);
-        commands.splice(..0, self.ending.0.drain(..).map(|id| FaultCommand::Heal { id }));
-        self.ending.1 = now + ENDING_POLL;
+        commands.splice(..0, self.ending.drain(..).map(|id| FaultCommand::Heal { id }));
+        self.next_ending_poll = now + ENDING_POLL;
         commands
     }
 
-    /// Filters a nemesis command while operational faults are in progress. Their healing is deferred, and a
-    /// node never gets the same fault twice at once. A fault that would exceed `max-down` is skipped.
+    /// Decides whether a command of the nemesis can be carried out now.
+    ///
+    /// Healing a fault that is still in progress is deferred, and returns `None`. An injection loses the
+    /// targets that [`Self::narrow`] removes. It becomes a skip if no target is left, or if it would exceed
+    /// `max-down`.
     pub(super) fn admit(&mut self, command: FaultCommand, world: &mut dyn World) -> Option<FaultCommand> {
         match command {
             FaultCommand::Heal { id } if !world.prepare_heal(id) => {
-                self.ending.0.push(id);
+                self.ending.push(id);
                 None
             }
             FaultCommand::Inject { id, fault, disruption } => Some(match self.narrow(disruption) {
@@ -335,7 +346,7 @@ impl Faults {
         (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
     }
 
-    /// Handles the end of a call. Returns false if a client made it.
+    /// Handles the end of a call if it was a membership change. Returns false for any other call.
     pub(super) fn completed(&mut self, now: Time, process: u64, outcome: &Outcome) -> bool {
         let is_change = self.membership.completed(now, process, outcome);
         if is_change {
@@ -347,7 +358,8 @@ impl Faults {
     /// If requests to leave may have been delayed, marks their nodes to be added again and returns the latest
     /// arrival time.
     pub(super) fn expect_late_changes(&mut self) -> Option<Time> {
-        self.late_until.take().filter(|_| self.membership.forget_answers())
+        let late_until = self.late_until.take()?;
+        if self.membership.forget_answers() { Some(late_until) } else { None }
     }
 
     /// The longest message delay of the active faults, on the links that `counts` selects.
@@ -364,7 +376,7 @@ impl Faults {
         self.active.keys().copied().collect()
     }
 
-    /// The targets of an active fault, and its point.
+    /// Describes the targets of an active fault, and its point if it has one.
     pub(super) fn describe(&self, id: FaultId, disruption: &Disruption) -> String {
         let targets = disruption::resolved(disruption, &self.all);
         self.at_points.get(&id).map(|point| point.place(disruption.kind(), &targets)).unwrap_or(targets)
@@ -388,7 +400,7 @@ impl Faults {
         let (FaultCommand::Skip { id, .. } | FaultCommand::Inject { id, .. } | FaultCommand::Heal { id }) =
             order;
         self.last_id = self.last_id.max(Some(id));
-        // Healing does not bring a connection back.
+        // Healing a reset or a blackhole changes nothing, since the connection stays broken.
         if !self.active.get(&id).is_some_and(|fault| fault.kind().is_connection() && is_instant(fault)) {
             self.changed = world.now();
         }
@@ -448,7 +460,8 @@ impl Faults {
                 // `verify` tests the restart, even if no request arrived while the node was down.
                 impact.took_effect |=
                     disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
-                if let Some(point) = self.at_points.remove(&id).filter(|_| !disruption.kind().is_connection())
+                if let Some(point) = self.at_points.remove(&id)
+                    && !disruption.kind().is_connection()
                 {
                     impact
                         .counts
@@ -496,7 +509,7 @@ pub(super) fn separate(active: &BTreeMap<FaultId, Disruption>, from: NodeId, to:
 /// The number of processes that a healed fault has ended and started again.
 fn restarts(disruption: &Disruption, impact: &Impact) -> u64 {
     match disruption.kind().spec().downtime {
-        // If the node ends, its exit is counted.
+        // If killing a child ends the whole node, that restart is counted when the exit is handled.
         _ if disruption.kind() == FaultKind::KillChild => 0,
         Downtime::UntilHealed | Downtime::Restart => disruption.nodes().len() as u64,
         Downtime::Rolling => impact.counts.get(Counter::Stops),

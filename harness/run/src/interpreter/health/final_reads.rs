@@ -13,21 +13,25 @@ use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, se
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);
-/// Time limit for successful reads, in recovery timeouts per key. A queue may never become empty.
+/// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
+/// finishing, for example if a queue never becomes empty.
 const MAX_TIMEOUTS: u32 = 10;
-/// A node gets another client for every so many reads. A few reads keep the order of the workload.
+/// A node gets one client for this many final reads. With few reads, a single client keeps them in the
+/// workload's order.
 const READS_PER_CLIENT: usize = 16;
 
 /// The final reads of one client, through one node.
 struct Reader {
     left: VecDeque<Invocation>,
-    /// How many of the last reads the budget may drop. Repeated reads are needed to compare several nodes.
+    /// How many reads at the end of `left` may be dropped if the time budget runs out. These are repeated
+    /// passes, which are required only to compare several nodes.
     optional: usize,
-    /// The node that it reads through, and the node to ask first.
+    /// The node whose reads this client checks.
     home: NodeId,
+    /// The node to ask first. After a failure it may differ from `home`, if `fallback` allows that.
     node: NodeId,
     fallback: Fallback,
-    /// When its next request is due; `None` while one is open, and at the end.
+    /// When the next request is due. `None` while a request is open, and when the reader has finished.
     due: Option<Time>,
     /// When a read last succeeded, or when the first began.
     last_ok: Time,
@@ -123,8 +127,8 @@ fn reads_by_node(run: &Interpreter<'_>) -> BTreeMap<NodeId, Vec<Invocation>> {
     by_node
 }
 
-/// The readers, by their threads. A program gets up to as many as it had clients, since it is known to bear
-/// that load.
+/// Creates the readers, keyed by thread. A program gets about as many as the plan had clients at most, since
+/// it is known to handle that load.
 fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Reader> {
     let plan = run.plan();
     let mut by_node = reads_by_node(run);
@@ -133,7 +137,8 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
     let now = run.now();
     let mut readers = BTreeMap::new();
     let timeout = run.baseline().recovery_timeout;
-    // With very many keys, reads go on long after the timeout. A single key may then need a failover.
+    // With very many keys, reads continue long after the recovery timeout. A single key may still need a
+    // failover then, so failures must last half a timeout to count.
     let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
     let optional_passes = if by_node.len() == 1 { plan.system.recovery.passes - 1 } else { 0 };
     for (node, reads) in by_node {
@@ -186,10 +191,10 @@ fn advance(
     // A program may answer with an error for a key that it has never stored.
     let is_unwritten =
         run.plan().system.kind.is_black_box() && run.baseline().writes.is_unwritten(op.key.as_ref());
-    let next = run
-        .workload()
-        .after_final(&open.invocation, &op)
-        .filter(|_| is_ok || !(is_malformed || is_unwritten));
+    let mut next = run.workload().after_final(&open.invocation, &op);
+    if !is_ok && (is_malformed || is_unwritten) {
+        next = None;
+    }
     let is_done = next.is_none();
     match next {
         Some(next) => reader.left[0] = next,
@@ -203,7 +208,8 @@ fn advance(
         reader.due = Some(now + RETRY);
         reader.failed = Some(op);
         if reader.fallback == Fallback::Always {
-            // Not every failure makes a client go on to the next node.
+            // Move to the next node here, since the client does not do that by itself after every kind of
+            // failure.
             let servers = serving(run.roles(), &run.workload().request(&open.invocation).body);
             reader.node = NodeId::starting_at(reader.node, &servers)[1 % servers.len()];
         }

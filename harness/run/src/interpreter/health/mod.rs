@@ -29,23 +29,24 @@ pub(super) use writes::await_write;
 /// Timeout for recovery invariants, pending requests and membership changes: several times the longest
 /// timeout of a system whose options are within their ranges.
 pub(super) const RECOVERY: Duration = Duration::from_secs(10);
-/// The default timeout is at least this multiple of the time that the first start took.
+/// The default recovery timeout is at least this multiple of the time that the first start took.
 const FIRST_STARTS: u32 = 2;
 /// Explains a failure that has [`Doubt::RateLimit`].
 pub(super) const RATE_LIMIT: &str = "A rate limit may explain that, since the replies had status 429. If the program has one, \
     raise it for the test or lower the --rate. Otherwise this is a bug";
 
-/// What the system has shown that it can do. A healthy system still does it.
+/// What the system could do before the first fault. To count as healthy later, it must still be able to do
+/// that.
 pub(crate) struct Baseline {
     /// How long the system may take to recover.
     pub(super) recovery_timeout: Duration,
     /// How long the warm-up waits for a first success.
     pub(super) warm_up_timeout: Duration,
-    /// When the latest first start began.
+    /// When the cluster last started from empty folders.
     pub(super) first_start: Time,
     pub(super) writes: Writes,
     pub(super) selectors: Selectors,
-    /// When another node may serve a final read in place of each node.
+    /// For each node, whether a final read that is sent to it may be served by another node.
     pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
 }
 
@@ -53,7 +54,8 @@ impl Baseline {
     pub(super) fn new(plan: &Plan) -> Baseline {
         let recovery_timeout = plan.system.recovery.timeout;
         let warm_up_timeout = match plan.system.kind.external() {
-            // No fault has opened a circuit breaker yet, so a wrong system file can be reported sooner.
+            // The default recovery timeout allows for circuit breakers. None is open before the first fault,
+            // so a shorter timeout can report a wrong system file sooner.
             Some(program) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
                 program.start_timeout().max(Recovery::PROGRAM.timeout)
             }
@@ -114,8 +116,8 @@ pub(super) fn check_recovery(run: &mut Interpreter<'_>, settle: Duration, killed
     Ok(())
 }
 
-/// Waits until the nodes have answered every request that they got, if they promise that. A client that
-/// gives up or retries hides a lost request.
+/// Waits until the nodes have answered every request that they received, if the system promises that. The
+/// history cannot show a lost request, because clients time out or retry.
 pub(super) fn await_answers(run: &mut Interpreter<'_>, timeout: Duration) -> Step {
     let end = run.calm_from() + timeout;
     while run.plan().system.always_answers
@@ -154,7 +156,8 @@ pub(super) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) 
     )
 }
 
-/// Adds the operation that keeps failing to a failure, with the name that its developers know it by.
+/// Adds the failing operation to the details of a failure: its name in the workload, and the request in the
+/// program's own protocol.
 pub(super) fn of_operation(mut failure: Failure, run: &Interpreter<'_>, invocation: &Invocation) -> Failure {
     let body = run.workload().request(invocation).body;
     let name =

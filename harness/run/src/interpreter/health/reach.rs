@@ -86,7 +86,8 @@ fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -
             );
             return Err(InterpreterError::NoService(text).into());
         }
-        if std::mem::take(&mut is_first) {
+        if is_first {
+            is_first = false;
             run.report(Report::Warning(format!(
                 "`{}` does not succeed yet: {}",
                 op.f,

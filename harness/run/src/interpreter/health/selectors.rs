@@ -1,7 +1,7 @@
 //! Distinguishes a wrong system file from a wrong reply.
 //!
-//! The file says where a reply has its result. Until one reply has had a result there, a reply without one
-//! shows nothing about the program.
+//! A *selector* in the system file says where to find the result in a reply. Until a selector has matched at
+//! least one reply, a mismatch may be a mistake in the file, and is not reported as a violation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,12 +15,14 @@ use crate::interpreter::{
     Failure, Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving,
 };
 
-/// Number of malformed replies without any match, after which the file counts as wrong.
+/// The system file counts as wrong after this many malformed replies to an operation whose selector has never
+/// matched.
 const MAX_MALFORMED: usize = 5;
-/// How long the first write may be missing, in addition to `settle`.
+/// For how long, in addition to `settle`, reads may fail to show the first acknowledged write.
 const FIRST_MATCH: Duration = Duration::from_secs(5);
 
-/// The operations whose replies have fitted the file, and the malformed replies of the others.
+/// The operations whose selectors have matched a reply. For the other operations, the malformed replies that
+/// are held back until then.
 #[derive(Default)]
 pub(crate) struct Selectors {
     matched: BTreeSet<String>,
@@ -97,7 +99,8 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
     while !run.record().has_failed {
         let mut outcome = run.request(serving(run.roles(), &body), body.clone())?;
         clients::decode_values(run.plan(), &mut outcome);
-        // The operations of the run report errors and malformed replies.
+        // Errors and malformed replies need no report here, since the operations of the workload will get
+        // them too.
         let Outcome::Ok(_, reply) = &outcome else { break };
         let (reason, limit) = match [PENDING, MISSING].map(|name| reply.get(name).and_then(Value::as_str)) {
             [Some(reason), _] => (reason, timeout),
@@ -119,7 +122,8 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
                  reply:   {reason}\nIf the program needs more time, raise `settle`."
             )).into());
         }
-        if waited >= FIRST_MATCH && !std::mem::replace(&mut has_warned, true) {
+        if waited >= FIRST_MATCH && !has_warned {
+            has_warned = true;
             run.report(Report::Warning(format!("`{}` does not show the first write yet: {reason}", read.f)));
         }
         run.wait(TICK)?;

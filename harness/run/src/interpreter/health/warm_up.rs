@@ -26,7 +26,8 @@ const READS: u64 = 30;
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Runs one operation at a time until a write succeeds. If only reads do, the verdict will say that.
+/// Runs one operation at a time until a write succeeds. If only reads succeed, the run continues, and the
+/// verdict reports the lack of writes.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     if let Some(program) = run.plan().system.kind.external()
         && run.plan().is_unchecked()
@@ -66,16 +67,20 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     Err(InterpreterError::NoService(text).into())
 }
 
-/// Waits until the empty cluster serves. Unlike the usual warm-up, this stores nothing.
+/// Waits until the empty cluster answers a read. A shell uses this instead of the usual warm-up, which writes
+/// data.
 pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
     let end = run.now() + run.baseline().warm_up_timeout;
     let workload = run.workload();
     let read = workload.final_reads().first().map(|read| workload.request(read).body);
-    while let Some(body) = read.clone().filter(|_| run.now() < end && run.record().crashed.is_empty()) {
-        // A program may answer with an error for a key that it has never stored, so the run goes on
-        // anyway.
-        if matches!(run.request(serving(run.roles(), &body), body)?, Outcome::Ok(..) | Outcome::Mismatch(..))
-        {
+    let Some(body) = read else { return Ok(()) };
+    while run.now() < end && run.record().crashed.is_empty() {
+        // Reaching the timeout is no error, since a program may answer with an error for a key that it has
+        // never stored.
+        if matches!(
+            run.request(serving(run.roles(), &body), body.clone())?,
+            Outcome::Ok(..) | Outcome::Mismatch(..)
+        ) {
             break;
         }
         run.wait(TICK)?;
@@ -90,7 +95,10 @@ pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId
     let read = reads.iter().find(|read| run.baseline().writes.has_key(read.key.as_ref())).or(reads.first());
     let servers =
         read.map(|read| serving(run.roles(), &run.workload().request(read).body)).unwrap_or_default();
-    let Some(read) = read.filter(|_| servers.len() > 1) else { return Ok(BTreeMap::new()) };
+    let Some(read) = read else { return Ok(BTreeMap::new()) };
+    if servers.len() <= 1 {
+        return Ok(BTreeMap::new());
+    }
     let mut others = unserved(run, read, &servers, Fallback::Never)?;
     for _ in 1..TRIES {
         run.wait(if others.is_empty() { Duration::ZERO } else { PAUSE })?;
@@ -106,8 +114,8 @@ pub(crate) fn learn_fallbacks(run: &mut Interpreter<'_>) -> Step<BTreeMap<NodeId
             read.f
         );
         run.report(Report::Note(Note::new(NoteKind::NodesDoNotServe, text)));
-        // Only a node that fails for every key has another role. Otherwise these are followers, or have
-        // other shards.
+        // If the same nodes fail for every key, they never serve reads, and only they are exempt. Otherwise
+        // they are followers or own other shards. That can change, so all nodes are exempt.
         let mut has_own_role = others.len() + 1 < servers.len();
         for read in reads.iter().take(TRIES * 2) {
             has_own_role = has_own_role && unserved(run, read, &servers, usual)? == exempt;
@@ -127,8 +135,8 @@ fn unserved(
     nodes: &[NodeId],
     fallback: Fallback,
 ) -> Step<Vec<NodeId>> {
-    // A checker would mistake this read for a final read. But a read with an effect, such as a dequeue,
-    // must be recorded, as an ordinary operation.
+    // Keep this read out of the history, where a checker would mistake it for a final read. A read with an
+    // effect, such as a dequeue, must be recorded, so it becomes an ordinary operation.
     let is_unrecorded = run.workload().request(read).read_only;
     let value = if !is_unrecorded && read.value == "final" { Value::Null } else { read.value.clone() };
     run.with_load(Load { is_unrecorded, ..Load::default() }, |run| {
@@ -147,8 +155,8 @@ fn unserved(
     Ok(nodes)
 }
 
-/// Waits for the end of all open operations. A client program that starts can take longer than their
-/// deadline.
+/// Waits until all open operations have ended. There is no time limit, since starting a client program can
+/// take longer than a request's timeout.
 pub(super) fn await_open(run: &mut Interpreter<'_>) -> Step<Vec<Completed>> {
     let mut completed = Vec::new();
     while !run.is_idle() {

@@ -12,7 +12,7 @@ use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{Completed, Failure, Interpreter, Load, Step, Watcher};
 use crate::plan::Plan;
 
-/// The mean time between two operations at the end.
+/// The mean time between two operations while the final check waits for a write.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The outcomes of the writes of a run.
@@ -20,7 +20,7 @@ pub(crate) struct Writes {
     is_black_box: bool,
     /// Whether any write was attempted, or is expected.
     pub(crate) is_tried: bool,
-    /// The keys of successful writes. Of a reference system, only the first.
+    /// The keys of successful writes. For a reference system, only the first key is kept.
     keys: BTreeSet<Option<String>>,
 }
 
@@ -97,13 +97,16 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
     let mut timeline = Timeline::new(run.now(), Limits::new(Duration::MAX));
     timeline.require(Signal::Writes, Tally::default());
     let mut new = NewWrites { timeline, judgement: Judgement::Pending(Signal::Writes), last_failed: None };
-    // A healthy system may be too slow for its clients, so in the second half they send less and wait longer.
-    // Finally each client sends often, since its session may expire between requests.
+    // Try three loads in turn. The first is moderate. In the second, clients send less and wait longer, since
+    // a healthy system may be too slow for the first. In the third, each client sends often, since its
+    // session may expire between rare requests.
     let often = WRITE_INTERVAL / run.idle_clients().len().max(1) as u32;
-    for (interval, factor, duration) in
-        [(WRITE_INTERVAL, 1, timeout / 2), (WRITE_INTERVAL * 5, 5, timeout / 2), (often, 1, timeout / 5)]
-    {
-        run.with_load(Load { interval: Some(interval), timeouts: Some(factor), ..load.clone() }, |run| {
+    let with = |interval, factor| Load { interval: Some(interval), timeouts: Some(factor), ..load.clone() };
+    let moderate = with(WRITE_INTERVAL, 1);
+    let slow = with(WRITE_INTERVAL * 5, 5);
+    let frequent = with(often, 1);
+    for (load, duration) in [(moderate, timeout / 2), (slow, timeout / 2), (frequent, timeout / 5)] {
+        run.with_load(load, |run| {
             run.run_clients(duration, &mut new)?;
             Ok(run.drain(&mut new)?)
         })?;
@@ -114,7 +117,7 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
     if run.plan().custom_workload().is_some() && new.last_failed.is_none() {
         return Ok(false);
     }
-    // The timeout applies only now that every load has had its turn.
+    // Apply the timeout only now, so that it cannot end the check before all three loads were tried.
     new.timeline.limits = Limits::new(timeout);
     let symptom =
         format!("no write succeeded for {timeout:?} after all faults were healed{}", timeout_key(run.plan()));

@@ -19,23 +19,25 @@ use crate::nemesis::{FaultCommand, hit};
 use crate::plan::Plan;
 use returns::Returns;
 
-/// The longest time under load before the steady state.
+/// The longest warm-up under load before the measurement begins.
 pub(super) const MAX_WARM_UP: Duration = Duration::from_secs(10);
 /// For how long the measurement goes on after the recovery.
 pub(super) const CALM: Duration = Duration::from_secs(1);
 /// Extra measurement time after a link fault. A node may disturb the others only once it has reconnected.
 pub(super) const RECONNECT: Duration = Duration::from_secs(2);
-/// The time between the steady state and the first fault of a trial, in which the costs are read.
+/// The time between the steady state and the first fault of a measured run. Resource usage is read in this
+/// gap.
 pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
 
-/// Collects the observations.
+/// Collects the requests, faults and leader changes of a measured run.
 #[derive(Default)]
 pub(super) struct Meter {
     seen: Observations,
     /// When the next request was due.
     pub(super) due: Option<Time>,
-    /// The positions of the open requests by process, and of the active faults with the nodes that they hit.
+    /// For each process with an open request, the index of that request in `seen.requests`.
     open: BTreeMap<u64, usize>,
+    /// For each active fault, its index in `seen.faults` and the nodes that it makes unavailable.
     active: BTreeMap<FaultId, (usize, Vec<NodeId>)>,
     pub(super) returns: Returns,
     leader_changes: Option<u64>,
@@ -49,7 +51,8 @@ pub(super) struct Meter {
 impl Meter {
     pub(super) fn new(plan: &Plan, start: Time, leader_changes: Option<u64>) -> Meter {
         let seen = Observations { start, rate: plan.rate, ..Observations::default() };
-        // An inferred leader is noticed too late to time its election.
+        // Count leader changes only if the system reports them. An inferred leader is noticed too late to
+        // time its election.
         Meter { seen, leader_changes: plan.system.leads.and(leader_changes), ..Meter::default() }
     }
 
@@ -58,7 +61,7 @@ impl Meter {
         self.seen.steady = Some((now, before, after));
     }
 
-    /// `unsent` is when the first request that was not sent was due.
+    /// Ends the measurement. `unsent` is the time at which the first request that was never sent became due.
     pub(super) fn finish(
         self,
         end: Time,

@@ -1,8 +1,8 @@
 //! Measures when a node serves clients again after its fault.
 //!
-//! If every node executes requests, a node is back with its first successful operation. A follower that only
-//! refers clients to the leader has none. So it gets extra reads, which it must serve or refer. A node that
-//! clients cannot use is back when it is ready.
+//! If every node executes requests, a node counts as back at its first successful operation. A follower that
+//! only redirects clients to the leader has no such operation. So it gets extra reads, which it must serve or
+//! redirect. A node that clients cannot use counts as back when it is ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,12 +21,13 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(crate) struct Returns {
     /// The nodes that are not back yet.
     pending: BTreeSet<NodeId>,
-    /// The nodes that executed requests before the first fault, the number of these requests, and how many of
-    /// them were sent to another node first.
+    /// The nodes that executed requests before the first fault.
     servers: BTreeSet<NodeId>,
+    /// The number of requests that were executed before the first fault.
     executed: u64,
+    /// How many of those requests were sent to another node first.
     referred: u64,
-    /// The latest successful request without an effect.
+    /// The latest successful read-only request, which the extra reads repeat.
     pub(crate) read: Option<Body>,
     readers: BTreeMap<NodeId, Reader>,
 }
@@ -58,7 +59,7 @@ impl Returns {
         self.pending.remove(&node);
     }
 
-    /// Checks the nodes whose return the workload would not show.
+    /// Sends extra reads to the pending nodes whose return the workload's own requests would not show.
     pub(crate) fn poll(
         &mut self,
         world: &mut dyn World,
@@ -75,11 +76,12 @@ impl Returns {
             }
             let nodes = self.read.as_ref().map(|read| serving(roles, read)).unwrap_or_default();
             let fallback = baseline.fallback(node);
-            let Some(read) =
-                self.read.as_ref().filter(|_| nodes.contains(&node) && fallback != Fallback::Always)
-            else {
-                self.served(node);
-                continue;
+            let read = match &self.read {
+                Some(read) if nodes.contains(&node) && fallback != Fallback::Always => read,
+                _ => {
+                    self.served(node);
+                    continue;
+                }
             };
             let reader = self.readers.entry(node).or_insert_with(|| Reader {
                 process: pool.new_process(),
@@ -87,7 +89,7 @@ impl Returns {
                 due: now,
             });
             if reader.due <= now {
-                reader.sequence = reader.sequence + 1;
+                reader.sequence += 1;
                 reader.due = Time::MAX;
                 let call = Call::new(reader.process, NodeId::starting_at(node, &nodes), read.clone());
                 world.call(Call {

@@ -1,4 +1,5 @@
-//! The events of systems that are known only from outside. They trigger faults, as probes do.
+//! The events of a black-box system, such as matching log lines. They can trigger faults, as the probes of a
+//! reference system do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +35,7 @@ impl SeenEvents {
     }
 }
 
-/// The view with a lane for each node and name of an event.
+/// The view of events in the report, with one lane for each node and event name.
 pub(crate) fn event_view() -> StateView<AnyProbe> {
     let summary = "What the harness saw each node do, and the events of its log and its SDK.";
     StateView::new("Events", summary, |node, probe: &AnyProbe, lanes| {

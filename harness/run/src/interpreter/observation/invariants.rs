@@ -1,4 +1,5 @@
-//! The invariants of a reference system, and those that its controls violate on purpose.
+//! The invariants of a reference system. Its *controls* are allowed behaviours that look like bugs; each is
+//! recognised by a stricter invariant that it violates.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ impl Invariants {
         Invariants { required, controls }
     }
 
-    /// Checks a probe. Records the controls that it shows, and returns the violations.
+    /// Checks a probe against all invariants. Records the allowed behaviours that it shows, and returns the
+    /// real violations.
     pub(crate) fn observe(
         &mut self,
         at: Time,

@@ -10,8 +10,9 @@ use rashomon_core::{FaultId, Link, NodeId, Time};
 
 /// Number of consecutive writes that a node must acknowledge to be considered the leader.
 const STREAK: u32 = 5;
-/// The interval between traffic samples, and the minimum message count of a traffic centre.
+/// The interval between two samples of the traffic.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// The minimum number of messages in a sample for a node to count as the centre of the traffic.
 const MESSAGES: u64 = 20;
 
 /// How the leader was inferred.
@@ -21,18 +22,26 @@ pub(super) enum Evidence {
     Traffic,
 }
 
+/// Consecutive writes that one node has acknowledged.
+#[derive(Clone, Copy, Debug)]
+struct Streak {
+    node: NodeId,
+    count: u32,
+    /// Whether a client sent any of these writes to another node first.
+    redirected: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Inference {
     pub(super) evidence: Option<Evidence>,
-    /// Whether one write counts as a whole streak.
+    /// Whether a single write counts as [`STREAK`] writes.
     pub(super) trusts_one_write: bool,
     leader: Option<NodeId>,
     /// The nodes that have acknowledged writes since a leader was last the only writer, or since the last
     /// fault.
     writers: BTreeSet<NodeId>,
     next_fault: Option<FaultId>,
-    /// The node of the last writes, their number, and whether another node was asked first.
-    streak: Option<(NodeId, u32, bool)>,
+    streak: Option<Streak>,
     /// The message count of each node, and the traffic centre, at the last sample.
     messages: BTreeMap<NodeId, u64>,
     centre: Option<NodeId>,
@@ -40,26 +49,31 @@ pub(super) struct Inference {
 }
 
 impl Inference {
-    /// Takes the id of the next fault. After each fault, an earlier leader may be the successor again.
+    /// Forgets the earlier writers whenever the id of the `next` fault changes. After a fault, an earlier
+    /// leader may be elected again, and must then count as new.
     pub(super) fn observe_faults(&mut self, next: FaultId) {
         if self.next_fault.replace(next) != Some(next) {
             self.writers = self.leader.into_iter().collect();
         }
     }
 
-    /// Handles a write that `node` has acknowledged, and returns the leader if it changed. Redirects reveal
-    /// the system's design only before the first fault.
+    /// Handles a write that was sent to `first` and acknowledged by `node`. Returns the leader if it changed.
+    ///
+    /// Only redirects before the first fault show that the system has a leader. Later, clients also move
+    /// because nodes are down.
     pub(super) fn observe_write(
         &mut self,
         first: NodeId,
         node: NodeId,
         is_undisturbed: bool,
     ) -> Option<NodeId> {
-        let (_, count, redirected) =
-            self.streak.filter(|(other, ..)| *other == node).unwrap_or((node, 0, false));
+        let Streak { count, redirected, .. } = match self.streak {
+            Some(streak) if streak.node == node => streak,
+            _ => Streak { node, count: 0, redirected: false },
+        };
         let count = count.saturating_add(if self.trusts_one_write { STREAK } else { 1 });
         let redirected = redirected || first != node;
-        self.streak = Some((node, count, redirected));
+        self.streak = Some(Streak { node, count, redirected });
         let is_new = self.writers.insert(node);
         if is_undisturbed && self.writers.len() > 1 {
             self.evidence.take_if(|evidence| *evidence == Evidence::Writes);

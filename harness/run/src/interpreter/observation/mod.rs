@@ -24,11 +24,13 @@ use crate::nemesis::{Observation, Reached};
 use crate::plan::Plan;
 use leader::{Evidence, Inference};
 
-/// Minimum interval between a reader's reads: around a fault, and at other times.
+/// Minimum interval between a reader's reads during a fault and shortly after it.
 const BUSY: Duration = Duration::from_millis(40);
+/// Minimum interval between a reader's reads at other times.
 const QUIET: Duration = Duration::from_millis(400);
-/// After this long without a write, the workload may be out of writes, or its keys may be full or locked.
-const STALL: Duration = Duration::from_secs(3);
+/// After this long without a write, reads count as progress, since the workload may have no writes left. If
+/// writes are refused for this long, their keys may be full or locked, so the workload moves on to new keys.
+const MAX_WRITE_GAP: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct ExternalView {
@@ -47,9 +49,12 @@ impl ExternalView {
         ExternalView { inference: infers.then(Inference::default), ..ExternalView::default() }
     }
 
-    /// Lets a single redirected write show the leader, since a person sends few.
+    /// Lets a single redirected write identify the leader. This is for a shell, where a person sends few
+    /// writes.
     pub(super) fn trust_one_write(&mut self) {
-        self.inference.iter_mut().for_each(|inference| inference.trusts_one_write = true);
+        if let Some(inference) = &mut self.inference {
+            inference.trusts_one_write = true;
+        }
     }
 
     pub(super) fn is_reader(&self, thread: usize) -> bool {
@@ -78,7 +83,7 @@ impl ExternalView {
             if (is_adaptive || plan.system.kind.is_black_box())
                 && is_write
                 && op.kind == Kind::Fail
-                && op.time.since(self.last_ack.max(faults.changed)) > STALL
+                && op.time.since(self.last_ack.max(faults.changed)) > MAX_WRITE_GAP
                 && faults.active().is_empty()
                 && let (Some(keys), Some(key)) = (workload.keys(), &op.key)
             {
@@ -87,7 +92,7 @@ impl ExternalView {
             return None;
         };
         let only_reads = plan.is_unchecked();
-        if is_write || only_reads || op.time.since(self.last_write) > STALL.max(call_limit * 2) {
+        if is_write || only_reads || op.time.since(self.last_write) > MAX_WRITE_GAP.max(call_limit * 2) {
             faults.scheduler.observe(op.time, Observation::Progress(open.invoked));
             faults.scheduler.observe(op.time, Observation::Acknowledged(node, open.as_write()));
         }
@@ -95,8 +100,8 @@ impl ExternalView {
             return None;
         }
         self.last_ack = op.time;
-        // An older write says nothing about the present, and would block a reader at a node that was paused
-        // meanwhile.
+        // A write from before the last fault says nothing about the current leader. Reading it back could
+        // also block a reader at a node that was paused meanwhile.
         (open.invoked > faults.changed).then_some(node)
     }
 
@@ -107,7 +112,9 @@ impl ExternalView {
         inference.observe_write(first, node, faults.changed == Time::ZERO)
     }
 
-    /// Looks for the centre of the traffic. A fault can create a centre even in a leaderless system.
+    /// Infers the leader from the traffic between nodes, and returns it if it changed. After the first fault,
+    /// this is done only if a leader was found before: a fault can concentrate traffic even in a leaderless
+    /// system.
     pub(super) fn observe_traffic(
         &mut self,
         now: Time,
@@ -116,14 +123,16 @@ impl ExternalView {
     ) -> Option<NodeId> {
         let is_reliable =
             |inference: &&mut Inference| inference.evidence.is_some() || faults.changed == Time::ZERO;
-        // A proxy or a database is the centre of its callers, but not their leader.
+        // Count only traffic within a role. A proxy or a database is the centre of its callers, but not their
+        // leader.
         let role = |node| faults.roles.of(node).map(|role| &role.name);
         let within_roles =
             || world.delivered().into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect();
         self.inference.as_mut().filter(is_reliable)?.observe_traffic(now, within_roles)
     }
 
-    /// The threads of the readers of `nodes` that now read what `writer` has acknowledged.
+    /// Returns the reader threads of `nodes` that are idle and due to read back a write that `writer` has
+    /// acknowledged.
     pub(super) fn due_readers(
         &mut self,
         now: Time,
@@ -138,7 +147,7 @@ impl ExternalView {
         for &node in nodes {
             let (thread, last) =
                 self.readers.entry(node).or_insert_with(|| (pool.add_thread(node), Time::ZERO));
-            // The writer's own reader only keeps its connection open.
+            // The reader of the writing node reads rarely, only to keep its connection open.
             let pause = if is_quiet || node == writer { QUIET } else { BUSY };
             if now.since(*last) >= pause.max(mean_interval(plan) * 4) && !pool.is_busy(*thread) {
                 *last = now;
@@ -148,7 +157,8 @@ impl ExternalView {
         due
     }
 
-    /// Records how the leader was found, and what the faults have reached, once they are all healed.
+    /// Adds notes that say how the leader was identified, and how many failovers and restarts the faults have
+    /// caused.
     pub(super) fn report(&self, faults: &Faults, reporter: &mut Reporter<'_>) {
         let Reporter { plan, record, observer, .. } = reporter;
         let restarts = faults.restarts;
@@ -188,7 +198,9 @@ impl ExternalView {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));
         }
-        missed.extend((restarts == 0).then(|| format!("a restart{disk}")));
+        if restarts == 0 {
+            missed.push(format!("a restart{disk}"));
+        }
         let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
         missed.extend(
             learned.missed().map(|(kind, time)| format!("a reaction to {kind} within {}", seconds(time))),

@@ -22,7 +22,7 @@ pub(crate) struct Outages {
 #[derive(Debug, Default)]
 struct Requests {
     last_ok: Time,
-    /// When the first request was sent that has failed since then.
+    /// When the earliest request that has failed since `last_ok` was sent.
     failing_since: Option<Time>,
 }
 

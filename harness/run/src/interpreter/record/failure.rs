@@ -10,7 +10,7 @@ use crate::interpreter::InterpreterError;
 use crate::plan::Plan;
 use crate::verdict::Deadline;
 
-/// The row of the verdict that says whether the system is healthy at the end.
+/// The name of the check in the verdict that says whether the system has recovered.
 pub(crate) const RECOVERY_CHECK: &str = "recovery";
 
 /// The result of a part of a run.

@@ -136,12 +136,13 @@ pub struct Record {
     pub(crate) recovery_checks: Vec<Time>,
     /// The times in which a program served no read, or no write.
     pub(crate) outages: Vec<std::ops::Range<Time>>,
-    /// The circumstances of the workload's closing phase, for a missed timeout and for a single late
-    /// operation.
+    /// The time span of the workload's closing phase and the machine's delays in it. The first entry applies
+    /// if a checker reports a missed timeout, and the second if it reports a single late operation.
     pub(crate) closing: Option<[Late; 2]>,
-    /// The operations from the end of the warm-up to the time limit, and the writes among them. Failures that
-    /// a recovery check covers are left out.
+    /// The operations from the end of the warm-up to the time limit. Failures that a recovery check covers
+    /// are left out.
     pub(crate) operations: Work,
+    /// The writes among those operations.
     pub(crate) writes: Work,
     /// The number of messages between nodes, if it is known.
     pub(crate) messages: Option<u64>,
@@ -153,7 +154,7 @@ pub struct Record {
     pub(crate) learned: Learned,
     /// The crash points that the run has seen and tried.
     pub(crate) points: PointCoverage,
-    /// The connections that were silent at the end of the run.
+    /// The connections that a fault had silently cut, and that a node still kept open at the end of the run.
     pub(crate) silent: Vec<rashomon_core::SilentConnection>,
     /// The statistics of the run.
     pub totals: Totals,
@@ -167,7 +168,7 @@ pub struct Record {
     pub(crate) remaining_trials: Vec<String>,
     /// Whether the budget has ended the trials.
     pub(crate) is_out_of_time: bool,
-    /// What notices the absence of each service, if a program has several.
+    /// For each service, what would show that it is down. Empty unless a program has several services.
     pub(crate) observed: BTreeMap<String, Observed>,
     /// The names of the operations that were writes.
     pub(crate) write_operations: Vec<String>,
@@ -193,13 +194,13 @@ pub struct Record {
     pub errors: ErrorTally,
     /// Why the run ended.
     pub ended: Ended,
-    /// The kind of fault of each note with details.
+    /// The kind of fault of each [`NoteKind::FaultDetail`] note, to limit the number of such notes per kind.
     pub(crate) detailed: Vec<FaultKind>,
 }
 
 impl Record {
-    /// Adds a note for the callers that have waited on silent connections for the whole recovery timeout.
-    /// Other threads may still serve all clients.
+    /// Adds a note for each node that has waited on a silent connection for the whole recovery timeout. This
+    /// is no violation, since other threads of the node may still serve all clients.
     pub(crate) fn note_hung_calls(&mut self, now: Time, timeout: std::time::Duration) {
         let mut counts = BTreeMap::<_, u64>::new();
         for silent in self.silent.iter().filter(|silent| silent.is_awaited && silent.since + timeout <= now) {

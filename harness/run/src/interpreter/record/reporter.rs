@@ -1,6 +1,7 @@
 //! Adds failures and problems to the record, and shows them while the run goes on.
 //!
-//! A run goes on after a failure that may be known, so that the failure hides no later one.
+//! A run continues after a failure that a `[[known]]` entry may accept, so that a known failure hides no
+//! later one.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ pub(crate) trait Monitor {
     /// Sets the processes of the system under test.
     fn set_nodes(&self, pids: &[i32]);
 
-    /// The largest total delay in any window of the deadline during the last `period`.
+    /// The largest total delay within any stretch of time as long as `deadline`, during the last `period`.
     fn delay(&self, period: Duration, deadline: Deadline) -> Duration;
 }
 
@@ -41,7 +42,7 @@ pub(crate) struct Reporter<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) record: Record,
     pub(crate) observer: &'a mut dyn Observer,
-    /// Measures whether the machine is starved, in real time.
+    /// Measures how overloaded the machine is. Only runs in real time have a monitor.
     pub(crate) monitor: Option<Box<dyn Monitor>>,
     /// The anomalies of the `[[known]]` entries that apply.
     pub(crate) known: &'a [KnownAnomaly],
@@ -62,7 +63,9 @@ impl<'a> Reporter<'a> {
     pub(crate) fn add(&mut self, now: Time, report: Report) {
         match report {
             Report::Violation(violation) => self.violation(now, violation),
-            Report::Crash(check, crash) => drop(self.record.add_anomaly(check, Class::Crash, crash)),
+            Report::Crash(check, crash) => {
+                self.record.add_anomaly(check, Class::Crash, crash);
+            }
             Report::Problem(cause, text) => self.problem(cause, &text),
             Report::Warning(text) => self.observer.event(&Event::Problem(&text)),
             Report::Note(note) => self.record.notes.push(note),
@@ -92,7 +95,7 @@ impl<'a> Reporter<'a> {
         Ok(())
     }
 
-    /// Records a failure. The verdict decides later whether a missed deadline has an excuse.
+    /// Records a failure. The verdict decides later whether a missed deadline is tolerated.
     pub(crate) fn report(&mut self, world: &dyn World, check: &str, failure: Failure) {
         let Failure { class, mut anomaly, missed } = failure;
         anomaly.details.insert("time".to_owned(), world.now().0.into());
@@ -107,15 +110,16 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// The circumstances of a deadline during the last `period`.
+    /// Collects the facts that decide whether a deadline missed during the last `period` is tolerated: the
+    /// machine's delay, and the nodes with damaged files.
     pub(crate) fn late(&self, world: &dyn World, deadline: Deadline, period: Duration) -> Late {
         let until = world.now();
         let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline));
         Late { deadline, from: until - period, until, delay, damaged: world.damaged() }
     }
 
-    /// Records an observation. Returns whether the run can go on, because the failure has an excuse or may be
-    /// known.
+    /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is
+    /// tolerated or may be known.
     pub(crate) fn observe(
         &mut self,
         world: &dyn World,
@@ -130,7 +134,8 @@ impl<'a> Reporter<'a> {
         let used = tolerance_for(&symptom);
         let text = format!("{}: {}", anomaly.name, anomaly.because);
         let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
-        // A program may exit several times a second. Entries are matched with each violation, though.
+        // Merge repeated observations, since a program may exit several times a second. Violations stay
+        // separate if there are `[[known]]` entries, because each must be matched with an entry.
         let may_merge = used.is_some() || self.known.is_empty();
         let is_same = |other: &&mut Observation| {
             may_merge && other.anomaly.because == anomaly.because && tolerance_for(&other.symptom) == used
@@ -169,12 +174,12 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// The name of the anomaly is enough here. The verdict checks the other conditions of an entry.
+    /// Whether a `[[known]]` entry names this anomaly. The verdict checks the entry's other conditions later.
     fn may_be_known(&self, anomaly: &str) -> bool {
         self.known.iter().any(|known| known.name == anomaly)
     }
 
-    /// Whether the run goes on after a failure that has no excuse.
+    /// Whether the run continues after a failure that is not tolerated.
     fn goes_on_after(&self, anomaly: &str, symptom: &Symptom) -> bool {
         self.may_be_known(anomaly)
             && match symptom {

@@ -10,7 +10,9 @@ pub(super) fn run(run: &mut Interpreter<'_>, scenario: &CustomScenario, rng: &mu
     await_repair(run)?;
     for step in (scenario.steps)(run.nodes(), rng) {
         match step {
-            ScenarioStep::Kill(nodes) => drop(kill(run, nodes)?),
+            ScenarioStep::Kill(nodes) => {
+                kill(run, nodes)?;
+            }
             ScenarioStep::Remove(nodes) => remove(run, &nodes)?,
             ScenarioStep::Refuse(request) => expect_refusal(run, request)?,
         }

@@ -9,7 +9,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_core::{AnyProbe, FaultKind, NodeId, Rng, Scenario, Seed};
 
-use super::faults::{LONGEST_FAULTS, LONGEST_GAP, await_repair, kill, next_victim, restart_others};
+use super::faults::{
+    LONGEST_FAULTS, LONGEST_GAP, await_repair, kill, maybe_leader, next_victim, restart_others,
+};
 use super::service::await_service;
 use crate::interpreter::health::{after, check_recovery};
 use crate::interpreter::{Halt, Interpreter, Step, Watcher};
@@ -18,7 +20,7 @@ use crate::plan::{Nemesis, Random, Timed};
 
 /// The number of failovers under load in one run.
 const ROUNDS: u64 = 4;
-/// How long clients run before the first kill. Probes seen during this time are the baseline.
+/// How long clients run before the first kill. The probes seen in this time count as usual for a [`Trigger`].
 const WARM_UP: Duration = Duration::from_secs(1);
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
@@ -42,8 +44,8 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     Ok(())
 }
 
-/// Injects faults of the network while the killed nodes stay down, and heals only these. No process restarts,
-/// since that would set its timers again.
+/// Injects network faults while the killed nodes stay down, and then heals only the network. No process
+/// restarts, since a restart would set its timers again and could hide a stuck node.
 fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step {
     let kinds = vec![FaultKind::Partition, FaultKind::Isolate, FaultKind::Loss];
     let interval = Some(Duration::from_millis(rng.random_range(200..=1200)));
@@ -60,15 +62,15 @@ fn disturb(run: &mut Interpreter<'_>, killed: &[NodeId], rng: &mut Rng) -> Step 
     await_service(run, &format!("{}, and later faults were healed", after(killed)))
 }
 
-/// Kills one node, and then more while the system reacts. Half of the time the first one returns, and is
-/// killed again while it catches up. The other nodes at most restart, so the system must be able to continue
-/// with them.
+/// Kills one node, and then more while the system reacts. Half of the time, the first node returns and is
+/// killed again while it catches up. The remaining nodes may restart but never stay down, so the system must
+/// be able to continue. Returns the killed nodes.
 fn kill_one_by_one(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step<Vec<NodeId>> {
     let trigger = &mut Trigger::default();
     run.run_clients(WARM_UP, trigger)?;
     trigger.arm(0);
     let mut groups = run.plan().tolerances();
-    let mut wanted = run.leader(run.nodes()).filter(|_| rng.random_bool(0.5));
+    let mut wanted = maybe_leader(run, rng);
     let mut killed = Vec::new();
     while let Some(node) = next_victim(&mut groups, wanted, rng) {
         let id = kill(run, vec![node])?;

@@ -45,7 +45,8 @@ pub(super) fn restart_others(run: &mut Interpreter<'_>, spared: &[NodeId], rng: 
     restart(run, nodes).map(|()| true)
 }
 
-/// Asks for these memberships, one after the other, until the next healing.
+/// Starts a membership fault that requests each of these sets of members in turn. The last stays until the
+/// fault is healed.
 pub(super) fn shrink(run: &mut Interpreter<'_>, steps: Vec<Vec<NodeId>>) -> Step {
     run.inject(Fault::Membership { change: Reconfiguration::Shrink }, Disruption::Membership { steps })
         .map(drop)
@@ -68,7 +69,14 @@ pub(super) fn expect_refusal(run: &mut Interpreter<'_>, request: Body) -> Step {
     Err(Failure::new(Class::Safety, "not-refused", &text).into())
 }
 
-/// Takes a node from a group that tolerates another failure: the wanted one if possible, or else any.
+/// The current leader half of the time, as the preferred target of a scenario's first fault.
+pub(super) fn maybe_leader(run: &Interpreter<'_>, rng: &mut Rng) -> Option<NodeId> {
+    let leader = run.leader(run.nodes())?;
+    if rng.random_bool(0.5) { Some(leader) } else { None }
+}
+
+/// Chooses the next node to fail from a group that tolerates another failure, and removes it from that group.
+/// Prefers `wanted`.
 pub(super) fn next_victim(groups: &mut [Tolerance], wanted: Option<NodeId>, rng: &mut Rng) -> Option<NodeId> {
     let open = groups.iter().filter(|group| group.failures > 0);
     let possible: Vec<NodeId> = open.flat_map(|group| group.nodes.iter().copied()).collect();

@@ -2,11 +2,10 @@
 //!
 //! These nodes go on sending, and suspect the others, which must still serve the clients.
 
-use rand::RngExt;
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{Direction, Disruption, Fault, FaultKind, Link, Rng, Target};
 
-use super::faults::{LONGEST_GAP, await_repair, next_victim, restart_others};
+use super::faults::{LONGEST_GAP, await_repair, maybe_leader, next_victim, restart_others};
 use super::service::await_service;
 use crate::interpreter::{Interpreter, Load, Step, names};
 use crate::nemesis::up_to;
@@ -14,7 +13,7 @@ use crate::nemesis::up_to;
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     await_repair(run)?;
     let mut groups = run.plan().tolerances();
-    let mut wanted = run.leader(run.nodes()).filter(|_| rng.random_bool(0.5));
+    let mut wanted = maybe_leader(run, rng);
     let mut load = Load::default();
     while let Some(node) = next_victim(&mut groups, wanted, rng) {
         let fault = Fault::Isolate { target: Target::Nodes(vec![node]), direction: Direction::Incoming };

@@ -67,8 +67,12 @@ pub fn supported(system: &System) -> Vec<Scenario> {
         vec![Scenario::RepeatedFaults, Scenario::FailoverUnderLoad, Scenario::Liveness, Scenario::Failover];
     all.extend(system.scenarios);
     // Decommission makes final reads of its own, so it is the last one that writes.
-    all.extend([Scenario::Decommission, Scenario::ShrinkAndGrow].into_iter().filter(|_| system.membership));
-    all.extend(system.always_answers.then_some(Scenario::BadRequests));
+    if system.membership {
+        all.extend([Scenario::Decommission, Scenario::ShrinkAndGrow]);
+    }
+    if system.always_answers {
+        all.push(Scenario::BadRequests);
+    }
     all.retain(|scenario| system.tolerates.is_some() || !needs_failover(*scenario));
     all.sort_by_key(|scenario| stage(*scenario));
     all
@@ -84,8 +88,8 @@ pub(crate) fn expand_groups(asked: &mut PlanFile) {
     }
 }
 
-/// The scenarios that a plan asks for, by name or in groups. A group leaves out the impossible ones.
-/// An error has the wrong name and the reason.
+/// The scenarios that a plan asks for, by name or with `all`. Impossible scenarios are left out of `all`, but
+/// are an error if they are named. An error consists of the offending name and the reason.
 pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
     if let Some(group) = plan.given.scenarios.iter().find(|name| ["all", "none"].contains(&name.as_str())) {
         return Err((group.clone(), format!("`{group}` cannot be combined with other scenarios")));
@@ -101,7 +105,8 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
         Err((name.to_owned(), reason))
     };
     let can_fail = plan.can_fail_over();
-    // Clients do not wait longer for a slower system. Only the final reads of a failover do.
+    // If options slow the system down, only `failover` is possible. Its final reads get a longer deadline,
+    // but the clients of other scenarios keep their usual timeouts.
     let overloaded = plan.system.ruled_out.iter().find(|(what, _)| *what == rashomon_core::RuledOut::Load);
     let slow = (plan.system.slowness > 1.0).then_some("with a time above the range of its option");
     let slow = slow.or(overloaded.map(|(_, reason)| *reason));

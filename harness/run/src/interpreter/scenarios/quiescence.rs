@@ -1,6 +1,7 @@
 //! `quiescence`: without clients, elections and disk writes must stop for a while.
 //!
-//! Clients would hide a leader that needs their requests to stay the leader.
+//! Client requests would hide a bug in which a leader keeps its role only as long as it has requests to
+//! replicate.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use rashomon_core::NodeId;
 use crate::interpreter::health::{RECOVERY, after};
 use crate::interpreter::{Failure, Interpreter, Step, TICK};
 
-/// How long nothing must happen: longer than the timeouts of a system.
+/// For how long there must be no election and no disk write. This is longer than the timeouts of a reference
+/// system.
 const QUIET: Duration = Duration::from_secs(3);
 
 pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {

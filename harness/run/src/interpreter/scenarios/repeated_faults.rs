@@ -1,8 +1,9 @@
 //! `repeated-faults`: the system recovers without clients, and then the faults return for a moment, several
 //! times.
 //!
-//! The next request or fault often frees a stuck node. So a stuck node is visible only when the faults end,
-//! and once per run is too rare. In every fourth round, clients also pause during the faults.
+//! The next request or fault often frees a stuck node. So a stuck node can be seen only at the moment when
+//! faults and requests end, and one such moment per run is too few. In every fourth round, clients also pause
+//! during the faults.
 
 use std::time::Duration;
 

@@ -52,10 +52,15 @@ impl Service {
         if invoked < self.since {
             return;
         }
-        if let Some(count) = self.bypassed.get_mut(&first).filter(|_| op.kind == Kind::Ok) {
-            *count = count.filter(|_| op.node != Some(first.to_string())).map(|count| count + 1);
+        if op.kind == Kind::Ok {
+            if let Some(count) = self.bypassed.get_mut(&first) {
+                let has_served = op.node == Some(first.to_string());
+                *count = if has_served { None } else { count.map(|count| count + 1) };
+            }
+            if is_read {
+                self.asked_to_read.insert(first);
+            }
         }
-        self.asked_to_read.extend((is_read && op.kind == Kind::Ok).then_some(first));
         let refused = self.refused.entry(op.f.clone()).or_insert(Some(0));
         match op.kind {
             Kind::Ok => *refused = None,
@@ -73,7 +78,8 @@ impl Service {
     fn problem(self) -> Option<String> {
         let always_refused = self.refused.iter().find(|(_, count)| **count > Some(MAX_REFUSED));
         let no_success = !self.refused.is_empty() && self.refused.values().all(Option::is_some);
-        // A node may delegate writes to the key's replicas, and by chance receive no read.
+        // Blame a node only if it was asked for a read. It may rightly pass all writes to the replicas of
+        // their keys.
         let had_chance = |node| self.asked_to_read.is_empty() || self.asked_to_read.contains(node);
         let bypassed =
             self.bypassed.iter().find(|(node, count)| **count > Some(MAX_BYPASSED) && had_chance(*node));
@@ -94,14 +100,16 @@ pub(super) fn grace(run: &Interpreter<'_>) -> Duration {
     GRACE + run.plan().system.settle
 }
 
-/// Lets the clients continue until they were served for a while. `after` says what has happened.
+/// Runs the clients until they have been served for [`SERVED`]. `after` describes the preceding faults, for
+/// the error message.
 pub(super) fn await_service(run: &mut Interpreter<'_>, after: &str) -> Step {
     await_service_for(run, SERVED, grace(run), after)
 }
 
 /// Runs the clients until they have been served for `duration`. Service must begin within `grace`.
 ///
-/// A scenario tolerates no error at all, so each round of this length is one sample.
+/// A scenario allows no error at all, so each period of `duration` is one sample, which fails if the period
+/// had any error.
 pub(super) fn await_service_for(
     run: &mut Interpreter<'_>,
     duration: Duration,

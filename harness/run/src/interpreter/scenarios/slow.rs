@@ -1,8 +1,8 @@
 //! `slow-network` and `slow-disks`: one client must be served while every message, or every sync, takes
 //! longer.
 //!
-//! A system that gives up a round before the answers can arrive never finishes one. With slow disks a step
-//! can outlast a lease or a timeout, while heartbeats go on.
+//! This finds a system that times out a round of its protocol before the answers can arrive, and so never
+//! finishes one. With slow disks, a single step can outlast a lease or a timeout while heartbeats continue.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ pub(super) fn disks(run: &mut Interpreter<'_>, sync: Duration, rng: &mut Rng) ->
     serve_one_client(run, TIMEOUT_FACTOR, &format!("all syncs were delayed by {by:?}"), rng)
 }
 
-/// Lets one client continue until it is served. Clients that compete would need longer than their time limit.
+/// Runs one client until it is served. Several clients would delay each other beyond their timeouts.
 ///
 /// Half of the time all nodes restart first, so that they must also elect a leader and recover under the
 /// fault.

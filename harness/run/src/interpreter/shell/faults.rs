@@ -41,7 +41,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Injects the fault that waits for a message, if that has come.
+    /// Injects the fault that waits for a message, if that message has arrived.
     pub(super) fn follow_attempt(&mut self, run: &mut Interpreter<'_>) -> Step {
         if run.watch(self.attempt.as_ref())? {
             if let Some(fault) = self.attempt.as_ref().map(|attempt| attempt.fault.clone())
@@ -136,7 +136,8 @@ pub(super) fn status(run: &Interpreter<'_>, width: usize) -> String {
     [table.render(width)].into_iter().chain(faults).chain(none).collect::<Vec<_>>().join("\n")
 }
 
-/// The first node of an active fault, or the node with most of its links.
+/// The node that `@target` means for an active fault: its first node, or the node with the most affected
+/// links.
 fn target(run: &Interpreter<'_>, id: FaultId) -> Option<NodeId> {
     let Disruption::Links { links, .. } = &run.active_faults()[&id] else {
         return run.active_faults()[&id].nodes().first().copied();

@@ -1,7 +1,9 @@
-//! Samples acknowledged work that is not visible yet, such as the jobs in a queue.
+//! Samples the *backlog*: acknowledged work that is not visible yet, such as the jobs in a queue.
 //!
-//! Under load some work is always under way. So a system has caught up when it shows all work up to the first
-//! write after the fault. A check then stops the clients, and waits for the rest.
+//! Under load, the backlog is never empty. So a system counts as caught up once it shows all work up to the
+//! first write after the fault. A recovery check then stops the clients, and waits for the remaining work.
+//!
+//! The *canary* is one recent write that must become visible at every node that serves reads itself.
 
 use std::time::Duration;
 
@@ -12,7 +14,7 @@ use rashomon_core::{Fallback, NodeId, Time, Value};
 use super::{Interpreter, POLL};
 use crate::interpreter::{Completed, Fallible};
 
-/// The pause between two reads of a key grows from the first of these to the second.
+/// The bounds of the pause between two reads of a key. The pause grows with the length of the wait.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
@@ -32,9 +34,10 @@ pub(super) struct BacklogReader {
 pub(super) enum ClientState {
     #[default]
     Running,
-    /// The backlog has stood still for the timeout, and now gets its `settle` time without new work.
+    /// The backlog has made no progress for the recovery timeout. Clients pause, so that the system gets its
+    /// `settle` time without new work.
     Settling,
-    /// A check waits until the backlog is empty.
+    /// Clients are stopped, because a recovery check waits until the backlog is empty.
     Stopped,
 }
 
@@ -56,22 +59,26 @@ impl Interpreter<'_> {
         self.workload.inner_mut().backlog().is_some_and(|backlog| !backlog.is_empty())
     }
 
-    /// How long a final read is repeated while it is behind.
+    /// For how long a final read is repeated while its result lacks acknowledged work.
     pub(crate) fn catch_up_time(&self) -> Duration {
-        // A new finding needs no second wait.
+        // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
+        // known one.
         let has_waited = self.recovery.backlog.has_missing_work && self.reporter.known.is_empty();
         if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 
-    /// Prepares for a new timeline. Returns whether that must watch a backlog.
+    /// Resets the backlog's canary for a new timeline. Returns whether that timeline must include the
+    /// backlog.
     pub(super) fn reset_backlog(&mut self) -> bool {
         let Some(backlog) = self.workload.inner_mut().backlog() else { return false };
         backlog.set_canary(Vec::new());
-        // Missing work is a finding already, and new work behind it would be a second one.
+        // Missing work is a finding already. New work that is stuck behind it must not be reported as a
+        // second one.
         !(self.recovery.backlog.has_missing_work && self.load.is_unrecorded)
     }
 
-    /// Requires each node that serves reads itself to show the latest write, if that is newer than the fault.
+    /// Makes the latest write the canary, if it was acknowledged after the healing. Each node that serves
+    /// reads itself must then show that write.
     pub(super) fn choose_canary(&mut self) {
         let (Some(timeline), Some(backlog)) =
             (&mut self.recovery.timeline, self.workload.inner_mut().backlog())
@@ -117,7 +124,8 @@ impl Interpreter<'_> {
             is_stopped || is_old || now.since(progress) >= timeline.limits.min_failure
         });
         if !is_stopped {
-            // Requests that still fail must go on, since they are the better evidence.
+            // Pause the clients only if the backlog alone is pending. If requests still fail, they are the
+            // better evidence, so clients must keep sending them.
             let is_serving = self.recovery.judgement == Some(Judgement::Pending(Signal::Backlog));
             let is_overdue = is_serving && now.since(progress) >= timeline.limits.timeout;
             reader.clients = if is_overdue { ClientState::Settling } else { ClientState::Running };
@@ -131,7 +139,8 @@ impl Interpreter<'_> {
         let pause = (now.since(timeline.awaited.unwrap_or(healed)) / 8).clamp(MIN_PAUSE, MAX_PAUSE);
         let mut due = None;
         if is_behind && let Some((last_read, key)) = backlog.next_read() {
-            // Only reads of all waiting keys show that there was no progress.
+            // The error lasts only until the oldest read of a waiting key. That key may have made progress
+            // since.
             timeline.add(&Signal::Backlog, progress..last_read.max(progress), SampleResult::Error);
             due = (now >= last_read + pause).then(|| (key.cloned(), None));
         } else if has_first_write || is_stopped {
@@ -150,7 +159,7 @@ impl Interpreter<'_> {
             Invocation { f: self.workload().backlog_operation().into(), key, value: Value::Null, node };
         let reader = &mut self.recovery.backlog;
         let thread = *reader.thread.get_or_insert_with(|| self.pool.add_thread(self.nodes[0]));
-        // A key whose read has failed is still the next one.
+        // Pause between reads at any node too: after a failed read, the same key is due again at once.
         let pause = if node.is_some() { pause } else { POLL };
         let is_too_soon =
             reader.last_read.as_ref().is_some_and(|(at, last)| *last == read && now < *at + pause);

@@ -1,4 +1,5 @@
-//! How well each signal worked before the first fault.
+//! The baseline: how well each signal, such as requests or a health check, worked before the first fault. A
+//! recovery is measured against it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,12 +11,14 @@ use super::{Interpreter, POLL, Stage};
 use crate::interpreter::clients::mean_interval;
 use crate::interpreter::{Report, Step, until};
 
-/// The number of requests before the first fault.
+/// The number of requests that the baseline should have before the first fault.
 const REQUESTS: u64 = 100;
-/// A slow system has a smaller baseline. It gets as long as the run's time limit, within these bounds.
+/// The bounds of the time spent on the baseline. Within them, it gets as long as the run's time limit. A slow
+/// system may therefore have fewer than [`REQUESTS`] samples.
 const MIN_TIME: Duration = Duration::from_secs(5);
 const MAX_TIME: Duration = Duration::from_secs(15);
-/// Each node must execute an operation if at most one in this many requests has failed or was passed on.
+/// If at most one in this many requests of an operation failed or was redirected in the baseline, every node
+/// must execute that operation itself after a fault.
 const MAX_PASSED_ON: u64 = 10;
 
 #[derive(Debug, Default)]
@@ -23,7 +26,8 @@ pub(super) struct SignalBaseline(BTreeMap<Signal, Tally>);
 
 impl SignalBaseline {
     pub(super) fn add(&mut self, signal: Signal, result: SampleResult) {
-        // A rate limit that the test has used up must not allow as many errors later.
+        // Leave throttled requests out. If the test has exhausted a rate limit, the baseline would otherwise
+        // allow just as many real errors later.
         if signal == Signal::Requests && result == SampleResult::Throttled {
             return;
         }
@@ -66,6 +70,7 @@ fn has_worked(results: Tally) -> bool {
 impl Interpreter<'_> {
     /// Begins the baseline, and delays the first fault until it has enough samples.
     pub(crate) fn gather_baseline(&mut self) -> Step {
+        assert!(self.recovery.stage == Stage::Off, "the baseline begins only once, before the first fault");
         let is_reported = self.plan.measure.is_some() || self.history.sink().stores_recoveries();
         if self.enforces_recovery() || is_reported && !self.is_by_hand {
             self.recovery.stage = Stage::Baseline;
@@ -73,7 +78,8 @@ impl Interpreter<'_> {
         if !self.enforces_recovery() {
             return Ok(());
         }
-        // The work on a user's input must not be done before the first fault.
+        // A workload with a user's `input` has a fixed amount of work, which the baseline must not use up
+        // before the first fault.
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
             let is_enough = &mut until(|run| run.recovery.baseline.has_enough_requests());
             self.workload.set_mean(mean_interval(self.plan));

@@ -1,4 +1,5 @@
-//! The checks that wait for a judgement: between trials, after the last fault, and at the end of a run.
+//! The recovery checks, which wait until it is decided whether the system has recovered. They run between
+//! trials, after the last fault, and at the end of a run.
 
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use crate::nemesis::{AdaptiveNemesis, Observation};
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
-/// After a check has emptied the backlog, the next fault waits for so many open writes, but no longer than
-/// [`REFILL_TIME`]. Otherwise no fault would hit an open job.
+/// After a check has emptied the backlog, the next fault waits until the backlog has this many writes again,
+/// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
 const REFILL: usize = 3;
 const REFILL_TIME: Duration = Duration::from_millis(600);
 
@@ -26,7 +27,8 @@ enum Verify {
 }
 
 impl Interpreter<'_> {
-    /// Checks the recovery if the adaptive nemesis waits for that. The next trial begins only if the check passes.
+    /// Runs a recovery check if the adaptive nemesis is waiting for one. The next trial begins only if the
+    /// check passes.
     pub(crate) fn check_between_trials(&mut self) -> Step {
         let is_due = self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_at_recovery_check);
         if !is_due || self.recovery.is_checking || self.faults.is_stopped() {
@@ -54,7 +56,7 @@ impl Interpreter<'_> {
         })
     }
 
-    /// Completes the recovery that is under way at the time limit.
+    /// Checks the recovery that is still under way at the time limit.
     ///
     /// If a script still has an active fault, the final reads come first, since new writes could hide a loss.
     /// The check at the end of the run then does this work.
@@ -77,18 +79,18 @@ impl Interpreter<'_> {
     fn check_under_load(&mut self) -> Step {
         let is_first = self.recovery.stage == Stage::Baseline;
         if self.recovery.timeline.is_none() {
-            // The first fault must not get the blame for what fails already.
+            // Check before the first fault too, so that it is not blamed for something that already fails.
             self.open_timeline(if is_first { Requests::OneOfEach } else { Requests::Window })?;
         }
         // A measurement needs an even load, so it has `verify` only at the end.
         self.await_judgement(if is_first || self.meter.is_some() { Verify::Skip } else { Verify::Run })?;
-        // A failure has ended the timeline.
+        // A failed recovery closes its timeline, so the trial has passed if the timeline is still open.
         self.end_trial(self.recovery.timeline.is_some());
         Ok(())
     }
 
-    /// Waits until acknowledged work is visible, or will not become so. Fails if final reads would mistake
-    /// the backlog for a loss.
+    /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if a backlog
+    /// remains, which the final reads would mistake for lost data.
     pub(crate) fn await_backlog(&mut self) -> Step {
         if self.has_backlog() && !self.has_given_up() && self.recovery.status != Status::Undecided {
             self.open_timeline(Requests::None)?;
@@ -106,8 +108,8 @@ impl Interpreter<'_> {
         self.recovery.status == Status::Failed && (!may_be_known || self.recovery.has_dropped_trials)
     }
 
-    /// The check after the final reads. Clients run under `load`, if the workload has more to send. Returns
-    /// the end of a sentence about new writes.
+    /// Runs the recovery check after the final reads. Clients send requests under `load`, if there is one.
+    /// Returns the part of the verdict's summary that says whether a new write succeeded.
     pub(crate) fn check_at_end(&mut self, load: Option<&Load>) -> Step<&'static str> {
         if self.has_given_up() || self.recovery.status == Status::Undecided {
             return Err(Halt::Reported);
@@ -150,6 +152,7 @@ impl Interpreter<'_> {
 
     /// Gathers samples until the current timeline shows a recovery, or has ended with a failure.
     fn await_judgement(&mut self, verify: Verify) -> Step {
+        assert!(self.recovery.is_checking, "only a recovery check waits for a judgement");
         let result = self.gather_samples(verify);
         self.recovery.backlog.release();
         if let Some(timeline) = &mut self.recovery.timeline {
@@ -187,7 +190,8 @@ impl Interpreter<'_> {
             } else if has_requests
                 && self.pool.has_open_request(timeline.healed..*served_since.get_or_insert(self.world.now()))
             {
-                // Requests that hang are counted last, so the samples look better than they are.
+                // Wait for the open requests. A request that hangs gives its sample last, so until then the
+                // samples look too good.
             } else if !is_stopped && self.meter.is_none() {
                 self.recovery.backlog.clients = ClientState::Stopped;
                 self.choose_canary();
@@ -196,7 +200,8 @@ impl Interpreter<'_> {
                 self.judge_recovery()?;
                 continue;
             } else if pending == Some(Signal::Verify) || pending.is_none() && needs_verify {
-                if std::mem::take(&mut needs_verify) {
+                if needs_verify {
+                    needs_verify = false;
                     self.restart_wait();
                 }
                 self.sample_verify()?;
@@ -217,7 +222,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Gives the next part of a check its own time.
+    /// Restarts the clock of a recovery check, so that its next part gets a full timeout.
     fn restart_wait(&mut self) {
         self.recovery.judgement = None;
         self.recovery.judgement_due = Time::ZERO;

@@ -22,9 +22,10 @@ impl Interpreter<'_> {
             return;
         }
         if outage.signal == Signal::Backlog && self.is_work_missing(timeline, judgement) {
-            return self.leave_work_to_checkers();
+            self.leave_work_to_checkers();
+            return;
         }
-        // Another restart could repair the system, and hide the failure.
+        // End the trials, since another restart could repair the system and hide the failure.
         if self.faults.scheduler.end_trials() {
             self.recovery.has_dropped_trials =
                 self.plan.kinds().len() > 1 || self.plan.system.roles.len() > 1;
@@ -32,7 +33,8 @@ impl Interpreter<'_> {
         let symptom = self.symptom(timeline, outage);
         if let Some(fault) = self.faults.active_mild_fault() {
             let text = format!("inconclusive: `{fault}` was still active, and {symptom}");
-            return self.reporter.problem(Cause::Inconclusive, &text);
+            self.reporter.problem(Cause::Inconclusive, &text);
+            return;
         }
         self.recovery.status = Status::Failed;
         match judgement {
@@ -51,7 +53,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Says once that a timed fault begins while a signal still fails.
+    /// Adds a note, once per run, if a fault on a timer begins before the system has recovered from the
+    /// previous one.
     pub(super) fn note_open_recovery(&mut self) {
         let (Some(timeline), Some(Judgement::Pending(signal))) =
             (&self.recovery.timeline, &self.recovery.judgement)
@@ -62,8 +65,9 @@ impl Interpreter<'_> {
         if self.enforces_recovery()
             && self.faults.scheduler.adaptive().is_none()
             && last.is_some_and(|last| last.start >= timeline.healed && last.result.is_error())
-            && !std::mem::replace(&mut self.recovery.has_noted_open_recovery, true)
+            && !self.recovery.has_noted_open_recovery
         {
+            self.recovery.has_noted_open_recovery = true;
             let text = format!(
                 "a fault began before the system had recovered ({signal}), so that recovery was not checked"
             );
@@ -71,7 +75,7 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Says how a signal has failed.
+    /// Describes how a signal has failed, for the verdict.
     fn symptom(&mut self, timeline: &Timeline, Outage { signal, since, results }: &Outage) -> String {
         let seconds = format!("{:.0} s", timeline.until.since(*since).as_secs_f64());
         match signal {
@@ -118,7 +122,10 @@ impl Interpreter<'_> {
             format!("the system did not recover within {timeout:?}{}: {symptom}", timeout_key(self.plan));
         let slow = |evidence: &str| Failure::liveness("slow-recovery", waited, &format!("{late}{evidence}"));
         let mut failure = match (&outage.signal, self.recovery.last_errors.get(&outage.signal)) {
-            (Signal::Verify, _) => return self.report_failed_verify(symptom, waited),
+            (Signal::Verify, _) => {
+                self.report_failed_verify(symptom, waited);
+                return;
+            }
             (Signal::Backlog | Signal::BacklogAt(_), _) => Failure::liveness("no-progress", waited, symptom),
             (Signal::Ready(node), _) => {
                 let text = format!("{late}{}", self.world.last_output(*node));
@@ -166,7 +173,8 @@ impl Interpreter<'_> {
         counted(count as u64, "acknowledged write", "acknowledged writes")
     }
 
-    /// Whether some work does not appear, although nothing shows that the system has stopped or is slow.
+    /// Whether some acknowledged work seems lost: it does not appear, although the system is neither stuck
+    /// nor slow.
     fn is_work_missing(&mut self, timeline: &Timeline, judgement: &Judgement) -> bool {
         let Some(backlog) = self.workload.inner_mut().backlog() else { return false };
         match judgement {
@@ -188,7 +196,8 @@ impl Interpreter<'_> {
             backlog.forget();
         }
         self.recovery.backlog.has_missing_work = true;
-        // Another fault could bring the work back. But a known loss must not end the trials.
+        // End the trials, since another fault could make the work reappear and hide the loss. If the loss may
+        // be a known one, the remaining trials must still run.
         let has_happened = |kind| self.record().faults.iter().any(|fault| fault.kind == kind);
         let may_be_known = self
             .reporter

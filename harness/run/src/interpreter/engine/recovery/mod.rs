@@ -1,9 +1,11 @@
 //! Gathers the samples that the [recovery checker](rashomon_checkers::recovery) needs, and acts on its
 //! judgement. Nothing here decides whether a system has recovered.
 //!
-//! Before the first fault, samples go into the baseline, which selects the signals that must work later. Each
-//! fault then begins a [`Timeline`], which is judged regularly and stored when it ends. A *check* waits for
-//! the judgement, however little time the run has left.
+//! A *signal* is something that a healthy system does, such as answering requests or passing a health check.
+//! A *sample* is one success or failure of a signal. Before the first fault, samples go into the baseline,
+//! which selects the signals that must work later. Each fault then begins a [`Timeline`] of samples, which
+//! the checker evaluates regularly, and which is stored when it ends. A *recovery check* waits for the
+//! checker's judgement, however little time the run has left.
 
 mod baseline;
 mod samples;
@@ -27,8 +29,8 @@ use baseline::SignalBaseline;
 
 /// The shortest time between two judgements.
 const POLL: Duration = Duration::from_millis(20);
-/// Judging takes longer as a timeline grows, so the pause grows too: it is the timeline's age divided by
-/// this.
+/// The pause between two judgements is the age of the timeline divided by this number, since evaluating a
+/// longer timeline takes more CPU time.
 const AGE_PER_PAUSE: u32 = 100;
 /// A healthy system gives enough samples within this time. A recovery that takes longer may be failing.
 const LONG_RECOVERY: Duration = Duration::from_secs(10);
@@ -38,7 +40,7 @@ pub(super) struct RecoveryState {
     stage: Stage,
     baseline: SignalBaseline,
     timeline: Option<Timeline>,
-    /// The latest judgement of that timeline, and when the next is due.
+    /// The latest judgement of `timeline`.
     judgement: Option<Judgement>,
     judgement_due: Time,
     /// The latest error of each signal, as evidence for a report.
@@ -47,14 +49,15 @@ pub(super) struct RecoveryState {
     /// Whether a check is waiting for the judgement.
     is_checking: bool,
     pub(super) status: Status,
-    /// Whether a failed recovery has kept other faults or services from having their trials.
+    /// Whether a failed recovery has ended the trials before all faults or services were tested.
     pub(super) has_dropped_trials: bool,
     has_noted_open_recovery: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
-    /// Faults begin no timeline: those of the first start, of a shell and of scenarios.
+    /// Recoveries are not tracked. This applies to the faults of the first start, of a shell and of
+    /// scenarios.
     #[default]
     Off,
     Baseline,
@@ -69,9 +72,9 @@ pub(super) enum Status {
     Recovered,
     /// A fault or an error has come since the last check.
     Unchecked,
-    /// A check has given up, which is recorded.
+    /// A check has ended without enough evidence either way. That has been reported.
     Undecided,
-    /// A signal has failed for the whole timeout, which is recorded.
+    /// A signal has failed for the whole timeout. That has been reported.
     Failed,
 }
 
@@ -80,10 +83,10 @@ enum LastError {
     HealthCheck(String),
 }
 
-/// What a timeline needs to see of the workload's requests.
+/// Which of the workload's requests a timeline needs as evidence of a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Requests {
-    /// Enough of them to show the share of errors.
+    /// Enough requests to estimate the share of errors.
     Window,
     /// One success of each operation. That is enough if no fault and no error has come since the last check.
     OneOfEach,
@@ -92,16 +95,19 @@ enum Requests {
 }
 
 impl Interpreter<'_> {
-    /// Whether the system must recover from each fault. Timed faults of a reference system come with extreme
-    /// loads and latencies, so only its scenarios and the end of its run have deadlines.
+    /// Whether the system must recover from each fault within a deadline.
+    ///
+    /// That is not required of a reference system under faults on a timer, whose plans may have extreme loads
+    /// and latencies. It has deadlines only in scenarios and at the end of the run.
     pub(super) fn enforces_recovery(&self) -> bool {
-        // A service injects its own faults, so its requests are no baseline.
+        // A `Service` in a Rust test injects its own faults at unknown times, so it has no fault-free
+        // baseline.
         !self.is_by_hand
             && !matches!(self.plan.system.kind, crate::SystemKind::Service)
             && (self.plan.system.kind.is_black_box() || self.plan.nemesis.adaptive().is_some())
     }
 
-    /// Whether a failed request is now a matter of a recovery check.
+    /// Whether the first fault has begun, so that recovery checks are now responsible for failed requests.
     pub(super) fn is_after_first_fault(&self) -> bool {
         self.recovery.stage == Stage::Faults && self.enforces_recovery()
     }
@@ -123,6 +129,7 @@ impl Interpreter<'_> {
 
     /// Ends the timeline of the plan's last fault.
     pub(super) fn stop_observing_faults(&mut self) -> Fallible {
+        assert!(!self.recovery.is_checking, "the faults end during a recovery check");
         self.recovery.stage = Stage::Off;
         self.close_timeline()
     }
@@ -196,8 +203,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Whether the recovery from the latest fault is still open, or the system has worked for less than
-    /// `time`.
+    /// Whether the system has not yet recovered from the latest fault, or did so less than `time` ago.
     pub(super) fn is_recovering(&self, time: Duration) -> bool {
         match self.recovery.judgement {
             Some(Judgement::At(since)) => self.now() < since + time,
@@ -205,8 +211,9 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Whether the next fault of a timed plan must wait, since it could repair a recovery that has long been
-    /// open. A fault that follows sooner is meant to hit the recovery.
+    /// Whether to postpone the next fault on a timer, because the system has not recovered for
+    /// [`LONG_RECOVERY`]. That fault could repair the system and hide the failure. A fault that is due sooner
+    /// is not postponed: it is meant to interrupt the recovery.
     pub(super) fn holds_timed_faults(&self) -> bool {
         let (Some(timeline), Some(Judgement::Pending(_))) =
             (&self.recovery.timeline, &self.recovery.judgement)
@@ -218,7 +225,7 @@ impl Interpreter<'_> {
         self.enforces_recovery()
             && self.faults.scheduler.adaptive().is_none()
             && self.meter.is_none()
-            // A node that has reached a point stands still until its fault begins.
+            // A node at a breakpoint is blocked until its fault begins, so that fault must not wait.
             && self.faults.breakpoints.reached.is_none()
             && suspicious.contains(&self.now().since(timeline.healed))
     }

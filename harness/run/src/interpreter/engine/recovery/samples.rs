@@ -24,7 +24,8 @@ impl Interpreter<'_> {
         }
         // The harness's own reads would change the mix of requests, and so the share of errors.
         if open.thread >= self.pool.concurrency() {
-            return self.sample_canary(completed);
+            self.sample_canary(completed);
+            return;
         }
         let is_passed_on = answered.is_some_and(|node| node != open.first);
         let mut samples =
@@ -35,8 +36,9 @@ impl Interpreter<'_> {
             samples.push((signal, if is_passed_on { SampleResult::Error } else { result }));
         }
         if *is_write {
-            // A lock may stay taken for long, so only the last check needs more than a mismatch: it tries new
-            // keys. The rules of a custom workload may forbid all further writes.
+            // A failed compare-and-set usually counts as an executed write, since a lock may stay taken for
+            // long. Only the last check, which tries new keys, needs a real success. A refusal counts for a
+            // custom workload, whose rules may forbid all further writes.
             let is_executed = *is_success
                 || answered.is_some() && !self.load.is_unrecorded
                 || completed.failure == Some(ReasonKind::Declined) && self.plan.has_custom_rules();
@@ -58,7 +60,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// After an error, one success of each operation is not enough for the current or the next check.
+    /// Makes the current or the next check measure the share of errors. After an error, one success of each
+    /// operation no longer proves that the system is healthy.
     fn require_full_window(&mut self) {
         if self.recovery.status == Status::Recovered {
             self.recovery.status = Status::Unchecked;
@@ -125,7 +128,8 @@ impl Interpreter<'_> {
         if let Some(timeline) = &mut self.recovery.timeline {
             timeline.add(&signal, span, result);
         }
-        // No first fault ends the baseline of a run without faults. Its end must be as good as its beginning.
+        // In a run without faults, the baseline ends once it has enough requests. Otherwise it would include
+        // later errors, and a system that degrades would pass.
         if self.recovery.stage == Stage::Baseline
             && !(self.recovery.baseline.has_enough_requests() && self.plan.kinds().is_empty())
         {

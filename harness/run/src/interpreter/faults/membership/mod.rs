@@ -85,8 +85,8 @@ impl Membership {
         changes
     }
 
-    /// Stops trusting the answers about nodes that were asked to leave, so they are added again. Returns
-    /// whether there are any.
+    /// Marks the membership of every node that was ever asked to leave as unknown, so that it is added again.
+    /// A delayed request may still remove such a node. Returns whether there are any.
     pub(super) fn forget_answers(&mut self) -> bool {
         self.known.extend(self.asked_to_leave.iter().map(|node| (*node, None)));
         self.advance();
@@ -135,7 +135,11 @@ impl Membership {
         if self.next_due().is_none_or(|due| due > world.now()) {
             return;
         }
-        let Some(change) = self.pending else { return };
+        let change = self.pending.expect("a request is due only if a change is pending");
+        assert!(
+            self.open.iter().all(|open| open.change.node() != change.node()),
+            "two changes of one node are requested at once"
+        );
         let process = FIRST_PROCESS + self.calls;
         let first = self.nodes[(self.calls % self.nodes.len() as u64) as usize];
         let nodes = NodeId::starting_at(first, &self.nodes);

@@ -9,7 +9,7 @@ use super::{Language, faults};
 use crate::plan::{self, Plan};
 use crate::registry;
 
-/// The most repetitions of a request.
+/// Maximum number of repetitions of a request.
 const MAX_TIMES: u32 = 10_000;
 const MAX_SLEEP: Duration = Duration::from_hours(24);
 
@@ -44,12 +44,12 @@ pub(crate) enum Command {
 /// A request, and how to send it. Its arguments are parsed for each attempt, which may need new numbers.
 #[derive(Debug)]
 pub(crate) struct Request {
-    /// The position of its syntax.
+    /// The index of the request's syntax in `Language::requests`.
     syntax: usize,
     arguments: Vec<String>,
     pub(crate) destination: Option<Destination>,
     pub(crate) times: u32,
-    /// It is repeated until its result shows this text.
+    /// The request is repeated until its result contains this text.
     pub(crate) until: Option<String>,
     pub(crate) is_background: bool,
 }
@@ -119,7 +119,7 @@ impl Language {
             [name, ..] if let Some((_, usage, _)) = COMMANDS.iter().find(|(own, ..)| *own == name) => {
                 return Err(format!("usage: {usage}"));
             }
-            // A fault that is not possible here gets its reason from the plan.
+            // Also parse faults that are not possible here, so that validation can explain why.
             [name, ..] => match self.fault(name).or(name.parse().ok()) {
                 Some(kind) => faults::parse(kind, &words[1..], plan)
                     .map(|(fault, point)| Command::Fault(fault, point))?,
@@ -176,7 +176,8 @@ impl Language {
         Ok(Command::Request(Request { syntax, arguments, destination, times, until, is_background }))
     }
 
-    /// The operation for one attempt of a request. Without `is_sent`, it uses up no unique number.
+    /// Builds the operation for one attempt of a request. If `is_sent` is false, this only validates, and
+    /// uses up no unique number.
     pub(crate) fn invocation(&mut self, request: &Request, is_sent: bool) -> Result<Invocation, String> {
         let syntax = &self.requests[request.syntax];
         let mut copy = self.used.clone();

@@ -1,4 +1,4 @@
-//! Faults as words: the name, the target, and the other fields of a plan's fault as `name=value`.
+//! Parses a fault as it is typed in a shell: its name, its target, and its other fields as `name=value`.
 
 use rashomon_core::{Fault, FaultKind, Map, MessagePoint, NodeId, Point, Shape, Value, unknown};
 use serde_json::json;
@@ -14,7 +14,7 @@ pub(super) fn shapes() -> Vec<&'static str> {
     Shape::NAMED.iter().map(|(_, name)| *name).chain(["follower"]).collect()
 }
 
-/// The fields of a fault that is given none.
+/// The default values of the fields of a fault of this kind.
 pub(super) fn defaults(kind: FaultKind) -> Map<String, Value> {
     let fault = match kind {
         FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
@@ -38,9 +38,9 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fau
             );
             continue;
         }
-        let value = match text.split_once(':').filter(|_| !text.starts_with('{')) {
-            Some((variant, text)) => json!({variant: value(text)}),
-            None => value(text),
+        let value = match text.split_once(':') {
+            Some((variant, content)) if !text.starts_with('{') => json!({variant: value(content)}),
+            _ => value(text),
         };
         fields.insert(name.to_owned(), value);
     }
@@ -69,12 +69,12 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
         FaultKind::Membership => ("change", CHANGES.to_vec()),
         _ => ("target", TARGETS.to_vec()),
     };
-    let roles =
-        || plan.system.roles.iter().map(|role| role.name.as_str()).filter(|_| kind != FaultKind::Membership);
+    let is_role =
+        |word: &str| kind != FaultKind::Membership && plan.system.roles.iter().any(|role| role.name == word);
     if names.contains(&text) {
         return Ok((field, text.into()));
     }
-    if roles().any(|role| role == text) {
+    if is_role(text) {
         return Ok((field, json!({"role": text})));
     }
     let of_nodes = plan.system.names();
@@ -82,8 +82,10 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
         let roles = plan.system.setup(plan.nodes, &plan.options).map(|setup| setup.roles);
         let nodes = roles.as_ref().map(|roles| roles.nodes(word).to_vec()).filter(|nodes| !nodes.is_empty());
         // Only nodes and roles can be part of a list.
-        let alone = names.iter().copied().filter(|_| word == text);
+        let alone = if word == text { &names[..] } else { &[] };
         let known = alone
+            .iter()
+            .copied()
             .chain(plan.system.roles.iter().map(|role| role.name.as_str()))
             .chain(of_nodes.iter().map(|(_, name)| name));
         nodes
@@ -99,9 +101,7 @@ fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Val
             let others: Vec<NodeId> =
                 NodeId::first(plan.nodes).into_iter().filter(|node| !listed.contains(node)).collect();
             // Cutting two services off from each other leaves their other connections alone.
-            if groups.len() > 1
-                && text.replace('|', " ").split_whitespace().all(|word| roles().any(|role| role == word))
-            {
+            if groups.len() > 1 && text.replace('|', " ").split_whitespace().all(is_role) {
                 for group in &mut groups {
                     group.extend(&others);
                 }

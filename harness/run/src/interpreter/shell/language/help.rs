@@ -9,7 +9,7 @@ use super::{Destination, Language, faults};
 use crate::plan::Plan;
 use crate::registry;
 
-/// The room for examples. A longer usage is wrapped.
+/// The width that the help reserves for examples, in characters. The usage is wrapped to fit beside them.
 const MAX_SAMPLE: usize = 30;
 
 const SUFFIXES: [(&str, &str); 3] = [

@@ -23,7 +23,8 @@ pub(crate) const SCRIPT_FILE: &str = "script.txt";
 
 /// Where the commands of a shell come from, and where its output goes.
 pub trait Console {
-    /// The cluster is ready. These words can be completed: the first of a line, and the others.
+    /// Called when the cluster is ready, with the words for tab completion: `commands` for the first word of
+    /// a line, and `arguments` for the others.
     fn open(&mut self, commands: Vec<String>, arguments: Vec<String>);
 
     /// The next line. It must not block, since the cluster is observed meanwhile.
@@ -55,7 +56,7 @@ pub(crate) struct Language {
     requests: Vec<Syntax>,
     /// The faults that this system can have on this machine.
     faults: Vec<FaultKind>,
-    /// The numbers that requests cannot use again.
+    /// The unique numbers that earlier requests have used up.
     used: BTreeSet<i64>,
     pub(super) names: NodeNames,
 }
