@@ -31,7 +31,7 @@ pub struct FaultSpec {
     pub evidence: &'static [Counter],
     /// Why a correctly injected fault can have no effect on a program. `None` if it must take effect.
     pub idle_reason: Option<&'static str>,
-    /// The excuses that the fault can provide, in the order in which a verdict tries them.
+    /// The rules that may tolerate a failure because of this fault, in the order that a verdict tries them.
     pub tolerances: &'static [ToleranceRule],
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A reason why a process exit or a missed deadline may not count as a violation.
 ///
-/// Only the verdict function in `rashomon-run` applies excuses.
+/// Only the verdict function in `rashomon-run` applies these rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ToleranceRule {
@@ -34,14 +34,14 @@ pub enum ToleranceRule {
     Starvation,
 }
 
-/// The description of an excuse, for verdicts and for the reference page.
+/// The description of a rule that tolerates failures, for verdicts and for the reference page.
 #[derive(Clone, Copy, Debug)]
 pub struct ToleranceSpec {
     /// Whether the run can still be valid. Otherwise it is `unknown` at best.
     pub allows: bool,
-    /// The observations that the excuse covers.
+    /// The failures that the rule tolerates.
     pub covers: &'static str,
-    /// The period in which the excuse applies.
+    /// The period in which the rule applies.
     pub span: &'static str,
     /// The clause that a verdict prints.
     pub reason: &'static str,

@@ -48,8 +48,8 @@ impl Default for Limits {
 
 /// Runs each of the named checkers. The verdict of a checker that panics is `unknown`.
 ///
-/// `own` has the checkers that are not in the registry. Transactions are checked by the `isolation` level, or
-/// else by the strongest.
+/// `own` has the checkers that are not in the registry. Transactions are checked against the `isolation`
+/// level, or else against the strongest level.
 pub fn ask(
     names: &[&str],
     own: &[ExternalChecker],
@@ -71,7 +71,8 @@ pub fn ask(
         .collect()
 }
 
-/// The replacement of these checkers for `durable = "process-crash"`, if there is one.
+/// The checkers that replace `names` if a power failure may lose recent writes (`durable = "process-crash"`).
+/// `None` if there is no such replacement.
 pub(crate) fn allowing_rollbacks(names: &[&str], nodes: u16) -> Option<&'static [&'static str]> {
     (names == ["linearizable-register", "stats", "availability"]).then_some(if nodes == 1 {
         &["process-crash-register", "stats", "availability"]
@@ -80,8 +81,8 @@ pub(crate) fn allowing_rollbacks(names: &[&str], nodes: u16) -> Option<&'static 
     })
 }
 
-/// The check of durability, if the system promises it and one of the named checkers accepts stale final
-/// reads.
+/// An extra checker for lost writes, if the system promises durability. It is needed when one of the named
+/// checkers accepts stale final reads, and so would not notice a lost write.
 pub(crate) fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
     let is_needed = names.iter().any(|name| find(name).is_some_and(|entry| entry.accepts_stale_reads));
     let lagging_replica = match (plan.system.kind.is_program(), plan.system.settle.is_zero()) {
@@ -114,14 +115,16 @@ pub(crate) fn ask_run(
     if has_one_server && plan.system.settle.is_zero() {
         verdicts.iter_mut().for_each(doubt_vanished_records);
     }
-    // The durability check takes linear time, so it also runs if a search has used up the limit.
+    // The durability check takes linear time, so it runs even if the other checkers have used up the time
+    // limit.
     let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &|| false) };
     verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
     verdicts
 }
 
-/// A record that was found may be missing later only at a replica that is behind. Without a sign of replicas,
-/// that is a bug or an incomplete system file.
+/// Makes a valid verdict unknown if a record was found, then missing, and then found again. Only a cache or a
+/// lagging replica explains that. The system file suggests neither, so it is either a bug or an incomplete
+/// file.
 fn doubt_vanished_records(verdict: &mut Verdict) {
     let (Validity::Valid, Some(vanished)) = (verdict.valid, verdict.stats.get(records::VANISHED)) else {
         return;

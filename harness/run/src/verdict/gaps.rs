@@ -1,4 +1,5 @@
-//! The ways in which a run can test too little to be valid.
+//! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
+//! is unknown.
 
 use std::collections::BTreeSet;
 
@@ -16,17 +17,20 @@ const MIN_EXECUTED: u64 = 20;
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
 
-/// Adds a problem for each gap.
+/// Adds a problem to the record for each way in which the run is vacuous.
 pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
     if record.ended == Ended::Shell {
-        return report_shell(record);
+        report_shell(record);
+        return;
     }
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
-    // A run that lacks some of its trials cannot give every kind an effect. The verdict lists those kinds.
+    // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
+    // not make the run vacuous; the verdict lists those kinds as untested.
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
-        // A command that has only failed did not lack time.
+        // A custom fault that was injected without effect has a failing command, which more time would not
+        // fix.
         if matches!(fault.kind, FaultKind::Custom(_)) && fault.injected > 0 {
             continue;
         }
@@ -71,7 +75,8 @@ pub(crate) fn untested_data(
             None => {}
         }
     }
-    // Most services keep their data in another one.
+    // In a system of several services, it is normal that some write no files and keep their data in another
+    // service.
     if !has_services || stateless.len() == world.nodes().len() {
         signs.extend(stateless.iter().map(|node| format!("{node} wrote to no file in {{dir}}")));
     } else if !stateless.is_empty() {

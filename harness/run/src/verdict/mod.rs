@@ -1,12 +1,12 @@
 //! Decides the verdict on a run.
 //!
-//! Worlds and the interpreter record facts and excuse nothing. `decide` is a pure function of those facts,
-//! the guarantees of the system and the results of the checkers. Each exit of a program and each missed
-//! deadline is:
+//! Worlds and the interpreter only record facts; they do not decide which failures are tolerated. `decide` is
+//! a pure function of those facts, the guarantees of the system and the results of the checkers. Each exit of
+//! a program and each missed deadline is:
 //!
-//! - *allowed*, if an excuse covers it completely;
-//! - *inconclusive*, if a fault or a starved machine may explain it. A second run, the control run, then tests
-//!   that;
+//! - *allowed*, if it is a correct reaction to a fault, such as an exit when the disk is full;
+//! - *inconclusive*, if a fault or an overloaded machine may explain it. A control run then repeats the test
+//!   without that suspected cause;
 //! - a *violation* in every other case.
 
 pub mod check;
@@ -36,9 +36,9 @@ pub(crate) use known::{Evidence, Triage, add_run};
 pub(crate) use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
 pub(crate) use tolerance::tolerate;
 
-/// The most anomalies of one checker and name that are matched one by one.
+/// Maximum number of anomalies, per checker and name, that are matched individually with `[[known]]` entries.
 pub(crate) const MAX_MATCHED: usize = 10_000;
-/// The row for the violations that only the repetition of a run has shown.
+/// The name of the check in the verdict for violations that only the control run has shown.
 const CONTROL_RUN: &str = "control-run";
 
 /// What a system promises, apart from its deadlines and its consistency model.
@@ -49,7 +49,8 @@ pub(crate) struct Guarantees {
     pub(crate) is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
     pub(crate) may_avoid_faults: bool,
-    /// Whether the run has only some trials of its test, so that a kind of fault may hit only idle services.
+    /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
+    /// only idle services.
     pub(crate) is_selection: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
@@ -69,8 +70,8 @@ impl Guarantees {
     }
 }
 
-/// The verdict on a run. `control-run` is the verdict on its repetition without the suspected causes of its
-/// failures.
+/// Decides the verdict on a run. `control_run` is the verdict of its repetition without the suspected causes
+/// of its failures, if there was one.
 pub(crate) fn decide(
     mut checkers: Vec<Verdict>,
     mut record: Record,
@@ -110,7 +111,8 @@ pub(crate) fn decide(
     if let Some(control_run) = control_run {
         report_control_run(control_run, &mut record);
     }
-    // A program can be refused a large allocation without using up the disk, so this is not proof of a crash.
+    // An exit under a full disk is inconclusive if no node was seen to run out of space. It is no violation,
+    // since a large allocation can be refused without filling the disk.
     let had_space = |used: &&ToleratedFailure| {
         used.tolerance == ToleranceRule::FullDisk
             && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
@@ -137,7 +139,8 @@ pub(crate) fn decide(
     }
 }
 
-/// Says why the excuse that a reader would expect does not apply.
+/// Adds to a violation why it is not tolerated, where a reader might expect a restart policy or an overloaded
+/// machine to explain it.
 fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
     if let Symptom::Exit(exit) = symptom
         && exit.restarts
@@ -148,7 +151,8 @@ fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
     anomaly.evidence.extend(delay(symptom).map(|delay| format!("the machine was not starved: {delay}")));
 }
 
-/// Checkers of jobs report missed deadlines too. Turns those that have an excuse into observations.
+/// Checkers of jobs also report missed deadlines. If such a miss may be tolerated, this replaces the
+/// checker's verdict with an observation, which is then treated like any other missed deadline.
 fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
     let Some([timeout, operation]) = &record.closing else { return };
     checkers.retain(|verdict| {

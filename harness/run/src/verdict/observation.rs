@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, Point, ProcessExit, Time};
 
-/// A failure that an excuse may cover. Safety violations and malformed replies never have an excuse, so they
-/// are not represented here.
+/// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
+/// never tolerated, so they are not represented here.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
     /// The row of the verdict to which the failure belongs.
@@ -72,7 +72,8 @@ impl Deadline {
     /// The smallest delay within one window that can explain the miss.
     pub(super) fn margin(self) -> Duration {
         match self {
-            // How much more time the system needed is unknown.
+            // How much more time the system would have needed is unknown, so assume that a quarter could have
+            // been enough.
             Deadline::Timeout(length) | Deadline::Start(length) => length / 4,
             // This is about one heartbeat interval.
             Deadline::Operation => Duration::from_millis(50),
@@ -87,7 +88,7 @@ pub(crate) struct InjectedFault {
     pub(crate) id: FaultId,
     pub(crate) kind: FaultKind,
     pub(crate) nodes: Vec<NodeId>,
-    /// The point at which it began.
+    /// The crash point or message point at which the fault was injected, if any.
     pub(crate) point: Option<Point>,
     pub(crate) from: Time,
     /// [`Time::MAX`] while the fault is active.
@@ -96,9 +97,10 @@ pub(crate) struct InjectedFault {
     pub(crate) sets_back: Duration,
     /// The kind and the target: `kill n2`.
     pub(crate) text: String,
-    /// The roles that it hit alone. A partition between two roles hits both.
+    /// The roles that the fault affected without affecting others. A partition between two roles counts for
+    /// both.
     pub(crate) services: Vec<String>,
-    /// This is true until the fault is healed.
+    /// Whether the fault affected anything. That is measured when it is healed, and assumed until then.
     pub(crate) took_effect: bool,
     /// Whether it is a custom fault that could not be healed.
     pub(crate) has_failed_heal: bool,

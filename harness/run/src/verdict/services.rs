@@ -1,4 +1,4 @@
-//! Builds the table of services against faults.
+//! Builds the verdict's table that has a result for each service and kind of fault.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use rashomon_results::{RunFinding, Status};
 use super::InjectedFault;
 use crate::interpreter::Record;
 
-/// The results of the faults that hit one service while no other was active.
+/// Fills the table from the faults that hit one service while no other outage was active. Other faults are
+/// included only if a finding names them.
 pub(crate) fn table(
     record: &Record,
     plan: &crate::Plan,
@@ -58,7 +59,7 @@ pub(crate) fn table(
     table
 }
 
-/// The longest outage within a span that began before the end of this recovery.
+/// The length of the longest outage within `span`. Outages that began after the `recovery` do not count.
 pub(super) fn longest_outage(
     outages: &[Range<Time>],
     span: Range<Time>,

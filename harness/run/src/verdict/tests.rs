@@ -85,7 +85,7 @@ fn lost_write() -> Verdict {
     Verdict::invalid("set", "", vec![Failure::new(Class::Safety, "lost", "").anomaly])
 }
 
-/// Checks a row, and that neither unrelated faults nor the excuse can hide anything.
+/// Checks a row, and that neither unrelated faults nor the tolerated failure can hide anything.
 fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Option<ToleranceRule>) {
     for other in FaultKind::builtin().filter(|other| other.spec().tolerances.is_empty()) {
         let record = record(&[kind, other], Some(symptom.clone()));

@@ -1,4 +1,4 @@
-//! The conditions of every excuse.
+//! The conditions under which a failure is tolerated.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
 const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
 /// How long a program may need to notice a problem and shut down.
 const SHUTDOWN: Duration = Duration::from_secs(5);
-/// How long a supervisor may need to miss a child, and to stop the others.
+/// How long a program's own supervisor may need to notice a dead child, and to stop its other processes.
 const SUPERVISION: Duration = Duration::from_mins(1);
-/// How long into the workload a service may still fail to start. Without a health check, it counts as ready
-/// before it has reached its dependencies.
+/// For this long after the workload has begun, an exit may still belong to the first start. A service without
+/// a health check counts as ready before it has connected to its dependencies.
 const LATE_START: Duration = Duration::from_secs(10);
 
-/// Finds the excuse for a failure. Without one, the failure is a violation.
+/// Finds the rule that tolerates a failure. If there is none, the failure is a violation.
 ///
 /// The result depends only on faults that began before the failure, so it can be computed during the run.
 /// `start` is when the workload began, and zero until then.
@@ -63,15 +63,15 @@ pub(crate) fn tolerate(
     general.into_iter().chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
 }
 
-/// Whether the signal of an exit rules out every excuse.
+/// Whether the process ended by a signal that is never tolerated.
 pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
     exit.signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal))
 }
 
 /// Whether the first start of the system or a fault may have caused an exit.
 ///
-/// A fault at any node can break a connection that the process uses much later. So the start of the process
-/// decides, not its end.
+/// A fault at any node can break a connection that the process uses only much later. So what matters is
+/// whether the process started before the fault's effects were over, and not when it exited.
 fn has_outside_cause(
     exit: &ProcessExit,
     guarantees: Guarantees,
@@ -88,7 +88,7 @@ fn has_outside_cause(
     is_first_start && !exit.has_served || faults.iter().any(may_have_reached)
 }
 
-/// The time of the failure, if this excuse of this fault covers it.
+/// Returns the time of the failure if `tolerance` applies to it because of `fault`.
 fn covered_until(
     tolerance: ToleranceRule,
     fault: &InjectedFault,
@@ -98,7 +98,8 @@ fn covered_until(
 ) -> Option<Time> {
     let (at, exit, timeout) = match symptom {
         Symptom::Exit(exit) => (exit.at, Some(exit).filter(|exit| fault.nodes.contains(&exit.node)), None),
-        // A limit is a promise about the time during faults, so no fault excuses it.
+        // A limit such as `--max-outage` is a promise about behaviour under faults, so no fault is a reason
+        // to tolerate a miss.
         Symptom::Late(Late { deadline: Deadline::Limit { .. }, .. }) => return None,
         Symptom::Late(late) => (late.until, None, Some(late)),
     };

@@ -20,19 +20,20 @@ use crate::progress::{Event, Observer};
 #[derive(Clone, Debug)]
 pub(crate) struct TrialSpan {
     pub(crate) name: String,
-    /// Whether it is meant to have no fault.
+    /// Whether the trial injects no fault on purpose.
     pub(crate) is_quiet: bool,
     pub(crate) from: Time,
-    /// When it ended. [`Time::MAX`] until then.
+    /// When the trial ended. [`Time::MAX`] while it is running.
     pub(crate) until: Time,
     /// Whether its recovery check has passed.
     pub(crate) has_passed: bool,
-    /// The number of its faults that a limit, such as `max-down`, did not admit.
+    /// The number of the trial's faults that were skipped because of a limit such as `max-down`.
     pub(crate) refused: u64,
 }
 
 impl TrialSpan {
-    /// The result without the findings. `outages` is `None` without clients.
+    /// The result of the trial, before findings are attributed to it. `outages` is `None` if the run has no
+    /// clients.
     pub(crate) fn result(
         &self,
         faults: &[InjectedFault],
@@ -48,7 +49,7 @@ impl TrialSpan {
         let outage = outages.map(|all| longest_outage(all, start..self.until, recoveries.last().copied()));
         let has_effect = outage > Some(Duration::ZERO)
             || own.iter().any(|fault| fault.took_effect || fault.kind.ends_process());
-        // A partition between two services hits both, and shows as little as the less observed one.
+        // A partition between two services counts as observed only as far as both of them are.
         let observer_of = |fault: &&InjectedFault| {
             let services = fault.services.iter().filter_map(|service| observed.get(service));
             services.min().copied().unwrap_or(Observed::ByOthers)
@@ -124,7 +125,7 @@ pub(crate) fn conclude(
         Ended::Budget => "a longer --budget runs them".to_owned(),
         _ => "--keep-going runs them".to_owned(),
     };
-    // The later runs of a search have the trials that this one has left.
+    // A search lists no remaining trials, since its later runs do them.
     if plan.has_named_trials() {
         for name in &record.remaining_trials {
             if results.iter().all(|result| result.name != *name) {

@@ -20,13 +20,13 @@ use crate::plan::Plan;
 use language::{Command, Language, describe};
 pub use language::{Console, Input, no_faults};
 
-/// The interval at which the shell looks for a line, or for the end of what it waits for.
+/// The polling interval while the shell waits for input or for a condition.
 const POLL: Duration = Duration::from_millis(10);
 /// How long a command waits for a leader.
 const ELECTION: Duration = Duration::from_secs(10);
 /// Requests to a reference system get this multiple of the usual timeouts, and so outlast an election.
 const TIMEOUTS: u32 = 3;
-/// A longer pause of a person becomes a `sleep` in the script.
+/// If the user pauses for longer than this between commands, the recorded script gets a `sleep`.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The state of a shell.
@@ -46,11 +46,11 @@ pub(crate) struct Shell {
     pub(crate) script: String,
 }
 
-/// Why a command did not do what it says.
+/// Why a command was not completed.
 enum Stop {
     /// The command is wrong, or not possible now.
     Refused(String),
-    /// What it waited for did not happen.
+    /// The condition that the command waited for did not occur in time.
     TimedOut(String),
     Halt(Halt),
 }
@@ -69,8 +69,16 @@ impl From<Halt> for Stop {
 
 impl Shell {
     pub(crate) fn new(console: Box<dyn Console>, language: Language) -> Shell {
-        let (open, line, script) = Default::default();
-        Shell { console, language, client: 0, open, target: None, attempt: None, line, script }
+        Shell {
+            console,
+            language,
+            client: 0,
+            open: BTreeMap::new(),
+            target: None,
+            attempt: None,
+            line: String::new(),
+            script: String::new(),
+        }
     }
 
     fn print(&mut self, text: &str) {
@@ -138,7 +146,9 @@ impl Shell {
         let start = run.now();
         loop {
             match self.console.read() {
-                Input::Pending => drop(self.poll(run, None)?),
+                Input::Pending => {
+                    self.poll(run, None)?;
+                }
                 Input::End => return Ok(None),
                 Input::Line(line) => {
                     let pause = run.now().since(start);
@@ -194,9 +204,13 @@ impl Shell {
             Command::Fault(fault, point) => self.inject(run, &fault, point.as_ref())?,
             Command::Heal(number) => self.heal(run, number.map(FaultId))?,
             Command::Status => self.print(&faults::status(run, self.console.width())),
-            Command::Sleep(time) => drop(self.wait(run, time, |_| false)?),
+            Command::Sleep(time) => {
+                self.wait(run, time, |_| false)?;
+            }
             Command::Client(thread) => self.client = thread,
-            Command::Wait => drop(self.wait(run, Duration::MAX, Interpreter::is_idle)?),
+            Command::Wait => {
+                self.wait(run, Duration::MAX, Interpreter::is_idle)?;
+            }
             Command::Help(name) => {
                 let text = self.language.help(name.as_deref(), run.plan(), self.console.width())?;
                 self.print(&text);

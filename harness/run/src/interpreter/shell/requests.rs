@@ -54,7 +54,7 @@ impl Shell {
         let unsent = self.language.invocation(request, false)?;
         for node in self.destinations(run, request.destination, &unsent)? {
             self.wait(run, Duration::MAX, |run| !run.idle_clients().is_empty())?;
-            // A client has one request at a time, so another one steps in.
+            // A client has only one request open at a time. If the current client is busy, use an idle one.
             let thread =
                 if run.idle_clients().contains(&self.client) { self.client } else { run.idle_clients()[0] };
             let mut invocation = Invocation { node: Some(node), ..self.language.invocation(request, false)? };
@@ -70,7 +70,8 @@ impl Shell {
         Ok(results)
     }
 
-    /// The node to ask first. A request about a node itself goes to every such node, unless it names one.
+    /// The nodes to send a request to. That is usually one node. A request about a node's own state goes to
+    /// every node that serves it, unless the user has `named` one.
     fn destinations(
         &mut self,
         run: &mut Interpreter<'_>,
@@ -104,8 +105,10 @@ impl Shell {
     }
 }
 
-/// One of the nodes that reach most others. Each client keeps its own. The first client starts at the
-/// last node, which is rarely the first leader, so that a redirect can show the leader of a program.
+/// Chooses one of the best connected `nodes`, and the same one each time for a given client.
+///
+/// The first client gets the last node, which is rarely the first leader. Its redirect then reveals the
+/// leader of a program.
 fn best_of(run: &Interpreter<'_>, nodes: &[NodeId], thread: usize) -> NodeId {
     let running = run.world().running();
     let reach = |node: &NodeId| running.contains(node).then(|| reach(run, *node));
@@ -114,7 +117,8 @@ fn best_of(run: &Interpreter<'_>, nodes: &[NodeId], thread: usize) -> NodeId {
     best[thread % best.len()]
 }
 
-/// How many nodes are on the same side as this one. Clients count as more than all of them.
+/// How well connected a node is: whether clients reach it, and how many nodes it reaches. Pairs are compared
+/// in that order.
 fn reach(run: &Interpreter<'_>, node: NodeId) -> (bool, usize) {
     let faults = run.active_faults();
     let reaches = |other: &&NodeId| !separate(faults, node, **other) && !separate(faults, **other, node);

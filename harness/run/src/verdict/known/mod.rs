@@ -1,4 +1,5 @@
-//! Groups the violations of a program into findings, and matches them with its `[[known]]` entries.
+//! Groups the violations of a program into findings, and matches them with the `[[known]]` entries of its
+//! system file.
 //!
 //! An entry must never hide another violation. So a run is `known` only if *every* anomaly matches an entry,
 //! including those that a checker did not report at first ([`remainder`]). If that cannot be established, the
@@ -28,9 +29,9 @@ use crate::interpreter::MAX_KEPT;
 use occurrence::Occurrence;
 use signature::Signature;
 
-/// The name of every failure that a control run has attributed to one fault.
+/// The anomaly name for any failure that disappeared in a control run without one particular fault.
 const NO_RECOVERY: &str = "no-recovery";
-/// Stands for the checkers of a finding that another cluster of the test has shown.
+/// The checker name of a finding that comes from another cluster of the same test.
 const OTHER_RUN: &str = "other-run";
 const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
 
@@ -139,7 +140,8 @@ impl Triage<'_> {
             let symptom = entry.signature.clone();
             return RunFinding { signature, symptom, known: Some(entry), ..finding };
         }
-        let fault = self.common_fault(&all).filter(|_| first.needs_fault || !signature::is_specific(first));
+        let names_fault = first.needs_fault || !signature::is_specific(first);
+        let fault = if names_fault { self.common_fault(&all) } else { None };
         let entries: BTreeSet<String> = group.iter().map(|(_, signature)| signature.entry()).collect();
         RunFinding {
             signature: signature.title(fault.as_deref()),
@@ -176,8 +178,8 @@ fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     }
 }
 
-/// Keeps a few anomalies of a checker. Reports and `shrink` use the first, so new ones come before known
-/// ones.
+/// Keeps the first few anomalies of a checker, with new anomalies before known ones. Reports and `shrink` use
+/// the first anomaly, and should show what is new.
 fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
     let (new, known): (Vec<_>, Vec<_>) = found.iter().partition(|found| found.entry.is_none());
     let kept: Vec<Anomaly> = new.iter().chain(&known).take(MAX_KEPT).map(|one| one.anomaly.clone()).collect();
@@ -227,19 +229,27 @@ fn conclude(verdict: &mut RunVerdict, is_complete: bool) {
     let doubts: Vec<&str> = problems.map(|problem| problem.text.as_str()).chain(undecided).collect();
     let has_faults =
         verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.took_effect > 0);
-    (verdict.status, verdict.class, verdict.summary) = if !new.is_empty() {
+    if !new.is_empty() {
         let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended)
             .with_noun(|_| verdict.noun.as_deref());
-        (Status::Invalid, new.class, new.summary)
+        verdict.status = Status::Invalid;
+        verdict.class = new.class;
+        verdict.summary = new.summary;
     } else if verdict.findings[0].known.is_none() {
-        (Status::Invalid, verdict.class, verdict.findings[0].sentence.clone())
+        verdict.status = Status::Invalid;
+        verdict.summary = verdict.findings[0].sentence.clone();
     } else if !doubts.is_empty() {
-        (Status::Unknown, None, doubts.join("; "))
+        verdict.status = Status::Unknown;
+        verdict.class = None;
+        verdict.summary = doubts.join("; ");
     } else if is_complete && has_faults {
-        (Status::Known, verdict.class, signatures(verdict))
+        verdict.status = Status::Known;
+        verdict.summary = signatures(verdict);
     } else {
         verdict.is_cut_short = true;
         verdict.problems = vec![Problem::new(Cause::Vacuous, CUT_SHORT)];
-        (Status::Unknown, None, format!("{CUT_SHORT}: {}", signatures(verdict)))
-    };
+        verdict.status = Status::Unknown;
+        verdict.class = None;
+        verdict.summary = format!("{CUT_SHORT}: {}", signatures(verdict));
+    }
 }

@@ -1,4 +1,4 @@
-//! When and where an anomaly occurred, and which entry it matches.
+//! Determines when and where an anomaly occurred, and which `[[known]]` entry it matches.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::verdict::InjectedFault;
 
 /// A node may log a request this long after it has replied.
 const LOG_DELAY: Duration = Duration::from_secs(1);
-/// The backtrace of a crash is at most this old.
+/// The backtrace of a crash is searched in the output of this much time before the exit.
 const BACKTRACE_AGE: Duration = Duration::from_secs(5);
 
 /// One anomaly with its circumstances.
 pub(super) struct Occurrence {
     pub(super) checker: String,
     pub(super) anomaly: Anomaly,
-    /// The positions of the faults that may have caused it.
+    /// The indices in `Triage::faults` of the faults that may have caused the anomaly.
     pub(super) suspects: Vec<usize>,
     /// The kind and the target of each suspect that an entry can match, oldest first.
     pub(super) candidates: Vec<(FaultKind, Option<String>)>,
@@ -30,13 +30,13 @@ pub(super) struct Occurrence {
     pub(super) role: Option<String>,
     pub(super) at: Time,
     pub(super) during: NodePhase,
-    /// Where a crash began.
+    /// For a crash, the place in the program's code that its backtrace points to.
     pub(super) origin: Option<Origin>,
-    /// Whether a control run has shown that the failure needs its fault.
+    /// Whether a control run has shown that the failure does not occur without its fault.
     pub(super) needs_fault: bool,
     /// The length of the history up to the anomaly.
     pub(super) events: u64,
-    /// The position of the first entry that matches.
+    /// The index of the first `[[known]]` entry that matches.
     pub(super) entry: Option<usize>,
 }
 
@@ -45,7 +45,8 @@ impl Triage<'_> {
     pub(super) fn occurrence(&self, checker: &str, anomaly: Anomaly, history: &History) -> Occurrence {
         let is_restarting = anomaly.name == "not-ready" || detail(&anomaly, "is_restarting") == Some(true);
         let span = span(checker, &anomaly, history).map(|(from, until)| {
-            (self.last_served(&anomaly, until).filter(|_| is_restarting).unwrap_or(from), until)
+            let last_served = if is_restarting { self.last_served(&anomaly, until) } else { None };
+            (last_served.unwrap_or(from), until)
         });
         let before = span.map(|span| faults_at(self.faults, span)).unwrap_or_default();
         let needed: Option<FaultKind> = detail(&anomaly, "needs_fault");
@@ -61,11 +62,13 @@ impl Triage<'_> {
             _ => NodePhase::FirstStart,
         };
         let ops = self.history.ops();
-        // No recovery check reads every key through every node.
+        // An unreadable key may have been broken ever since its last successful read, because the recovery
+        // checks in between do not read every key through every node.
         let from =
             if anomaly.name == "unreadable" { self.last_read(&anomaly) } else { span.map(|(from, _)| from) };
         let is_exact = span.is_some() && !anomaly.details.contains_key("time");
-        // What a custom check finds only at the end may be as old as the run.
+        // If a custom check finds an anomaly only after the last fault, any fault of the run may have caused
+        // it.
         let is_at_end = |from: &Time| self.faults.iter().all(|fault| fault.until <= *from);
         let mut suspects =
             match from.filter(|from| checker != rashomon_checkers::custom::CHECK || !is_at_end(from)) {
@@ -116,14 +119,15 @@ impl Triage<'_> {
         suspected.filter(|suspect| matchable.contains(suspect)).collect()
     }
 
-    /// When the node of an anomaly last served a request. Any later crash may have kept it from starting.
+    /// When the node of an anomaly last served a request. If the node cannot start, any crash since then may
+    /// be the cause.
     fn last_served(&self, anomaly: &Anomaly, until: Time) -> Option<Time> {
         let node: String = detail(anomaly, "node")?;
         let is_served = |op: &&Op| op.kind == Kind::Ok && op.time <= until && op.node.as_ref() == Some(&node);
         self.history.ops().iter().rfind(is_served).map(|op| op.time)
     }
 
-    /// When the final read of an anomaly last succeeded.
+    /// When the read that fails in this anomaly last succeeded, for the same key and node.
     fn last_read(&self, anomaly: &Anomaly) -> Option<Time> {
         let failed = self.history.op(*anomaly.events.first()?)?;
         let is_same = |op: &&Op| {
@@ -145,7 +149,7 @@ impl Triage<'_> {
         let node = node(anomaly);
         match anomaly.name.as_str() {
             "fatal-log" => is_in_evidence,
-            // One known test must not hide the failure of another.
+            // The pattern must match every failed test, so that a known test failure does not hide another.
             VERIFY_FAILED => {
                 let mut tests = anomaly.evidence.iter().filter(|line| failed_test(line).is_some());
                 is_in_evidence && tests.all(|line| pattern.is_match(line.trim()))
@@ -217,8 +221,8 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
         .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
     let began_after = |op: &Op, end: &Op| history.partner_of(op).is_some_and(|call| call.index > end.index);
     let (right, wrong) = if checker == "records" || invoked.value == "final" && wrong.key.is_none() {
-        // Only the final read of a set that converges has to show an element. An anomaly of a record
-        // has both ends of its span.
+        // Do not narrow the span. In an eventually consistent set, only the final read must show an element.
+        // An anomaly of the checker `records` already names both ends of its span.
         (witness, wrong)
     } else if anomaly.name == "lost-element" {
         // Every read that began after the witness lacks the element.

@@ -1,7 +1,7 @@
-//! Finds the innermost frame of a program in the output of a process that has crashed.
+//! Finds the innermost stack frame of a program's own code in the output of a crashed process.
 //!
-//! An exception from a library, such as a JSON parser, says little. Two bugs differ in the call that led to
-//! it. Frames have no line numbers here, since those change with every edit.
+//! An exception from a library, such as a JSON parser, does not identify a bug: two bugs may differ only in
+//! the call that led to it. Line numbers are left out, since they change with every edit.
 
 /// Parts of the paths of Python's own modules, and of installed packages.
 const PYTHON_LIBRARIES: [&str; 2] = ["/lib/python", "<frozen "];
@@ -14,8 +14,8 @@ const GO_LIBRARIES: [&str; 7] =
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// The exception of a Python traceback, or the panic of Go. A server's own message or a dump of all
-    /// threads may follow it.
+    /// The exception of a Python traceback, or the message of a Go panic. It need not be the last line of the
+    /// log: a server's own message or a dump of all threads may follow.
     pub(super) error: Option<String>,
     pub(super) frame: String,
 }
@@ -37,7 +37,7 @@ fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// The last frame in one of these files. The innermost frame comes last.
+/// The innermost frame of a Python traceback whose file satisfies `is_own`. Python prints that frame last.
 fn python(lines: &[String], is_own: fn(&str) -> bool) -> Option<Origin> {
     (1..lines.len()).rev().find_map(|at| {
         let path = lines[at - 1].strip_prefix("  File \"")?.split('"').next().filter(|path| is_own(path))?;
@@ -71,7 +71,8 @@ fn jvm(lines: &[String]) -> Option<&str> {
     place.split(['(', '+']).next()
 }
 
-/// The first own frame of the last stack trace that has one. In Java, that is the root cause.
+/// The first frame outside of libraries, in the last stack trace that has one. In Java, the last trace is the
+/// root cause.
 fn java_or_node(lines: &[String]) -> Option<&str> {
     let is_own = |frame: &&str| {
         !JAVA_LIBRARIES.iter().any(|own| frame.starts_with(own))

@@ -17,12 +17,14 @@ use crate::verdict::check::is_by_key;
 pub(super) const REGISTER: &str = "linearizable-register";
 
 impl Triage<'_> {
-    /// Collects the anomalies of an invalid verdict. An error says why a new one may be missing.
+    /// Adds the anomalies of an invalid verdict to `found`. An error says why a new anomaly may still be
+    /// hidden behind known ones.
     pub(super) fn collect(&self, row: &Verdict, found: &mut Vec<Occurrence>) -> Result<(), String> {
         let checker = row.checker.as_str();
-        let fatal = (checker == "logs").then(|| self.fatal_anomalies(&row.anomalies[0]));
-        let is_cut_short = matches!(fatal, Some(None));
-        let described = fatal.flatten().unwrap_or_else(|| row.anomalies.clone());
+        let is_of_logs = checker == "logs";
+        let fatal = if is_of_logs { self.fatal_anomalies(&row.anomalies[0]) } else { None };
+        let is_cut_short = is_of_logs && fatal.is_none();
+        let described = fatal.unwrap_or_else(|| row.anomalies.clone());
         found.extend(described.into_iter().map(|anomaly| self.occurrence(checker, anomaly, self.history)));
         if found.iter().any(|one| one.entry.is_none()) {
             return Ok(());
@@ -60,7 +62,8 @@ impl Triage<'_> {
         })
     }
 
-    /// An anomaly for each fatal line. The verdict has only one for each node.
+    /// Creates an anomaly for each line that matches `fatal-log`, so that each is matched with the entries.
+    /// The verdict itself has only one anomaly per node.
     fn fatal_anomalies(&self, first: &Anomaly) -> Option<Vec<Anomaly>> {
         let lines = self.evidence.fatal_lines().filter(|lines| !lines.is_empty())?;
         let anomalies = lines.into_iter().map(|(node, at, line)| Anomaly {
@@ -72,12 +75,14 @@ impl Triage<'_> {
         Some(anomalies.collect())
     }
 
-    /// Checks each independent part of the history, until one has a new anomaly.
+    /// Checks each independent part of the history again and again, each time without the known anomalies
+    /// found so far, until the part is valid or shows a new anomaly.
     fn check_again(&self, checker: &str, found: &mut Vec<Occurrence>) -> Result<(), String> {
         let mut parts: BTreeMap<_, Vec<Op>> = BTreeMap::new();
         let is_by_key = is_by_key(checker);
         for op in self.history.ops().iter().filter(|op| op.process != Process::Nemesis) {
-            parts.entry(op.key.as_ref().filter(|_| is_by_key)).or_default().push(op.clone());
+            let key = if is_by_key { op.key.as_ref() } else { None };
+            parts.entry(key).or_default().push(op.clone());
         }
         let mut again = Vec::new();
         let mut result = Ok(());
@@ -125,7 +130,8 @@ fn without_results(checker: &str, anomalies: &[Anomaly], history: &History) -> V
         if !wrong.contains(&end.index) {
             op.clone()
         } else if checker == REGISTER && end.f == "cas" && end.kind == Kind::Ok {
-            // It compared with the wrong value, but later reads find the value that it wrote.
+            // Turn the compare-and-set into a write. Its comparison was impossible, but later reads see the
+            // value that it wrote.
             Op { f: "write".to_owned(), value: call.value[1].clone(), ..op.clone() }
         } else {
             let kind = if op.kind == Kind::Invoke { Kind::Invoke } else { Kind::Info };

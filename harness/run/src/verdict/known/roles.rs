@@ -12,7 +12,7 @@ use crate::interpreter::RECOVERY_CHECK;
 use crate::verdict::InjectedFault;
 
 impl Triage<'_> {
-    /// The values of `target` that match a fault. The first describes it best.
+    /// The values of an entry's `target` that match this fault. The first is the most precise.
     pub(super) fn targets(&self, fault: &InjectedFault) -> Vec<String> {
         let message = fault.point.as_ref().and_then(Point::message);
         if fault.kind.is_connection()

@@ -1,4 +1,5 @@
-//! The signature of a finding, and the entry that accepts it.
+//! The signature of a finding: the conditions that identify it, and the `[[known]]` entry that would accept
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +11,15 @@ use super::NO_RECOVERY;
 use super::occurrence::Occurrence;
 use super::remainder::REGISTER;
 
-/// The names for a register that returns an old value. Which one applies depends on the next operations.
+/// The anomaly names for a register that returns an old value. One bug can get any of them, depending on the
+/// operations that follow.
 const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
-/// The names for a system that does not serve. One cause often has several of them.
+/// The anomaly names for a system that does not serve requests. One bug often causes several of them.
 const NO_SERVICE: [&str; 3] = ["slow-recovery", "unreadable", "unwritable"];
 /// Maximum number of words of a log line in a pattern.
 const MAX_WORDS: usize = 12;
 
-/// The conditions of an entry.
+/// The conditions of a `[[known]]` entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
     anomalies: Vec<String>,
@@ -93,7 +95,8 @@ impl Signature {
         format!("{names}{}{during}", fault.map(|fault| format!(" after {fault}")).unwrap_or_default())
     }
 
-    /// The title of an entry that a person wrote. Its pattern may be anything, and is left out.
+    /// The title of an entry in the system file. Its `log` pattern is left out, since an arbitrary regular
+    /// expression may be unreadable.
     pub(super) fn of_entry(entry: &KnownEntry) -> String {
         let fault = match (entry.fault, &entry.target) {
             (Some(kind), Some(target)) => Some(format!("{kind} {target}")),
@@ -111,7 +114,7 @@ impl Signature {
         self.conditions(fault) + &log.unwrap_or_default()
     }
 
-    /// What the occurrences of one finding have in common.
+    /// The title without any fault. Occurrences with the same symptom are grouped into one finding.
     pub(super) fn symptom(&self) -> String {
         let is_outage = self.anomalies.iter().all(|name| NO_SERVICE.contains(&name.as_str()));
         let anomalies = if is_outage { NO_SERVICE.map(str::to_owned).into() } else { self.anomalies.clone() };
@@ -119,7 +122,7 @@ impl Signature {
     }
 }
 
-/// The text of a suggested pattern.
+/// Turns a regular expression that this module has generated back into readable text.
 fn plain(pattern: &str) -> String {
     let mut text = String::new();
     let mut letters = pattern.chars();
@@ -136,7 +139,8 @@ fn plain(pattern: &str) -> String {
     text.replace("  ", " ")
 }
 
-/// A signature for each occurrence. Of its faults, it names the one that most similar occurrences share.
+/// Suggests a signature for each occurrence. If several faults may have caused an occurrence, the signature
+/// names the one that most occurrences with the same symptom share.
 pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signature> {
     let signatures: Vec<Signature> = all.iter().map(Signature::without_fault).collect();
     let mut votes = BTreeMap::<_, usize>::new();
@@ -171,7 +175,7 @@ fn candidates(found: &Occurrence) -> impl Iterator<Item = FaultKind> {
     kinds.into_iter()
 }
 
-/// A fatal line or an assertion identifies a bug better than a fault does.
+/// Whether the anomaly identifies its bug without naming a fault, as a fatal log line or an assertion does.
 pub(super) fn is_specific(found: &Occurrence) -> bool {
     found.checker == assertions::CHECK || found.anomaly.name == "fatal-log"
 }
@@ -209,23 +213,26 @@ fn last_error(found: &Occurrence) -> Option<String> {
 fn earlier_error(found: &Occurrence) -> Option<&str> {
     let error = found.origin.as_ref()?.error.as_deref()?;
     let last = last_error(found)?;
-    // The evidence has only the beginning of a long line.
+    // Compare patterns instead of texts, since the evidence has only the beginning of a long line.
     (pattern(error) != pattern(&last)).then_some(error)
 }
 
-/// How a process ended, but not when.
+/// How a process ended, such as its exit status. This leaves out the time, which differs between runs.
 fn ending(crash: &Anomaly) -> &str {
     crash.details.get("ending").and_then(Value::as_str).unwrap_or("crashed")
 }
 
 /// A pattern for the line in which a node says why it has failed.
 fn message(anomaly: &Anomaly) -> Option<String> {
-    let lines = anomaly.evidence.iter().filter(|_| anomaly.name == VERIFY_FAILED);
-    let tests: Vec<String> = lines.filter_map(|line| failed_test(line)).map(regex_lite::escape).collect();
+    let mut tests = Vec::new();
+    if anomaly.name == VERIFY_FAILED {
+        tests.extend(anomaly.evidence.iter().filter_map(|line| failed_test(line)).map(regex_lite::escape));
+    }
     if tests.is_empty() { pattern(&cause(anomaly)?) } else { Some(tests.join("|")) }
 }
 
-/// A pattern for a line of a log. Words with digits differ between runs.
+/// A regular expression that matches a log line in other runs too. Words with digits become wildcards, since
+/// they usually differ between runs.
 fn pattern(line: &str) -> Option<String> {
     let varies = |word: &&str| word.contains(|c: char| c.is_numeric() || c.is_control() || c == '…');
     let words: Vec<&str> = line.split(' ').collect();

@@ -18,22 +18,24 @@ use crate::verdict::InjectedFault;
 const MAX_FAULTS: usize = 3;
 /// Maximum number of silent connections that a finding names.
 const MAX_SILENT: usize = 4;
-/// Maximum number of new lines in all, and of one node.
+/// Maximum number of new log lines that a finding shows.
 const MAX_LINES: usize = 3;
+/// Maximum number of those lines from one node.
 const MAX_LINES_OF_NODE: usize = 2;
-/// Any outage causes lines for at least this long after its end.
+/// For this long after a fault has ended, even a healthy system may still log errors about it.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// Maximum number of different lines that are counted for each node.
 const MAX_PATTERNS: usize = 20_000;
 
-/// How often lines occurred that differ only in words with digits.
+/// The occurrences of one log line. Lines that differ only in words with digits count as the same.
 #[derive(Default)]
 struct Tally {
-    /// Before any fault, before the suspected faults, and since then.
+    /// The counts in three periods: before any fault, from then until the suspected faults, and since those
+    /// began.
     counts: [u64; 3],
-    /// Since the suspected faults have ended.
+    /// The count since the suspected faults ended.
     after_healing: u64,
-    /// Whether the line still came in the later half of that time.
+    /// Whether the line still occurred in the second half of the time after the healing.
     continues: bool,
     text: String,
 }
@@ -51,9 +53,11 @@ impl Tally {
 }
 
 impl Triage<'_> {
-    /// The positions of the faults that may have caused an anomaly: those since the last recovery check that
-    /// could have shown it. `near` are those around its span of time, and `is_exact` says whether only they
-    /// count.
+    /// The indices of the faults that may have caused an anomaly: those since the last recovery check that
+    /// could have shown it.
+    ///
+    /// `near` are the faults around the anomaly's span of time. If `is_exact`, that span is reliable, and
+    /// other faults are not suspected.
     pub(super) fn suspects(
         &self,
         (from, until): (Time, Time),
@@ -63,18 +67,19 @@ impl Triage<'_> {
         let recovery_check = self.recovery_checks.iter().rfind(|at| **at <= from);
         let is_recent = |fault: &InjectedFault| {
             let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
-            // All faults of a round are one trial.
+            // Faults at messages come in a series that forms one trial, so all of them are suspects.
             let is_of_round = fault.is_at_message();
             recovery_check.map_or(is_near || is_of_round, |at| {
                 fault.from >= *at && (is_near || is_of_round || !is_exact)
             })
         };
-        // A restart can go wrong even if no request needed the node.
+        // A crash is a suspect even without a measured effect, since the restart can go wrong.
         let could_harm =
             |fault: &InjectedFault| fault.from <= until && (fault.took_effect || fault.kind.ends_process());
         let earlier: Vec<usize> = (0..self.faults.len()).filter(|at| could_harm(&self.faults[*at])).collect();
         let recent: Vec<usize> = earlier.iter().copied().filter(|at| is_recent(&self.faults[*at])).collect();
-        // These only prepare a power failure, or repair a disk.
+        // Prefer other suspects to slow disks, which usually only prepare a power failure, and to restarts
+        // that repair a failed disk.
         let has_disk_error = recent.iter().any(|at| self.faults[*at].kind.is_disk_error());
         let is_main = |at: &usize| match self.faults[*at].kind {
             FaultKind::SlowDisk => false,
@@ -87,7 +92,8 @@ impl Triage<'_> {
             .unwrap_or_default()
     }
 
-    /// The fault that is the only one to precede all these occurrences, such as `kill db`.
+    /// Describes the one suspect that all these occurrences share, such as `kill db`. `None` if they share
+    /// none or several.
     pub(super) fn common_fault(&self, all: &[&Occurrence]) -> Option<String> {
         let label = |fault: &InjectedFault| match fault.services.join(" | ") {
             services if services.is_empty() || self.names.is_empty() => fault.kind.to_string(),
@@ -97,7 +103,7 @@ impl Triage<'_> {
             found.suspects.iter().map(|at| label(&self.faults[*at])).collect::<BTreeSet<_>>()
         };
         let mut common = all.iter().map(labels).reduce(|one, other| &one & &other)?;
-        common.pop_first().filter(|_| common.is_empty())
+        if common.len() == 1 { common.pop_first() } else { None }
     }
 
     /// One sentence about an occurrence with this symptom, and the faults before it.
@@ -151,7 +157,7 @@ impl Triage<'_> {
         (!sentences.is_empty()).then(|| sentences.concat() + advice + tcp)
     }
 
-    /// Names a request that has not succeeded since the last suspect.
+    /// Names a request that has never succeeded again since the last suspected fault ended.
     pub(super) fn lasting_failure(&self, all: &[&Occurrence]) -> Option<String> {
         let since = all[0].suspects.iter().map(|at| self.faults[*at].until).max()?;
         let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
@@ -162,8 +168,9 @@ impl Triage<'_> {
         (!has_succeeded).then(|| format!("`{request}` never succeeded again"))
     }
 
-    /// The lines that nodes have logged since the suspects of an occurrence began, and never before any
-    /// fault. Lines that continue after the healing come first, since any outage causes the others.
+    /// The log lines that may explain an occurrence: those that appeared after its suspected faults began,
+    /// and never before the first fault. Lines that continue after the healing come first, since any outage
+    /// causes errors while it lasts.
     pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
         let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
             return Vec::new();
@@ -175,7 +182,7 @@ impl Triage<'_> {
             .map(|fault| fault.from)
             .find(|from| self.start.is_some_and(|start| *from >= start));
         let Some(calm) = calm.filter(|calm| *calm <= since) else { return Vec::new() };
-        // Later lines may be about the end of the run.
+        // Ignore lines after the last operation, which may be about the shutdown at the end of the run.
         let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
         let found_at = if found.at == Time::MAX { end } else { found.at };
         let until = self.faults.get(last + 1).map_or(end, |next| next.from).max(found_at);
@@ -185,7 +192,7 @@ impl Triage<'_> {
         };
         let mut lines = Vec::new();
         for node in NodeId::first(self.nodes) {
-            // A node that restarts has much to say about that.
+            // Show only the errors of a node that a fault has hit, since any restart logs many new lines.
             let was_hit = found.suspects.iter().any(|at| self.faults[*at].nodes.contains(&node));
             let mut own = self.tallies(node, [calm, since, until], healed);
             own.retain(|tally| (!was_hit || is_error(&tally.text)) && !quotes(sentence, &tally.text));
@@ -200,7 +207,8 @@ impl Triage<'_> {
         lines.iter().map(|(node, tally)| format!("{}: {}", self.names.of(*node), tally.describe())).collect()
     }
 
-    /// The lines of a node that occur in the last of three periods with these ends, and not in the first.
+    /// Counts the log lines of a node in three periods, which end at `ends`. Returns the lines that occur in
+    /// the last period and not in the first.
     fn tallies(&self, node: NodeId, ends: [Time; 3], healed: Time) -> Vec<Tally> {
         let late = healed + AFTERMATH.max(ends[2].since(healed) / 2);
         let mut all = BTreeMap::<String, Tally>::new();

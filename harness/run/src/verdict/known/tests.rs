@@ -27,7 +27,9 @@ impl Evidence for Log<'_> {
     }
 
     fn for_each_line(&self, node: NodeId, visit: &mut dyn FnMut(Time, &str)) {
-        self.0.iter().filter(|_| node == NodeId(1)).for_each(|(at, line)| visit(time(*at), line));
+        if node == NodeId(1) {
+            self.0.iter().for_each(|(at, line)| visit(time(*at), line));
+        }
     }
 
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
@@ -278,7 +280,8 @@ fn an_entry_for_one_phase_accepts_no_other() {
 
 #[test]
 fn a_run_without_final_reads_is_not_known() {
-    let (crash, entry) = (failure("crash", "", &json!({})), entry("crash", None, None));
+    let crash = failure("crash", "", &json!({}));
+    let entry = entry("crash", None, None);
     let verdict = triage_until(false, vec![crash], &history(""), &entry, &Log(&[]));
     assert_eq!((verdict.status, verdict.is_cut_short), (Status::Unknown, true));
 }

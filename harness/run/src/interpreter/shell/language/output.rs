@@ -16,11 +16,11 @@ pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> (String,
         (None, None) => "fail: the precondition does not hold".to_owned(),
         (None, Some(mut reply)) => {
             reply.retain(|name, _| !["type", "msg_id", "in_reply_to", "context"].contains(&name.as_str()));
-            let value = reply.get("value").filter(|_| reply.len() == 1).cloned();
+            let value = if reply.len() == 1 { reply.get("value").cloned() } else { None };
             format!("ok {}", inline(&value.unwrap_or(reply.into()), &mut rows)).trim_end().to_owned()
         }
     };
-    let node = op.node.as_ref().filter(|_| op.kind == Kind::Ok).map(|node| format!("{node}, "));
+    let node = if op.kind == Kind::Ok { op.node.as_ref().map(|node| format!("{node}, ")) } else { None };
     let rows: String = rows.iter().flat_map(|row| ["\n  ", row]).collect();
     let shown = format!("{result} ({}{} ms){rows}", node.unwrap_or_default(), took.as_millis());
     (format!("{result}{rows}"), crate::secrets::redact(&shown))
@@ -57,7 +57,7 @@ pub(crate) fn shows(result: &str, text: &str) -> bool {
     };
     let result = words(result);
     let text = words(text);
-    // The text of an error may have any word, such as `ok`.
+    // Match errors only at their beginning, since their text may contain any word, such as `ok`.
     if result.starts_with(" ok ") { result.contains(&text) } else { result.starts_with(&text) }
 }
 
