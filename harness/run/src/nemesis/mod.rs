@@ -3,6 +3,16 @@
 //! A [`FaultScheduler`] does not know the world. It gets [`Observation`]s and the time, and returns
 //! [`FaultCommand`]s, which the interpreter carries out. So its decisions can be tested without a process.
 //! Behind it is one of four strategies: a timer, a script, a recording, or the adaptive nemesis.
+//!
+//! The modules in this folder use these terms:
+//!
+//! - A *trial* is one named step of a test: faults, their healing, and a recovery check.
+//! - A *search* is the series of runs that `rashomon explore` makes.
+//! - A *point* is a class of file operations (a *crash point*) or of messages (a *message point*). A
+//!   *breakpoint* holds the next such operation or message, so that a fault can happen exactly there.
+//! - An *action* is a fault that stands for an operator's work: a change of membership, a rolling upgrade, or
+//!   a custom fault from the system file.
+//! - A *probe* is a trace event that a node emits, for example when it becomes the leader.
 
 mod agenda;
 mod avoidance;
