@@ -4,7 +4,7 @@ use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::{
     AnyProbe, Call, Cause, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
 };
-use rashomon_results::measurement::stall;
+use rashomon_results::measurement::min_outage;
 
 use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
@@ -137,7 +137,7 @@ impl Interpreter<'_> {
         let Completed { open, op, .. } = &completed;
         if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
             self.last_ok = Some(op.time);
-            if op.time.since(last) <= stall(self.plan.rate) || self.holds_clients() {
+            if op.time.since(last) <= min_outage(self.plan.rate) || self.holds_clients() {
                 self.reporter.record.totals.served = self.reporter.record.totals.served + op.time.since(last);
             }
         }
