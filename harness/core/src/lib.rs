@@ -107,4 +107,7 @@ pub use time::{DurationRange, Time};
 pub use timers::Timers;
 pub use trace::{Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
-pub use world::{Call, Event, SyncBegins, TestCommand, TestFailure, Usage, World, WorldError};
+pub use world::{
+    Breakpoints, Call, Connections, Diagnostics, Event, Inspection, Instrumentation, Supervision, SyncBegins,
+    TestCommand, TestFailure, Usage, UserTests, World, WorldError,
+};

@@ -29,7 +29,7 @@ pub struct Config {
     pub crash_points: bool,
     /// The role of each node, if faults need the `tun` fabric to track TCP connections.
     pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
-    /// Whether the caller runs `setup` itself, with [`World::set_up`](rashomon_core::World::set_up).
+    /// Whether the caller runs `setup` itself, with [`rashomon_core::Supervision::set_up`].
     pub defers_setup: bool,
     /// Whether the files on such a disk are copied after each crash. That delays the restart.
     pub copies_crashes: bool,

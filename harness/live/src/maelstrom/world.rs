@@ -10,7 +10,8 @@ use mio::Interest;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    Call, Disruption, Event, FaultId, FaultRecord, Impact, Link, NodeId, Time, Value, World, WorldError,
+    Call, Diagnostics, Disruption, Event, FaultId, FaultRecord, Impact, Link, NodeId, Time, Value, World,
+    WorldError,
 };
 use rashomon_system_file::describe;
 use serde_json::json;
@@ -562,17 +563,17 @@ impl World for MaelstromWorld {
         self.verify_recovered()
     }
 
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        // This world treats the warm-up like the rest of the run.
+        Ok(())
+    }
+
     fn running(&self) -> Vec<NodeId> {
         self.members
             .iter()
             .filter(|(_, member)| member.is_alive() && !member.paused)
             .map(|(node, _)| *node)
             .collect()
-    }
-
-    fn last_output(&self, node: NodeId) -> String {
-        let State::Ready(process) = &self.members[&node].state else { return String::new() };
-        format!("\n{node} is running{}", process.last_lines(Duration::ZERO))
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {
@@ -585,6 +586,22 @@ impl World for MaelstromWorld {
                 return None;
             }
         }
+    }
+
+    fn diagnostics(&self) -> Result<&dyn Diagnostics, WorldError> {
+        Ok(self)
+    }
+}
+
+impl Diagnostics for MaelstromWorld {
+    fn last_output(&self, node: NodeId) -> String {
+        let State::Ready(process) = &self.members[&node].state else { return String::new() };
+        format!("\n{node} is running{}", process.last_lines(Duration::ZERO))
+    }
+
+    fn damaged(&self) -> Vec<NodeId> {
+        // No fault of this world damages files.
+        Vec::new()
     }
 }
 

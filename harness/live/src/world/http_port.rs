@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_adapters::{ClientProtocol, secrets};
-use rashomon_core::{NodeId, World, WorldError};
+use rashomon_core::{Diagnostics, NodeId, WorldError};
 use rashomon_system_file::NodeContext;
 
 use super::LiveWorld;

@@ -1,6 +1,7 @@
 //! The cluster of real processes, on the side of the harness.
 
 mod backend;
+mod capabilities;
 mod containers;
 mod disks;
 mod evidence;
@@ -32,9 +33,9 @@ use std::time::Duration;
 use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Breakpoint, Call, Disruption, Event, FabricKind, FaultCalls, FaultId, FaultKind, FaultRecord, Impact,
-    Link, MembershipChange, NodeId, Point, Rng, SilentConnection, TestCommand, TestFailure, Time, World,
-    WorldError, excerpt,
+    Breakpoints, Call, Connections, Diagnostics, Disruption, Event, FabricKind, FaultCalls, FaultId,
+    FaultKind, FaultRecord, Impact, Instrumentation, Link, MembershipChange, NodeId, Rng, Supervision, Time,
+    UserTests, World, WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext};
 use tokio::runtime::{Builder, Runtime};
@@ -442,10 +443,6 @@ impl World for LiveWorld {
         self.clients.policy.deadline
     }
 
-    fn scale_timeouts(&mut self, times: u32) {
-        self.clients.policy = self.config.policy.times(times);
-    }
-
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         if self.config.fabric == FabricKind::Loopback
             && let Disruption::Links { links, .. } = disruption
@@ -482,79 +479,9 @@ impl World for LiveWorld {
         self.verify_recovered()
     }
 
-    fn revive(&mut self, node: NodeId) -> bool {
-        let at = self.clock.now() + processes::RESTART_DELAY;
-        let state = self.state_mut(node);
-        if let ProcessState::Crashed(_) = state.process {
-            if state.storage.is_beyond_repair() {
-                return false;
-            }
-            state.process = ProcessState::Exited(at);
-        }
-        true
-    }
-
-    fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
-        self.arm(breakpoints)
-    }
-
-    fn claim_message(&mut self, id: FaultId) {
-        self.fabric.track(|tracker| tracker.claim(id));
-    }
-
-    fn silent_connections(&self) -> Vec<SilentConnection> {
-        self.fabric.silent_connections()
-    }
-
-    fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
-        self.seen_points()
-    }
-
-    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
-        self.start_from_empty_folders()
-    }
-
-    fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
-        self.run_setup(interrupted)
-    }
-
-    fn constant_rejection(&self) -> Option<String> {
-        self.client_state.constant_rejection()
-    }
-
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
         self.client_state.end_warm_up();
         self.sync_first_starts()
-    }
-
-    fn set_recovery_timeout(&mut self, timeout: Duration) {
-        if self.config.program.is_some() {
-            self.restart_timeout = timeout;
-        }
-    }
-
-    fn start_test(&mut self, command: TestCommand) -> Result<(), WorldError> {
-        self.spawn_test(command).map_err(doing(format!("starting `{command}`")))
-    }
-
-    fn interrupt_test(&mut self) {
-        self.suite.interrupt();
-    }
-
-    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
-        self.take_test_result()
-    }
-
-    fn replies_to_clients(&self) -> Option<u64> {
-        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.replies())
-    }
-
-    fn damaged(&self) -> Vec<NodeId> {
-        self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
-    }
-
-    fn process_ids(&self) -> Vec<i32> {
-        self.pids().into_values().collect()
     }
 
     fn running(&self) -> Vec<NodeId> {
@@ -563,37 +490,6 @@ impl World for LiveWorld {
 
     fn ready(&self) -> Vec<NodeId> {
         self.running().into_iter().filter(|node| self.states[node].startup.is_ready()).collect()
-    }
-
-    fn check_health(&mut self) -> Vec<NodeId> {
-        self.start_health_checks()
-    }
-
-    fn delivered(&mut self) -> Vec<(Link, u64)> {
-        // An error in reading the counters is reported at the end of the run.
-        let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
-        links.map(|(link, counts)| (link, counts.delivered)).collect()
-    }
-
-    fn connections(&self) -> Vec<(Link, u16)> {
-        self.fabric.connections()
-    }
-
-    fn report_events(&mut self) {
-        self.reports_events = true;
-        for node in self.nodes.clone() {
-            self.ask_for_syncs(node);
-        }
-    }
-
-    fn usage(&mut self) -> rashomon_core::Usage {
-        self.read_usage()
-    }
-
-    fn last_output(&self, node: NodeId) -> String {
-        let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
-        let ProcessState::Running(process) = &self.states[&node].process else { return client };
-        client + &excerpt(&format!("the end of the log of {node}"), &process.last_lines())
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {
@@ -607,6 +503,30 @@ impl World for LiveWorld {
                 return None;
             }
         }
+    }
+
+    fn breakpoints(&mut self) -> Result<&mut dyn Breakpoints, WorldError> {
+        Ok(self)
+    }
+
+    fn user_tests(&mut self) -> Result<&mut dyn UserTests, WorldError> {
+        Ok(self)
+    }
+
+    fn supervision(&mut self) -> Result<&mut dyn Supervision, WorldError> {
+        Ok(self)
+    }
+
+    fn diagnostics(&self) -> Result<&dyn Diagnostics, WorldError> {
+        Ok(self)
+    }
+
+    fn connections(&self) -> Result<&dyn Connections, WorldError> {
+        Ok(self)
+    }
+
+    fn instrumentation(&mut self) -> Result<&mut dyn Instrumentation, WorldError> {
+        Ok(self)
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{
-    Counter, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, World, WorldError,
+    Counter, Diagnostics, Event, FaultActions, FaultId, FaultKind, Impact, NodeId, Time, WorldError,
 };
 use rashomon_linux::tree;
 use rashomon_system_file::NodeContext;

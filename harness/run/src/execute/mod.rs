@@ -39,8 +39,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, FaultKind, History, Invariant, Link, NodeId, NodeNames, Problem, Roles, Setup, Time,
-    Value, Verdict, WorldError,
+    AnyProbe, Cause, Connections, FaultKind, History, Invariant, Link, NodeId, NodeNames, Problem, Roles,
+    Setup, Time, Value, Verdict, WorldError,
 };
 #[cfg(feature = "live")]
 use rashomon_live::LogFindings;
@@ -391,7 +391,7 @@ fn perform(
 
     let untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
-    let connections = world.connections();
+    let connections = world.connections().map(Connections::opened).unwrap_or_default();
     write_trace_and_logs(world.as_mut(), folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));

@@ -14,8 +14,8 @@ use rashomon_core::client::Attempt;
 use rashomon_core::erased::{AnyEffect, AnySystem, AnyValue};
 use rashomon_core::switch::{LinkCounts, Switch};
 use rashomon_core::{
-    AnyProbe, Call, Disruption, Event, FaultId, FaultRecord, Impact, Link, NodeId, Seed, Setup, Time, Trace,
-    Usage, World, WorldError,
+    AnyProbe, Call, Disruption, Event, FaultId, FaultRecord, Impact, Inspection, Instrumentation, Link,
+    NodeId, Seed, Setup, Time, Trace, Usage, World, WorldError,
 };
 
 use crate::config::Config;
@@ -223,10 +223,6 @@ impl World for SimWorld {
         self.clients.policy.deadline
     }
 
-    fn scale_timeouts(&mut self, times: u32) {
-        self.clients.policy = self.config.policy.times(times);
-    }
-
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         FaultRecord::inject(self, id, disruption)
     }
@@ -239,17 +235,9 @@ impl World for SimWorld {
         self.verify_recovered()
     }
 
-    fn report_events(&mut self) {
-        self.reports_restarts = true;
-        self.report_syncs();
-    }
-
-    fn report_syncs(&mut self) {
-        self.record_kinds.get_or_insert_default();
-    }
-
-    fn delivered(&mut self) -> Vec<(Link, u64)> {
-        self.switch.counts().into_iter().map(|(link, counts)| (link, counts.delivered)).collect()
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        // A simulation treats the warm-up like the rest of the run.
+        Ok(())
     }
 
     fn running(&self) -> Vec<NodeId> {
@@ -257,6 +245,55 @@ impl World for SimWorld {
         running.map(|machine| machine.node).collect()
     }
 
+    fn poll(&mut self, until: Time) -> Option<Event> {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Some(event);
+            }
+            if !self.advance(until) {
+                // If the queue is empty, do not advance the clock to `Time::MAX`.
+                if until < Time::MAX {
+                    self.now = self.now.max(until);
+                }
+                return None;
+            }
+        }
+    }
+
+    fn instrumentation(&mut self) -> Result<&mut dyn Instrumentation, WorldError> {
+        Ok(self)
+    }
+
+    fn inspection(&mut self) -> Result<&mut dyn Inspection, WorldError> {
+        Ok(self)
+    }
+}
+
+impl Instrumentation for SimWorld {
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        self.switch.counts().into_iter().map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn usage(&mut self) -> Usage {
+        let links = self.switch.counts().into_iter().filter(|(link, _)| !link.is_of_clients());
+        Usage {
+            messages: Some(links.map(|(_, counts)| counts.sent).sum()),
+            syncs: Some(self.machines.iter().map(|machine| machine.counters.syncs).sum()),
+            ..Usage::default()
+        }
+    }
+
+    fn report_events(&mut self) {
+        self.reports_restarts = true;
+        self.report_syncs();
+    }
+
+    fn scale_timeouts(&mut self, times: u32) {
+        self.clients.policy = self.config.policy.times(times);
+    }
+}
+
+impl Inspection for SimWorld {
     fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
         let status = |machine: &Machine| match &machine.process {
             ProcessState::Running(node) if !machine.paused => Some((machine.node, node.status()?)),
@@ -273,31 +310,11 @@ impl World for SimWorld {
         self.machines.iter().filter_map(of_machine).min()
     }
 
-    fn usage(&mut self) -> Usage {
-        let links = self.switch.counts().into_iter().filter(|(link, _)| !link.is_of_clients());
-        Usage {
-            messages: Some(links.map(|(_, counts)| counts.sent).sum()),
-            syncs: Some(self.machines.iter().map(|machine| machine.counters.syncs).sum()),
-            ..Usage::default()
-        }
-    }
-
     fn records_written(&self) -> u64 {
         self.machines.iter().map(|machine| machine.counters.records).sum()
     }
 
-    fn poll(&mut self, until: Time) -> Option<Event> {
-        loop {
-            if let Some(event) = self.events.pop_front() {
-                return Some(event);
-            }
-            if !self.advance(until) {
-                // If the queue is empty, do not advance the clock to `Time::MAX`.
-                if until < Time::MAX {
-                    self.now = self.now.max(until);
-                }
-                return None;
-            }
-        }
+    fn report_syncs(&mut self) {
+        self.record_kinds.get_or_insert_default();
     }
 }

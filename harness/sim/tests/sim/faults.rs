@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    Counter, Disruption, DurationRange, Event, FaultId, FaultKind, Link, NodeId, Outcome, ProbeRecord, Time,
-    WallClock, World,
+    Counter, Disruption, DurationRange, Event, FaultId, FaultKind, Inspection, Link, NodeId, Outcome,
+    ProbeRecord, Time, WallClock, World,
 };
 use rashomon_sim::{Config, Timing};
 use serde_json::json;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    AnySystem, Disruption, DurationRange, Event, FaultId, NodeId, Outcome, Seed, Time, World, WorldError,
+    AnySystem, Disruption, DurationRange, Event, FaultId, Inspection, NodeId, Outcome, Seed, Time, World,
+    WorldError,
 };
 use rashomon_sim::{Config, SimWorld, Timing};
 use serde_json::json;

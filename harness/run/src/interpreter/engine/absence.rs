@@ -203,12 +203,12 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn begin_counting_packets(&mut self) {
-        self.absence.packets = self.world.delivered().into_iter().collect();
+        self.absence.packets = self.delivered().into_iter().collect();
     }
 
     fn traffic(&mut self, time: Duration) -> Traffic {
         let mut rates = BTreeMap::new();
-        for (link, packets) in self.world.delivered() {
+        for (link, packets) in self.delivered() {
             let new = packets.saturating_sub(self.absence.packets.get(&link).copied().unwrap_or(0));
             // A balancer may send each run of a command to another node of a role.
             *rates.entry(self.between_roles(link)).or_default() += new as f64 / time.as_secs_f64();

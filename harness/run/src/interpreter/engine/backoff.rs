@@ -40,7 +40,7 @@ impl Interpreter<'_> {
             return;
         }
         self.backoff = Backoff::Applied;
-        self.world.scale_timeouts(TIMEOUT_FACTOR);
+        self.scale_timeouts(TIMEOUT_FACTOR);
         let active = self.faults.active();
         self.faults.scheduler.suspend(now, at / 2, active);
     }
@@ -48,7 +48,7 @@ impl Interpreter<'_> {
     /// Restores the timeouts of clients, so that scenarios and health checks are as strict as in any run.
     pub(super) fn end_backoff(&mut self) {
         if self.backoff == Backoff::Applied {
-            self.world.scale_timeouts(1);
+            self.scale_timeouts(1);
         }
     }
 }

@@ -117,7 +117,8 @@ impl Interpreter<'_> {
         } else if has_result {
             self.record_match(&op.f);
         } else if !self.is_by_hand
-            && let Some(reason) = self.world.constant_rejection()
+            && let Ok(supervision) = self.world.supervision()
+            && let Some(reason) = supervision.constant_rejection()
         {
             return Err(wrong_file(&reason));
         }

@@ -55,10 +55,11 @@ impl Interpreter<'_> {
             self.set_leader(leader);
             self.observe_return(now);
             if self.has_unnoticed_absence() && self.meter.is_none() {
-                self.world.check_health();
+                self.start_health_checks();
             }
             if let Some(monitor) = &self.reporter.monitor {
-                monitor.set_nodes(&self.world.process_ids());
+                let process_ids = self.world.supervision().map(|supervision| supervision.process_ids());
+                monitor.set_nodes(&process_ids.unwrap_or_default());
             }
             self.reporter.observer.event(&Event::Tick(now));
         }
@@ -199,7 +200,7 @@ impl Interpreter<'_> {
                 let text = format!("{node} wrote invalid output: {line}");
                 self.fail("replies", Failure::new(Class::MalformedReply, "invalid-output", &text));
             }
-            WorldEvent::Exit { exit, ending, report } => self.report_exit(&exit, &ending, &report),
+            WorldEvent::Exit { exit, ending, report } => self.report_exit(&exit, &ending, &report)?,
             WorldEvent::NotStopped { timeout, report } => {
                 self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
             }
@@ -252,7 +253,7 @@ impl Interpreter<'_> {
         }
     }
 
-    fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) {
+    fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) -> Fallible {
         self.workload.inner_mut().observe_crash();
         let node = exit.node;
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
@@ -265,7 +266,7 @@ impl Interpreter<'_> {
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         if !self.reporter.observe(self.world, "nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
             self.reporter.record.crashed.insert(node);
-        } else if self.world.revive(node) {
+        } else if self.world.supervision()?.revive(node) {
             // A fault that asks a node to stop counts the restart itself.
             if exit.stop_request.is_none() {
                 self.faults.restarts += 1;
@@ -280,6 +281,7 @@ impl Interpreter<'_> {
             let late = self.reporter.late(self.world, Deadline::Timeout(Duration::ZERO), Duration::ZERO);
             self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
         }
+        Ok(())
     }
 
     pub(super) fn fail(&mut self, check: &str, failure: Failure) {

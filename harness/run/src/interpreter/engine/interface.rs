@@ -91,7 +91,7 @@ impl<'a> Interpreter<'a> {
             self.workload.set_mean(interval);
         }
         if let Some(factor) = load.timeouts {
-            self.world.scale_timeouts(factor);
+            self.scale_timeouts(factor);
         }
         let paused = load.threads.as_ref().map(|threads| self.pool.pause_except(threads));
         self.load = load;
@@ -101,7 +101,7 @@ impl<'a> Interpreter<'a> {
             self.workload.set_mean(mean_interval(self.plan));
         }
         if load.timeouts.is_some() {
-            self.world.scale_timeouts(1);
+            self.scale_timeouts(1);
         }
         self.pool.resume(paused.unwrap_or_default());
         result
@@ -341,7 +341,11 @@ impl<'a> Interpreter<'a> {
         let mut broken = self.invariants.about_recovery();
         while self.reporter.record.crashed.is_empty() {
             self.check_interruption()?;
-            let violations = self.invariants.check_recovery(&mut broken, &self.world.status());
+            if broken.is_empty() {
+                break;
+            }
+            let status = self.world.inspection()?.status();
+            let violations = self.invariants.check_recovery(&mut broken, &status);
             let now = self.world.now();
             if broken.is_empty() || now >= end {
                 return Ok(violations);

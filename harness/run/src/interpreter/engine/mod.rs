@@ -3,6 +3,7 @@
 pub(super) mod interface;
 mod phases;
 mod calls;
+mod capabilities;
 mod events;
 mod backoff;
 mod pacing;

@@ -6,7 +6,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cause, NodeId, Point, Problem, Scenario, Time, Usage, Validity, WorldError};
+use rashomon_core::{
+    Cause, Connections, NodeId, Point, Problem, Scenario, Time, Usage, Validity, WorldError,
+};
 use rashomon_results::Ended;
 
 use super::Interpreter;
@@ -56,7 +58,7 @@ impl Interpreter<'_> {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
         record.remaining_trials = self.faults.scheduler.remaining_trials();
-        record.silent = self.world.silent_connections();
+        record.silent = self.world.connections().map(Connections::silent).unwrap_or_default();
         record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
         record.totals.leader_changes = self.faults.leader_changes();
         if record.totals.tested > Time::ZERO {
@@ -69,7 +71,7 @@ impl Interpreter<'_> {
 
     fn phases(&mut self, shell: Option<&mut Shell>) -> Fallible {
         if self.plan.system.kind.is_reference_as_black_box() {
-            self.world.report_events();
+            self.world.instrumentation()?.report_events();
         }
         if let Err(halt) =
             self.warm_up().and_then(|()| self.warm_up_tests()).and_then(|()| self.run_workload(shell))
@@ -107,7 +109,9 @@ impl Interpreter<'_> {
         if self.plan.system.recovery.is_adaptive {
             self.baseline.adapt_timeout(self.reporter.record.totals.first_ok.unwrap_or(self.world.now()));
         }
-        self.world.set_recovery_timeout(self.baseline.recovery_timeout);
+        if let Ok(supervision) = self.world.supervision() {
+            supervision.set_recovery_timeout(self.baseline.recovery_timeout);
+        }
         self.baseline.fallbacks = health::learn_fallbacks(self)?;
         Ok(())
     }
@@ -133,7 +137,7 @@ impl Interpreter<'_> {
     }
 
     fn set_up_and_write(&mut self) -> Step {
-        let result = self.world.set_up(self.interrupted);
+        let result = self.world.supervision()?.set_up(self.interrupted);
         self.check_interruption()?;
         result.map_err(|error| match error {
             WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
@@ -151,7 +155,9 @@ impl Interpreter<'_> {
         let mut has_crashed = false;
         // After a crash, a node may have to do all the work of a first start.
         let start = self.plan.system.kind.external().map(ExternalProgram::start_timeout);
-        self.world.set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
+        self.world
+            .supervision()?
+            .set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         let at_most = self.pacing.time_for_first_starts();
         while let Some(crash) = starts.next(self.world.now(), at_most, &mut self.faults.scheduler) {
@@ -182,7 +188,7 @@ impl Interpreter<'_> {
         self.handle_events(Time::ZERO, &mut ())?;
         self.check_nodes()?;
         self.baseline.first_start = self.world.now();
-        self.world.repeat_first_start().map_err(|error| match error {
+        self.world.supervision()?.repeat_first_start().map_err(|error| match error {
             WorldError::Node { .. } => InterpreterError::NoService(format!(
                 "the program started once, but not again from an empty data folder. If it keeps state outside \
                  of {{dir}}, move that state, or use `--disk ext4`, which has no crash points: {error}"
@@ -215,21 +221,24 @@ impl Interpreter<'_> {
         assert!(self.last_ok.is_none(), "the main phase has already begun");
         self.begin_observing_services();
         self.gather_baseline()?;
-        self.world.end_warm_up().map_err(InterpreterError::from)?;
+        self.world.end_warm_up()?;
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.reporter.observer.event(&Event::Tick(start));
         self.reporter.observer.event(&Event::Phase(Phase::Main));
         self.faults.start(start);
-        if self.faults.scheduler.triggers_on_syncs() {
-            self.world.report_syncs();
+        // Only a simulation knows when a sync begins, so only there can a power failure wait for a sync.
+        if self.faults.scheduler.triggers_on_syncs()
+            && let Some(inspection) = self.inspection()
+        {
+            inspection.report_syncs();
         }
         self.workload.set_mean(mean_interval(self.plan));
         self.reporter.record.totals.start = start;
         self.last_ok = Some(start);
         let result = match (shell, usage) {
             (Some(shell), _) => {
-                self.world.scale_timeouts(Shell::timeouts(self.plan));
+                self.scale_timeouts(Shell::timeouts(self.plan));
                 let interrupted = self.interrupted;
                 shell.run(self, interrupted)
             }
@@ -289,7 +298,7 @@ impl Interpreter<'_> {
             warm?;
         }
         self.drain(&mut ())?;
-        Ok(Some(self.world.usage()))
+        Ok(Some(self.usage()))
     }
 
     /// Runs clients and faults, records the measurement and checks its limits.
@@ -312,7 +321,7 @@ impl Interpreter<'_> {
         // The latencies of open requests count too.
         self.drain(&mut ())?;
         let mut meter = self.meter.take().unwrap_or_default();
-        let used = self.world.usage();
+        let used = self.usage();
         if is_all_steady {
             meter.end_steady_state(end, usage, used);
         }
@@ -332,7 +341,7 @@ impl Interpreter<'_> {
         // A system that falls behind without a fault will never catch up.
         let keeps_up = self.backlog() < steady / 4;
         let now = self.world.now();
-        let after = self.world.usage();
+        let after = self.usage();
         if let Some(meter) = &mut self.meter {
             meter.end_steady_state(now, before, after);
         }

@@ -28,7 +28,7 @@ impl Interpreter<'_> {
     /// file and from observed connections. Only callees that faults may target are included.
     fn calls(&self) -> BTreeSet<(String, String)> {
         let roles = &self.faults.roles;
-        let observed = self.world.connections().into_iter();
+        let observed = self.opened_connections().into_iter();
         let observed =
             observed.filter_map(|(link, _)| Some((&roles.of(link.from)?.name, &roles.of(link.to)?.name)));
         let declared = self.plan.system.kind.external().into_iter().flat_map(ExternalProgram::dependencies);
@@ -58,7 +58,7 @@ impl Interpreter<'_> {
         let may_have_work =
             !self.plan.system.settle.is_zero() && self.workload.inner_mut().backlog().is_none();
         while !self.reporter.observer.has_violation()
-            && let Some(silent) = self.world.silent_connections().first().filter(|silent| silent.is_awaited)
+            && let Some(silent) = self.silent_connections().first().filter(|silent| silent.is_awaited)
             && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
             && self.world.now() < silent.since + self.baseline.recovery_timeout
         {

@@ -93,7 +93,7 @@ impl<'a> Interpreter<'a> {
         }
         let last_load =
             last_load.err().map(|failure| format!(". It {}", shortened(Load, &failure))).unwrap_or_default();
-        if self.world.replies_to_clients().is_none() {
+        if self.replies_to_clients().is_none() {
             let text = "vacuous: only the tun fabric shows whether the commands of [tests] reach a node";
             self.reporter.problem(Cause::Vacuous, text);
         } else if !self.suite.answered.contains(&if verify.is_some() { Verify } else { Load }) {
@@ -282,7 +282,7 @@ impl<'a> Interpreter<'a> {
         if let Some(result) = result {
             return Ok(result);
         }
-        self.world.interrupt_test();
+        self.world.user_tests()?.interrupt_test();
         Ok(self.await_test(Time::MAX)?.unwrap_or(Ok(())))
     }
 
@@ -290,14 +290,14 @@ impl<'a> Interpreter<'a> {
         assert!(self.suite.running.is_none(), "`{command}` starts while another command of [tests] runs");
         self.suite.running = Some((command, self.pool.new_process()));
         self.suite.started = self.now();
-        self.suite.replies_at_start = self.world.replies_to_clients();
+        self.suite.replies_at_start = self.replies_to_clients();
         self.begin_counting_packets();
         self.record_test(Kind::Invoke, None)?;
-        Ok(self.world.start_test(command)?)
+        Ok(self.world.user_tests()?.start_test(command)?)
     }
 
     fn has_reply(&self) -> bool {
-        self.world.replies_to_clients() > self.suite.replies_at_start
+        self.replies_to_clients() > self.suite.replies_at_start
     }
 
     /// Waits until the running command ends, or until `until`. Stops early after a crash or a violation,
@@ -317,7 +317,8 @@ impl<'a> Interpreter<'a> {
     }
 
     fn poll_test(&mut self) -> Fallible<Option<Result<(), TestFailure>>> {
-        let Some(((command, _), mut result)) = self.suite.running.zip(self.world.test_result()) else {
+        let result = self.world.user_tests()?.test_result();
+        let (Some((command, _)), Some(mut result)) = (self.suite.running, result) else {
             return Ok(None);
         };
         let has_reply = self.has_reply();

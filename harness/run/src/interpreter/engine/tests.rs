@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use rashomon_core::generator::Keys;
 use rashomon_core::{
-    Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Kind, Op, Outcome, Problem,
-    Value, WorldError,
+    Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection, Instrumentation,
+    Kind, Link, Op, Outcome, Problem, Usage, Value, WorldError,
 };
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_results::measurement::{Metric, Reading};
@@ -96,12 +96,12 @@ impl World for FakeWorld {
         if self.healable { Ok(()) } else { Err(WorldError::NotHealed("n2 does not run".into())) }
     }
 
-    fn running(&self) -> Vec<NodeId> {
-        self.nodes.clone()
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        Ok(())
     }
 
-    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
-        (self.now < self.answered_at).then(|| (Time::ZERO, NodeId(2), "Read".to_owned()))
+    fn running(&self) -> Vec<NodeId> {
+        self.nodes.clone()
     }
 
     fn poll(&mut self, until: Time) -> Option<WorldEvent> {
@@ -118,6 +118,44 @@ impl World for FakeWorld {
             }
         }
     }
+
+    fn instrumentation(&mut self) -> Result<&mut dyn Instrumentation, WorldError> {
+        Ok(self)
+    }
+
+    fn inspection(&mut self) -> Result<&mut dyn Inspection, WorldError> {
+        Ok(self)
+    }
+}
+
+impl Instrumentation for FakeWorld {
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        Vec::new()
+    }
+
+    fn usage(&mut self) -> Usage {
+        Usage::default()
+    }
+
+    fn report_events(&mut self) {}
+
+    fn scale_timeouts(&mut self, _times: u32) {}
+}
+
+impl Inspection for FakeWorld {
+    fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
+        BTreeMap::new()
+    }
+
+    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
+        (self.now < self.answered_at).then(|| (Time::ZERO, NodeId(2), "Read".to_owned()))
+    }
+
+    fn records_written(&self) -> u64 {
+        0
+    }
+
+    fn report_syncs(&mut self) {}
 }
 
 #[derive(Default)]

@@ -25,7 +25,7 @@ impl Breakpoints {
     /// Replaces the breakpoints. A node that has reached one, and was not killed, continues.
     pub(crate) fn replace(&mut self, set: Vec<Breakpoint>, world: &mut dyn World) -> Fallible {
         if self.set != set || self.is_holding {
-            world.set_breakpoints(&set)?;
+            world.breakpoints()?.set_breakpoints(&set)?;
             *self = Breakpoints { set, since: world.now(), ..Breakpoints::default() };
         }
         Ok(())
@@ -79,7 +79,12 @@ impl Faults {
         if !has_files && !has_messages {
             return Ok(());
         }
-        let mut counts = world.points()?;
+        let mut counts = match world.breakpoints() {
+            Ok(breakpoints) => breakpoints.points()?,
+            Err(error) if has_files => return Err(error.into()),
+            // A search with kills asks for message points in every world, and uses those that it finds.
+            Err(_) => Vec::new(),
+        };
         counts.retain(|(point, _)| if point.file().is_some() { has_files } else { has_messages });
         for (point, _) in &counts {
             record.points.record(point, Tries::default());

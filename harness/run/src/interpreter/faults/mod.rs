@@ -422,7 +422,7 @@ impl Faults {
                 self.record_point(&mut entry, &disruption, record);
                 sink.schedule(&entry)?;
                 if entry.point.as_ref().and_then(Point::message).is_some() {
-                    world.claim_message(id);
+                    world.breakpoints()?.claim_message(id);
                 }
                 let description = self.describe(id, &disruption);
                 let begun = op(world.now(), "start", &disruption, &description);

@@ -117,11 +117,12 @@ pub(super) fn check_recovery(run: &mut Interpreter<'_>, settle: Duration, killed
 }
 
 /// Waits until the nodes have answered every request that they received, if the system promises that. The
-/// history cannot show a lost request, because clients time out or retry.
+/// history cannot show a lost request, because clients time out or retry. Only a simulation can check this.
 pub(super) fn await_answers(run: &mut Interpreter<'_>, timeout: Duration) -> Step {
     let end = run.calm_from() + timeout;
     while run.plan().system.always_answers
-        && let Some((at, node, request)) = run.world().oldest_unanswered()
+        && let Some(inspection) = run.inspection()
+        && let Some((at, node, request)) = inspection.oldest_unanswered()
     {
         if run.now() >= end {
             let text = format!("{node} never answered a request that it got at {at}\nrequest: {request}");
@@ -148,7 +149,7 @@ pub(super) fn request_line(run: &Interpreter<'_>, invocation: &Invocation) -> St
 /// The request and the error of an operation that did not succeed, and the last output at its node.
 /// Begins with a line break.
 pub(super) fn evidence(run: &Interpreter<'_>, invocation: &Invocation, op: &Op) -> String {
-    let output = node_of(op).map(|node| run.world().last_output(node)).unwrap_or_default();
+    let output = node_of(op).map(|node| run.last_output(node)).unwrap_or_default();
     format!(
         "\n{}\nerror:   {}{output}",
         request_line(run, invocation),

@@ -12,7 +12,7 @@ pub(super) mod outages;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Kind, NodeId, Serves, Time, World};
+use rashomon_core::{Instrumentation, Kind, NodeId, Serves, Time, World};
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_workloads::Workload;
 
@@ -126,8 +126,10 @@ impl ExternalView {
         // Count only traffic within a role. A proxy or a database is the centre of its callers, but not their
         // leader.
         let role = |node| faults.roles.of(node).map(|role| &role.name);
-        let within_roles =
-            || world.delivered().into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect();
+        let within_roles = || {
+            let delivered = world.instrumentation().map(Instrumentation::delivered).unwrap_or_default();
+            delivered.into_iter().filter(|(link, _)| role(link.from) == role(link.to)).collect()
+        };
         self.inference.as_mut().filter(is_reliable)?.observe_traffic(now, within_roles)
     }
 

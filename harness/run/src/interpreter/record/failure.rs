@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Class, Map, NodeId, Op};
+use rashomon_core::{Anomaly, Class, Map, NodeId, Op, WorldError};
 use rashomon_results::Ended;
 
 use crate::interpreter::InterpreterError;
@@ -31,6 +31,12 @@ pub(crate) enum Halt {
 impl From<InterpreterError> for Halt {
     fn from(error: InterpreterError) -> Halt {
         Halt::Error(error)
+    }
+}
+
+impl From<WorldError> for Halt {
+    fn from(error: WorldError) -> Halt {
+        Halt::Error(error.into())
     }
 }
 

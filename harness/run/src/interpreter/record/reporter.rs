@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Cause, Class, Problem, ProcessExit, Time, Verdict, Violation, World};
+use rashomon_core::{
+    Anomaly, Cause, Class, Diagnostics, Problem, ProcessExit, Time, Verdict, Violation, World,
+};
 use rashomon_results::Note;
 
 use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Record, Step};
@@ -115,7 +117,8 @@ impl<'a> Reporter<'a> {
     pub(crate) fn late(&self, world: &dyn World, deadline: Deadline, period: Duration) -> Late {
         let until = world.now();
         let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline));
-        Late { deadline, from: until - period, until, delay, damaged: world.damaged() }
+        let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
+        Late { deadline, from: until - period, until, delay, damaged }
     }
 
     /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is

@@ -15,7 +15,11 @@ use crate::interpreter::{Failure, Interpreter, Step, TICK};
 const QUIET: Duration = Duration::from_secs(3);
 
 pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
-    let activity = |run: &Interpreter<'_>| (run.leader_changes(), run.world().records_written());
+    let activity = |run: &mut Interpreter<'_>| {
+        // Only a simulation counts the writes to disks. A live run checks the elections alone.
+        let records = run.inspection().map(|inspection| inspection.records_written());
+        (run.leader_changes(), records)
+    };
     let end = run.calm_from() + RECOVERY;
     let mut last = activity(run);
     let mut since = run.now();

@@ -93,9 +93,10 @@ impl Interpreter<'_> {
     /// Waits until each health check has passed once more since its node got ready.
     fn gather_health_checks(&mut self) -> Step {
         let end = self.now() + MIN_TIME;
-        for node in self.world.check_health() {
+        for node in self.start_health_checks() {
             let signal = Signal::Health(node);
-            while !has_worked(self.recovery.baseline.of(&signal)) && self.world.check_health().contains(&node)
+            while !has_worked(self.recovery.baseline.of(&signal))
+                && self.start_health_checks().contains(&node)
             {
                 if self.recovery.baseline.of(&signal).errors > 0 && self.now() >= end {
                     let text =

@@ -128,11 +128,11 @@ impl Interpreter<'_> {
             }
             (Signal::Backlog | Signal::BacklogAt(_), _) => Failure::liveness("no-progress", waited, symptom),
             (Signal::Ready(node), _) => {
-                let text = format!("{late}{}", self.world.last_output(*node));
+                let text = format!("{late}{}", self.last_output(*node));
                 Failure::late("not-ready", Deadline::Start(timeout), waited, &text)
             }
             (Signal::Health(node), Some(LastError::HealthCheck(reason))) => {
-                slow(&format!("\nerror:   {reason}{}", self.world.last_output(*node)))
+                slow(&format!("\nerror:   {reason}{}", self.last_output(*node)))
             }
             (_, Some(LastError::Request(request))) => {
                 let (invocation, op) = &**request;

@@ -179,7 +179,7 @@ impl Interpreter<'_> {
             && self.meter.is_none()
         {
             self.recovery.judgement_due = now + POLL;
-            self.world.check_health();
+            self.start_health_checks();
         }
         let Some(timeline) = self.recovery.timeline.as_ref().filter(|timeline| timeline.healed <= now) else {
             return Ok(());
@@ -188,7 +188,7 @@ impl Interpreter<'_> {
         self.sample_backlog()?;
         if now >= self.recovery.judgement_due {
             self.recovery.judgement_due = now + pause;
-            self.world.check_health();
+            self.start_health_checks();
             self.judge_recovery()?;
         }
         Ok(())

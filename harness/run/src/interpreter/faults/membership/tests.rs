@@ -29,6 +29,10 @@ impl World for Office {
     fn verify_healed(&mut self) -> Result<(), WorldError> {
         Ok(())
     }
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        Ok(())
+    }
+
     fn running(&self) -> Vec<NodeId> {
         self.nodes.clone()
     }

@@ -1,16 +1,16 @@
 //! Where a run happens: real processes, or virtual time.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+mod capabilities;
+
 use std::time::Duration;
 
 use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{
-    AnyProbe, Breakpoint, Disruption, FaultId, Impact, Link, NodeId, Point, ProcessExit, Reason,
-    SilentConnection, Time,
+use crate::{AnyProbe, Disruption, FaultId, Impact, NodeId, Point, ProcessExit, Reason, Time};
+pub use capabilities::{
+    Breakpoints, Connections, Diagnostics, Inspection, Instrumentation, Supervision, UserTests,
 };
 
 /// A request that a client process makes.
@@ -122,15 +122,15 @@ pub enum Event {
         /// The probe.
         probe: AnyProbe,
     },
-    /// A node begins to sync records. Emitted only after [`World::report_syncs`].
+    /// A node begins to sync records. Emitted only after [`Inspection::report_syncs`].
     Sync {
         /// The node.
         node: NodeId,
         /// The details of the sync.
         sync: SyncBegins,
     },
-    /// A node has reached a [`Breakpoint`]. The world holds the file operation or message until a fault hits
-    /// it, or the breakpoints are replaced.
+    /// A node has reached a [`Breakpoint`](crate::Breakpoint). The world holds the file operation or message
+    /// until a fault hits it, or the breakpoints are replaced.
     Point {
         /// The node.
         node: NodeId,
@@ -151,8 +151,8 @@ pub enum Event {
         /// How the process ended, and the last lines of its log.
         report: String,
     },
-    /// A program ended although no fault killed it. It stays down until [`World::revive`], unless it was
-    /// asked to end or its system file restarts it.
+    /// A program ended although no fault killed it. It stays down until [`Supervision::revive`], unless it
+    /// was asked to end or its system file restarts it.
     Exit {
         /// The details of the exit.
         exit: Box<ProcessExit>,
@@ -183,7 +183,7 @@ pub enum Event {
         /// The error.
         reason: Reason,
     },
-    /// A health check that [`World::check_health`] began has ended.
+    /// A health check that [`Supervision::check_health`] began has ended.
     Health {
         /// The node.
         node: NodeId,
@@ -234,10 +234,17 @@ pub enum WorldError {
     /// A fault is still active after it was healed.
     #[error("not healed: {0}")]
     NotHealed(String),
+    /// The world lacks a capability. The text names the action that the capability allows.
+    #[error("this kind of run cannot {0}")]
+    Unsupported(&'static str),
 }
 
 /// A cluster that accepts requests and faults, and reports events. One interpreter drives every
 /// implementation.
+///
+/// Operations that only some worlds support are in separate traits, such as [`Breakpoints`]. The accessor of
+/// such a capability returns [`WorldError::Unsupported`] unless the world overrides it. A caller that needs
+/// the capability passes that error on, so a run cannot skip a step without notice.
 pub trait World {
     /// The nodes, in order.
     fn nodes(&self) -> &[NodeId];
@@ -253,14 +260,11 @@ pub trait World {
         Policy::default().deadline
     }
 
-    /// Multiplies the timeouts of later calls. Used only for systems written in Rust.
-    fn scale_timeouts(&mut self, _times: u32) {}
-
     /// Activates a disruption until it is healed.
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError>;
 
     /// Begins to wind down a gradual disruption, such as a rolling restart. Returns whether it can be healed
-    /// now without being cut short.
+    /// now without being cut short, which is always so in a world that has no gradual disruptions.
     fn prepare_heal(&mut self, _id: FaultId) -> bool {
         true
     }
@@ -271,89 +275,9 @@ pub trait World {
     /// Checks that no fault is active any more: every node runs, every link is clear, every clock is right.
     fn verify_healed(&mut self) -> Result<(), WorldError>;
 
-    /// Starts a program again after an [`Event::Exit`], as an operator would. Returns false if it has refused
-    /// to start from a damaged file that cannot be restored.
-    fn revive(&mut self, _node: NodeId) -> bool {
-        true
-    }
-
-    /// Replaces the breakpoints, and lets held operations continue. They also apply to later processes.
-    fn set_breakpoints(&mut self, _breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
-        Ok(())
-    }
-
-    /// Makes the held message the target of a fault that is injected next.
-    fn claim_message(&mut self, _id: FaultId) {}
-
-    /// The connections that faults have broken without notice, and that are still open at one end.
-    fn silent_connections(&self) -> Vec<SilentConnection> {
-        Vec::new()
-    }
-
-    /// The points that nodes have passed so far, and how often. A crash point is listed once per node.
-    fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
-        Ok(Vec::new())
-    }
-
-    /// Ends all programs, deletes their data, and repeats their first start until all are ready or one
-    /// reaches a breakpoint.
-    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
-        Ok(())
-    }
-
-    /// Runs the `setup` commands of a program, in a world that was started without them.
-    fn set_up(&mut self, _interrupted: &AtomicBool) -> Result<(), WorldError> {
-        Ok(())
-    }
-
-    /// Describes a type of request that has never succeeded, and that the program keeps rejecting as wrong.
-    fn constant_rejection(&self) -> Option<String> {
-        None
-    }
-
-    /// Ends the warm-up. What containers have installed so far becomes durable.
-    fn end_warm_up(&mut self) -> Result<(), WorldError> {
-        Ok(())
-    }
-
-    /// Sets how long a program may take to get ready after a restart.
-    fn set_recovery_timeout(&mut self, _timeout: Duration) {}
-
-    /// Starts a command of a program's tests. The previous one must have ended.
-    fn start_test(&mut self, _command: TestCommand) -> Result<(), WorldError> {
-        Ok(())
-    }
-
-    /// Asks that command to end, and kills it if it does not.
-    fn interrupt_test(&mut self) {}
-
-    /// Takes its result once it has ended.
-    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
-        None
-    }
-
-    /// How many packets with data the nodes have sent to clients and tests. `None` if packets bypass the
-    /// harness.
-    fn replies_to_clients(&self) -> Option<u64> {
-        None
-    }
-
-    /// The nodes with a file that a fault has damaged, and that was not restored.
-    fn damaged(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
-    /// The ids of the processes of the nodes on this machine.
-    fn process_ids(&self) -> Vec<i32> {
-        Vec::new()
-    }
-
-    /// Makes every sync an [`Event::Sync`] from now on, if the world knows when a sync begins.
-    fn report_syncs(&mut self) {}
-
-    /// Reports the syncs and restarts of a reference system from now on, as [events](AnyProbe::event) or as
-    /// [`Event::Sync`]. For a program, they are always reported.
-    fn report_events(&mut self) {}
+    /// Prepares for the main phase of the run. For example, the live world syncs the files that containers
+    /// have installed so far, so that a power failure cannot lose them.
+    fn end_warm_up(&mut self) -> Result<(), WorldError>;
 
     /// The nodes that run now, neither dead nor paused.
     fn running(&self) -> Vec<NodeId>;
@@ -363,50 +287,41 @@ pub trait World {
         self.running()
     }
 
-    /// Begins the health checks that are due, and returns the ready nodes that have such a check.
-    fn check_health(&mut self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
-    /// How many messages each link has delivered so far. Empty if messages bypass the harness.
-    fn delivered(&mut self) -> Vec<(Link, u64)> {
-        Vec::new()
-    }
-
-    /// The links on which TCP connections were opened so far, each with a port of its receiver. Empty if
-    /// packets bypass the harness.
-    fn connections(&self) -> Vec<(Link, u16)> {
-        Vec::new()
-    }
-
-    /// The [status](crate::Node::status) of every node that runs and reports one. Empty if the world cannot
-    /// ask.
-    fn status(&self) -> BTreeMap<NodeId, AnyProbe> {
-        BTreeMap::new()
-    }
-
-    /// The oldest request that a running node has not answered: when and where it arrived, and its text.
-    /// `None` also if the world cannot know.
-    fn oldest_unanswered(&self) -> Option<(Time, NodeId, String)> {
-        None
-    }
-
-    /// How many records the nodes have written to their disks. 0 if the world cannot know.
-    fn records_written(&self) -> u64 {
-        0
-    }
-
-    /// The resource usage of the nodes so far. In real time, sampling it briefly delays the clients.
-    fn usage(&mut self) -> Usage {
-        Usage::default()
-    }
-
-    /// The last lines that a node and its client programs have printed, under headings. Empty if there are
-    /// none.
-    fn last_output(&self, _node: NodeId) -> String {
-        String::new()
-    }
-
     /// Waits for the next event, at most until `until`.
     fn poll(&mut self, until: Time) -> Option<Event>;
+
+    /// Holds nodes at file operations and messages.
+    fn breakpoints(&mut self) -> Result<&mut dyn Breakpoints, WorldError> {
+        Err(WorldError::Unsupported("hold nodes at breakpoints"))
+    }
+
+    /// Runs the user's own tests.
+    fn user_tests(&mut self) -> Result<&mut dyn UserTests, WorldError> {
+        Err(WorldError::Unsupported("run the commands of [tests]"))
+    }
+
+    /// Sets up, monitors and restarts processes.
+    fn supervision(&mut self) -> Result<&mut dyn Supervision, WorldError> {
+        Err(WorldError::Unsupported("supervise programs"))
+    }
+
+    /// Provides evidence about failed nodes.
+    fn diagnostics(&self) -> Result<&dyn Diagnostics, WorldError> {
+        Err(WorldError::Unsupported("read the output and files of nodes"))
+    }
+
+    /// Observes TCP connections.
+    fn connections(&self) -> Result<&dyn Connections, WorldError> {
+        Err(WorldError::Unsupported("observe TCP connections"))
+    }
+
+    /// Reads counters, and changes the settings of nodes and clients.
+    fn instrumentation(&mut self) -> Result<&mut dyn Instrumentation, WorldError> {
+        Err(WorldError::Unsupported("instrument its nodes and clients"))
+    }
+
+    /// Looks inside simulated nodes.
+    fn inspection(&mut self) -> Result<&mut dyn Inspection, WorldError> {
+        Err(WorldError::Unsupported("inspect the state of nodes"))
+    }
 }

@@ -1,0 +1,129 @@
+//! The optional capabilities of a world that [`LiveWorld`] supports.
+
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use rashomon_core::{
+    Breakpoint, Breakpoints, Connections, Diagnostics, FabricKind, FaultId, Instrumentation, Link, NodeId,
+    Point, SilentConnection, Supervision, TestCommand, TestFailure, UserTests, WorldError, excerpt,
+};
+
+use super::node::ProcessState;
+use super::{LiveWorld, doing, processes};
+
+impl Breakpoints for LiveWorld {
+    fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
+        self.arm(breakpoints)
+    }
+
+    fn claim_message(&mut self, id: FaultId) {
+        self.fabric.track(|tracker| tracker.claim(id));
+    }
+
+    fn points(&mut self) -> Result<Vec<(Point, u64)>, WorldError> {
+        self.seen_points()
+    }
+}
+
+impl UserTests for LiveWorld {
+    fn start_test(&mut self, command: TestCommand) -> Result<(), WorldError> {
+        self.spawn_test(command).map_err(doing(format!("starting `{command}`")))
+    }
+
+    fn interrupt_test(&mut self) {
+        self.suite.interrupt();
+    }
+
+    fn test_result(&mut self) -> Option<Result<(), TestFailure>> {
+        self.take_test_result()
+    }
+}
+
+impl Supervision for LiveWorld {
+    fn set_up(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
+        self.run_setup(interrupted)
+    }
+
+    fn repeat_first_start(&mut self) -> Result<(), WorldError> {
+        self.start_from_empty_folders()
+    }
+
+    fn revive(&mut self, node: NodeId) -> bool {
+        let at = self.clock.now() + processes::RESTART_DELAY;
+        let state = self.state_mut(node);
+        if let ProcessState::Crashed(_) = state.process {
+            if state.storage.is_beyond_repair() {
+                return false;
+            }
+            state.process = ProcessState::Exited(at);
+        }
+        true
+    }
+
+    fn set_recovery_timeout(&mut self, timeout: Duration) {
+        if self.config.program.is_some() {
+            self.restart_timeout = timeout;
+        }
+    }
+
+    fn check_health(&mut self) -> Vec<NodeId> {
+        self.start_health_checks()
+    }
+
+    fn constant_rejection(&self) -> Option<String> {
+        self.client_state.constant_rejection()
+    }
+
+    fn process_ids(&self) -> Vec<i32> {
+        self.pids().into_values().collect()
+    }
+}
+
+impl Diagnostics for LiveWorld {
+    fn last_output(&self, node: NodeId) -> String {
+        let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
+        let ProcessState::Running(process) = &self.states[&node].process else { return client };
+        client + &excerpt(&format!("the end of the log of {node}"), &process.last_lines())
+    }
+
+    fn damaged(&self) -> Vec<NodeId> {
+        self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
+    }
+}
+
+impl Connections for LiveWorld {
+    fn opened(&self) -> Vec<(Link, u16)> {
+        self.fabric.connections()
+    }
+
+    fn silent(&self) -> Vec<SilentConnection> {
+        self.fabric.silent_connections()
+    }
+
+    fn replies_to_clients(&self) -> Option<u64> {
+        (self.config.fabric == FabricKind::Tun).then(|| self.fabric.replies())
+    }
+}
+
+impl Instrumentation for LiveWorld {
+    fn delivered(&mut self) -> Vec<(Link, u64)> {
+        // An error in reading the counters is reported at the end of the run.
+        let links = self.fabric.traffic().into_iter().flat_map(|traffic| traffic.links);
+        links.map(|(link, counts)| (link, counts.delivered)).collect()
+    }
+
+    fn usage(&mut self) -> rashomon_core::Usage {
+        self.read_usage()
+    }
+
+    fn report_events(&mut self) {
+        self.reports_events = true;
+        for node in self.nodes.clone() {
+            self.ask_for_syncs(node);
+        }
+    }
+
+    fn scale_timeouts(&mut self, times: u32) {
+        self.clients.policy = self.config.policy.times(times);
+    }
+}

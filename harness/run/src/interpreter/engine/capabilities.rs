@@ -1,0 +1,62 @@
+//! The uses of a world's optional capabilities that a run can do without.
+//!
+//! Each method says what happens in a world that lacks the capability. Code that needs a capability calls its
+//! accessor on the world instead, and passes the error on.
+
+use rashomon_core::{
+    Connections, Inspection, Instrumentation, Link, NodeId, SilentConnection, Supervision, Usage,
+};
+
+use super::Interpreter;
+
+impl Interpreter<'_> {
+    /// Sets the timeouts of clients to a multiple of the configured timeouts. The clients of Maelstrom
+    /// programs and of async services keep their fixed timeout.
+    pub(super) fn scale_timeouts(&mut self, times: u32) {
+        if let Ok(instrumentation) = self.world.instrumentation() {
+            instrumentation.scale_timeouts(times);
+        }
+    }
+
+    /// The resource usage of the nodes so far. All fields are `None` if the world does not measure it.
+    pub(super) fn usage(&mut self) -> Usage {
+        self.world.instrumentation().map(Instrumentation::usage).unwrap_or_default()
+    }
+
+    /// How many messages each link has delivered so far. Empty if the world does not count them.
+    pub(super) fn delivered(&mut self) -> Vec<(Link, u64)> {
+        self.world.instrumentation().map(Instrumentation::delivered).unwrap_or_default()
+    }
+
+    /// Begins the health checks that are due, and returns the ready nodes that have a health check. Only
+    /// supervised programs have health checks.
+    pub(super) fn start_health_checks(&mut self) -> Vec<NodeId> {
+        self.world.supervision().map(Supervision::check_health).unwrap_or_default()
+    }
+
+    /// The links and ports of the TCP connections so far. Empty if the world does not observe connections.
+    pub(crate) fn opened_connections(&self) -> Vec<(Link, u16)> {
+        self.world.connections().map(Connections::opened).unwrap_or_default()
+    }
+
+    /// The connections that faults have broken without notice. Empty if the world does not observe
+    /// connections.
+    pub(super) fn silent_connections(&self) -> Vec<SilentConnection> {
+        self.world.connections().map(Connections::silent).unwrap_or_default()
+    }
+
+    /// How many packets with data the nodes have sent to clients and tests, if the world can count them.
+    pub(super) fn replies_to_clients(&self) -> Option<u64> {
+        self.world.connections().ok()?.replies_to_clients()
+    }
+
+    /// The last lines that a node has printed, as evidence for a failure. Empty if nodes are not processes.
+    pub(crate) fn last_output(&self, node: NodeId) -> String {
+        self.world.diagnostics().map(|diagnostics| diagnostics.last_output(node)).unwrap_or_default()
+    }
+
+    /// Access to the state inside the nodes, for the checks that only a simulation makes.
+    pub(crate) fn inspection(&mut self) -> Option<&mut dyn Inspection> {
+        self.world.inspection().ok()
+    }
+}
