@@ -5,7 +5,7 @@ use rashomon_core::{
     DurationRange, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, WorldError,
 };
 
-use super::world::{MaelstromWorld, State};
+use super::world::{MaelstromWorld, Member};
 use crate::world::doing;
 
 impl FaultActions for MaelstromWorld {
@@ -29,16 +29,13 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        match self.members[&node].state {
-            State::Killed => self.launch(node),
-            State::Starting(..) | State::Ready(_) | State::Crashed(_) => Ok(()),
-        }
+        if self.members[&node].lifecycle.is_killed() { self.launch(node) } else { Ok(()) }
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
         let Some(process) = self.member(node).process() else { return Ok(false) };
         process.stop().map_err(doing(format!("pausing {node}")))?;
-        self.member(node).paused = true;
+        self.member(node).lifecycle.pause();
         self.members[&node].presence.set_absent(true);
         Ok(true)
     }
@@ -46,16 +43,15 @@ impl FaultActions for MaelstromWorld {
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.config.ready_timeout;
         let member = self.member(node);
-        if !std::mem::take(&mut member.paused) {
+        if !member.lifecycle.is_paused() {
             return Ok(());
         }
         if let Some(process) = member.process() {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
-        match &mut member.state {
-            State::Starting(_, _, until) => *until = ready_by.max(*until),
-            State::Ready(_) => self.returned(node),
-            State::Killed | State::Crashed(_) => {}
+        member.lifecycle.resume(ready_by);
+        if member.lifecycle.is_ready() {
+            self.returned(node);
         }
         Ok(())
     }
@@ -97,9 +93,7 @@ impl MaelstromWorld {
             return not_healed("a rule is still active on some links".to_owned());
         }
         let until = self.clock.now() + self.config.ready_timeout;
-        while self.members.values().any(|member| matches!(member.state, State::Starting(..)))
-            && self.clock.now() < until
-        {
+        while self.members.values().any(Member::is_initialising) && self.clock.now() < until {
             self.pump(until);
         }
         match self.members.iter().find_map(|(node, member)| Some((node, member.problem()?))) {

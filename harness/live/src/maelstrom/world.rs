@@ -28,6 +28,7 @@ use crate::net::fabric::{JournalPlan, JournalSummary};
 use crate::net::poller::Poller;
 use crate::net::presence::Presence;
 use crate::process::control::NodeCounters;
+use crate::process::lifecycle::{Lifecycle, ProcessState};
 use crate::process::log_watch::LogWatch;
 use crate::process::notice::beginning;
 use crate::world::{Network, doing};
@@ -60,8 +61,9 @@ pub struct MaelstromWorld {
 pub(super) struct Member {
     /// The node's folder. Files in `data` survive restarts.
     dir: PathBuf,
-    pub(super) state: State,
-    pub(super) paused: bool,
+    pub(super) lifecycle: Lifecycle<Process>,
+    /// The `msg_id` of the `init` or `topology` request that a starting node must answer next.
+    setup_request: u64,
     pub(super) starts: u64,
     pub(super) presence: Presence,
     /// Whether its pipe has no room for more input.
@@ -73,27 +75,14 @@ pub(super) struct Member {
     watch: LogWatch,
 }
 
-/// The process of a node.
-#[derive(Debug)]
-pub(super) enum State {
-    /// The process must answer the request with this id by this deadline to become ready.
-    Starting(Process, u64, Time),
-    /// It serves clients.
-    Ready(Process),
-    /// A fault killed it, or it was never started.
-    Killed,
-    /// It ended by itself for this reason, and stays down.
-    Crashed(String),
-}
-
 impl Member {
     /// A node without a process, whose files are in this folder.
     fn new(dir: PathBuf) -> Result<Member, WorldError> {
         std::fs::create_dir_all(dir.join("data")).map_err(doing(format!("creating {}", dir.display())))?;
         Ok(Member {
             dir,
-            state: State::Killed,
-            paused: false,
+            lifecycle: Lifecycle::new(),
+            setup_request: 0,
             starts: 0,
             presence: Presence::default(),
             blocked: false,
@@ -105,32 +94,21 @@ impl Member {
 
     /// The startup deadline, if the node is starting.
     fn ready_by(&self) -> Option<Time> {
-        match self.state {
-            State::Starting(_, _, ready_by) if !self.paused => Some(ready_by),
-            _ => None,
-        }
+        self.lifecycle.is_starting().then(|| self.lifecycle.deadline())
     }
 
     pub(super) fn process(&mut self) -> Option<&mut Process> {
-        match &mut self.state {
-            State::Starting(process, ..) | State::Ready(process) => Some(process),
-            State::Killed | State::Crashed(_) => None,
-        }
+        self.lifecycle.process_mut()
     }
 
-    pub(super) fn is_alive(&self) -> bool {
-        matches!(self.state, State::Starting(..) | State::Ready(_))
+    /// Whether the node has a process that has not answered all setup requests yet.
+    pub(super) fn is_initialising(&self) -> bool {
+        self.lifecycle.is_alive() && !self.lifecycle.is_ready()
     }
 
     /// Why the node is not serving; `None` if it is serving.
-    pub(super) fn problem(&self) -> Option<String> {
-        match &self.state {
-            State::Ready(_) if self.paused => Some("is paused".to_owned()),
-            State::Ready(_) => None,
-            State::Starting(..) => Some("is not ready".to_owned()),
-            State::Killed => Some("is not running".to_owned()),
-            State::Crashed(reason) => Some(reason.clone()),
-        }
+    pub(super) fn problem(&self) -> Option<&str> {
+        if self.is_initialising() { Some("is not ready") } else { self.lifecycle.problem() }
     }
 }
 
@@ -195,7 +173,8 @@ impl MaelstromWorld {
         let member = self.member(node);
         member.starts += 1;
         member.overflowed = false;
-        member.state = State::Starting(process, msg_id, ready_by);
+        member.setup_request = msg_id;
+        member.lifecycle.start(process, ready_by);
         let nodes = json!(self.config.nodes);
         self.send_setup(node, json!({"type": "init", "msg_id": msg_id, "node_id": node, "node_ids": nodes}));
         Ok(())
@@ -218,7 +197,7 @@ impl MaelstromWorld {
 
     /// Waits until every node is ready, at the start of a run.
     fn await_ready(&mut self) -> Result<(), WorldError> {
-        while self.members.values().any(|member| !matches!(member.state, State::Ready(_))) {
+        while self.members.values().any(|member| !member.lifecycle.is_ready()) {
             for event in &self.events {
                 if let Event::Crash { node, report }
                 | Event::NotReady { node, report }
@@ -282,7 +261,7 @@ impl MaelstromWorld {
             self.network.missed(now, origin);
         }
         // A starting node first learns its own name. Until then it gets only the replies of services.
-        let later = origin.is_some() && !matches!(self.members[&to].state, State::Ready(_));
+        let later = origin.is_some() && !self.members[&to].lifecycle.is_ready();
         self.write(to, &line, later);
     }
 
@@ -377,24 +356,22 @@ impl MaelstromWorld {
     /// Handles the reply of a starting node to `init` or `topology`.
     fn handle_start(&mut self, node: NodeId, reply: &Body) -> Result<(), String> {
         let member = self.members.get_mut(&node).expect("every node has a state");
-        let State::Starting(_, expected, _) = &mut member.state else { return Ok(()) };
-        if reply.get("in_reply_to").and_then(Value::as_u64) != Some(*expected) {
+        let in_reply_to = reply.get("in_reply_to").and_then(Value::as_u64);
+        if !member.is_initialising() || in_reply_to != Some(member.setup_request) {
             return Ok(());
         }
         let kind = reply.get("type").and_then(Value::as_str);
         match (kind, &self.config.topology) {
             (Some("init_ok"), Some(topology)) => {
                 let msg_id = self.clients.next_msg_id();
-                *expected = msg_id;
+                member.setup_request = msg_id;
                 let topology = json!({"type": "topology", "msg_id": msg_id, "topology": topology});
                 self.send_setup(node, topology);
             }
             (Some("init_ok" | "topology_ok"), _) => {
-                let state = std::mem::replace(&mut member.state, State::Killed);
-                let State::Starting(mut process, ..) = state else { unreachable!("the node is starting") };
-                process.release();
-                member.state = State::Ready(process);
-                if !member.paused {
+                member.process().expect("an initialising node has a process").release();
+                member.lifecycle.mark_ready();
+                if !member.lifecycle.is_paused() {
                     self.returned(node);
                 }
             }
@@ -462,15 +439,13 @@ impl MaelstromWorld {
         while self.read_chunk(node) {}
         let Some(process) = self.member(node).process() else { return };
         let report = end.to_owned() + &process.last_lines(LAST_LINES);
-        self.remove_process(node, State::Crashed(report.clone()));
+        self.remove_process(node, ProcessState::Crashed(report.clone()));
         self.events.push_back(event(report));
     }
 
-    fn remove_process(&mut self, node: NodeId, state: State) {
+    fn remove_process(&mut self, node: NodeId, next: ProcessState<Process>) {
         let member = self.member(node);
-        member.state = state;
-        // A pause ends with the process.
-        member.paused = false;
+        member.lifecycle.end(next);
         member.blocked = false;
         for process in self.clients.waiting_for(node) {
             self.end_call(process, Attempt::Indeterminate("the process ended".to_owned()));
@@ -483,7 +458,7 @@ impl MaelstromWorld {
         let status = process.kill().map_err(doing(format!("killing {node}")))?;
         if status.signal() == Some(rustix::process::Signal::KILL.as_raw()) {
             while self.read_chunk(node) {}
-            self.remove_process(node, State::Killed);
+            self.remove_process(node, ProcessState::Killed);
             return Ok(true);
         }
         // This crash is not an effect of the fault.
@@ -493,11 +468,10 @@ impl MaelstromWorld {
 
     fn end_processes(&mut self) {
         for member in self.members.values_mut() {
-            if let Some(process) = member.process() {
+            if let Some(mut process) = member.lifecycle.shut_down() {
                 // A process that cannot be killed ends with the harness.
                 process.kill().or_log("killing a node");
             }
-            member.state = State::Killed;
         }
     }
 
@@ -540,7 +514,7 @@ impl World for MaelstromWorld {
         let link = Link { from: NodeId::CLIENTS, to: node };
         let fate = self.network.route(now, link, request.len(), || kind);
         self.members[&node].presence.request_begins();
-        if matches!(self.members[&node].state, State::Ready(_)) || fate.deliveries.is_empty() {
+        if self.members[&node].lifecycle.is_ready() || fate.deliveries.is_empty() {
             self.network.forward(link, &fate, &request);
         } else {
             self.end_call(process, Attempt::Refused);
@@ -571,7 +545,7 @@ impl World for MaelstromWorld {
     fn running(&self) -> Vec<NodeId> {
         self.members
             .iter()
-            .filter(|(_, member)| member.is_alive() && !member.paused)
+            .filter(|(_, member)| member.lifecycle.is_running())
             .map(|(node, _)| *node)
             .collect()
     }
@@ -595,8 +569,13 @@ impl World for MaelstromWorld {
 
 impl Diagnostics for MaelstromWorld {
     fn last_output(&self, node: NodeId) -> String {
-        let State::Ready(process) = &self.members[&node].state else { return String::new() };
-        format!("\n{node} is running{}", process.last_lines(Duration::ZERO))
+        let lifecycle = &self.members[&node].lifecycle;
+        match lifecycle.process() {
+            Some(process) if lifecycle.is_ready() => {
+                format!("\n{node} is running{}", process.last_lines(Duration::ZERO))
+            }
+            _ => String::new(),
+        }
     }
 
     fn damaged(&self) -> Vec<NodeId> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod machine;
 pub(crate) mod control;
+pub(crate) mod lifecycle;
 pub(crate) mod notice;
 
 pub(crate) mod output;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_core::{FabricKind, Link, NodeId, WorldError};
 use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
-use super::node::{NodeState, ProcessState};
+use super::node::NodeState;
 use super::{LiveWorld, doing};
 use crate::clock::Clock;
 use crate::command::task::{Processes, Task};
@@ -159,8 +159,8 @@ impl NodeBackend for LocalProcess {
         };
         let process = NodeProcess::launch(&state.machine, &launch, notices.clone())
             .map_err(doing(format!("spawning {node}")))?;
-        state.process = ProcessState::Running(process);
-        state.startup.begin(now, now + timeout);
+        state.lifecycle.start(process, now + timeout);
+        state.startup.begin(now);
         Ok(())
     }
 
@@ -169,10 +169,10 @@ impl NodeBackend for LocalProcess {
     }
 
     fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task) {
-        task.processes = match (&state.process, fabric) {
+        task.processes = match (state.lifecycle.process(), fabric) {
             (_, FabricKind::Loopback) => Processes::Harness,
-            (ProcessState::Running(process), FabricKind::Tun) => Processes::Node(Arc::clone(&process.pidfd)),
-            (_, FabricKind::Tun) => Processes::Isolated,
+            (Some(process), FabricKind::Tun) => Processes::Node(Arc::clone(&process.pidfd)),
+            (None, FabricKind::Tun) => Processes::Isolated,
         };
     }
 }
@@ -187,11 +187,11 @@ impl NodeBackend for ExistingHost {
 
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
         let (role, now) = (context.role.expect("only programs have hosts"), context.clock.now());
-        state.process = ProcessState::External;
+        state.lifecycle.attach_external(now + role.timeout);
         state.startup.next_incarnation();
-        state.startup.begin(now, now + role.timeout);
+        state.startup.begin(now);
         if role.ready.is_none() {
-            state.startup.mark_ready(now);
+            state.mark_ready(now);
         }
         Ok(())
     }

@@ -8,8 +8,8 @@ use rashomon_core::{
     Point, SilentConnection, Supervision, TestCommand, TestFailure, UserTests, WorldError, excerpt,
 };
 
-use super::node::ProcessState;
 use super::{LiveWorld, doing, processes};
+use crate::process::lifecycle::ProcessState;
 
 impl Breakpoints for LiveWorld {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
@@ -51,11 +51,11 @@ impl Supervision for LiveWorld {
     fn revive(&mut self, node: NodeId) -> bool {
         let at = self.clock.now() + processes::RESTART_DELAY;
         let state = self.state_mut(node);
-        if let ProcessState::Crashed(_) = state.process {
+        if let ProcessState::Crashed(_) = state.lifecycle.state() {
             if state.storage.is_beyond_repair() {
                 return false;
             }
-            state.process = ProcessState::Exited(at);
+            state.lifecycle.revive(at);
         }
         true
     }
@@ -82,7 +82,7 @@ impl Supervision for LiveWorld {
 impl Diagnostics for LiveWorld {
     fn last_output(&self, node: NodeId) -> String {
         let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
-        let ProcessState::Running(process) = &self.states[&node].process else { return client };
+        let Some(process) = self.states[&node].lifecycle.process() else { return client };
         client + &excerpt(&format!("the end of the log of {node}"), &process.last_lines())
     }
 

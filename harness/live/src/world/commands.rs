@@ -268,7 +268,7 @@ impl LiveWorld {
             let (now, timeout) = (self.clock.now(), self.restart_timeout);
             let state = self.state_mut(node);
             state.membership.join(now);
-            state.startup.set_deadline(now + timeout);
+            state.lifecycle.set_deadline(now + timeout);
             // The final reads report a node that stays down.
             self.start_unless_down(node).or_log("starting a node after `join`");
         }

@@ -13,7 +13,7 @@ use rashomon_disk::Phase;
 use rashomon_system_file::{CommandTemplate, NodeCondition, NodeContext, secrets};
 
 use super::job::{Job, JobResult};
-use super::node::{NodeState, ProcessState};
+use super::node::NodeState;
 use super::redactor::Redactor;
 use super::{LiveWorld, POLL};
 use crate::clock::Clock;
@@ -69,7 +69,7 @@ impl LiveWorld {
                 // A container without a health check is soon ready, and cannot be waiting for this node.
                 let awaits_ready =
                     own.after.contains(&position) || follows_start && other.is_ready_when_listening();
-                awaits_ready && !state.startup.is_ready()
+                awaits_ready && !state.lifecycle.is_ready()
                     || follows_start && self.unstarted.contains(&state.node)
             };
             if self.states.values().any(blocks) {
@@ -101,7 +101,7 @@ impl LiveWorld {
     /// Whether a node will get ready without the end of another fault.
     pub(super) fn is_coming_back(&self, node: NodeId) -> bool {
         let state = &self.states[&node];
-        state.is_starting() || state.restart_at().is_some() || self.returning.contains(&node)
+        state.is_starting() || state.lifecycle.restart_at().is_some() || self.returning.contains(&node)
     }
 
     /// Starts the returning nodes that wait for no other. A node that a fault keeps down holds up none.
@@ -111,7 +111,7 @@ impl LiveWorld {
                 continue;
             }
             self.returning.retain(|other| *other != node);
-            if matches!(self.states[&node].process, ProcessState::Killed)
+            if self.states[&node].lifecycle.is_killed()
                 && !self.faults.keeps_dead(node)
                 && let Err(error) = self.launch(node)
             {
@@ -131,7 +131,7 @@ impl LiveWorld {
             let has_returned =
                 state.startup.incarnation() > 1 && state.startup.ready_for(self.clock.now()) < JUST_RETURNED;
             role(*other) != role(node)
-                && (is_cut || !state.is_up() || !state.startup.is_ready() || has_returned)
+                && (is_cut || !state.is_up() || !state.lifecycle.is_ready() || has_returned)
         };
         let needed = self.starts_after(node).into_iter().chain(called.map(|(link, _)| link.to));
         needed.filter(|other| self.states.contains_key(other)).find(is_away).and_then(role)
@@ -378,7 +378,7 @@ pub(super) fn log(path: &Path, clock: Clock, what: &str, result: &JobResult) {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{RunId, Seed};
+    use rashomon_core::{RunId, Seed, Time};
 
     use super::*;
     use crate::Config;
@@ -390,12 +390,10 @@ mod tests {
         let mut world = LiveWorld::prepare(config).unwrap();
         world.state_mut(node).startup.next_incarnation();
         world.state_mut(node).startup.next_incarnation();
-        for (process, incarnation, leader) in [
-            (ProcessState::Killed, 2, None),
-            (ProcessState::External, 1, None),
-            (ProcessState::External, 2, Some(node)),
-        ] {
-            world.state_mut(node).process = process;
+        world.handle_notice(Notice::Leads(node, 2, true));
+        assert_eq!(world.leader, None);
+        world.state_mut(node).lifecycle.attach_external(Time::MAX);
+        for (incarnation, leader) in [(1, None), (2, Some(node))] {
             world.handle_notice(Notice::Leads(node, incarnation, true));
             assert_eq!(world.leader, leader);
         }

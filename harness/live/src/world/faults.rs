@@ -9,7 +9,6 @@ use rashomon_core::{
 };
 use rashomon_linux::tree;
 
-use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::logging::OrLog;
 use crate::process::control::Order;
@@ -46,7 +45,7 @@ impl FaultActions for LiveWorld {
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
         let state = &self.states[&node];
-        let (log, was_paused) = (state.dir.join("wal"), state.paused);
+        let (log, was_paused) = (state.dir.join("wal"), state.lifecycle.is_paused());
         let mut killed = Killed::default();
         self.returning.retain(|other| *other != node);
         if power_fails && self.config.program.is_some() {
@@ -61,15 +60,15 @@ impl FaultActions for LiveWorld {
             self.shut_down_ext4(node)?;
             self.fabric.track(|tracker| tracker.power_off(self.clock.now(), node));
         }
-        if self.states[&node].is_alive() {
+        if self.states[&node].lifecycle.is_alive() {
             self.presence[&node].set_absent(true);
             killed.process = self.kill(node)?;
             // The process's last output may have reported readiness, which marked the node as available.
             self.presence[&node].set_absent(killed.process);
         }
-        if self.states[&node].restart_at().is_some() {
+        if self.states[&node].lifecycle.restart_at().is_some() {
             // The fault keeps down a program that was about to start again.
-            self.state_mut(node).process = ProcessState::Killed;
+            self.state_mut(node).lifecycle.keep_down();
             self.presence[&node].set_absent(true);
             killed.process = true;
         }
@@ -90,24 +89,21 @@ impl FaultActions for LiveWorld {
 
     fn start_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         self.fabric.remove(without_power(node));
-        match self.states[&node].process {
-            ProcessState::Killed if self.starts_after(node).is_empty() => self.launch(node),
-            // The same fault may be about to release a node that comes first.
-            ProcessState::Killed => {
-                self.returning.push(node);
-                Ok(())
-            }
-            ProcessState::Running(_)
-            | ProcessState::Crashed(_)
-            | ProcessState::Exited(_)
-            | ProcessState::External => Ok(()),
+        if !self.states[&node].lifecycle.is_killed() {
+            return Ok(());
         }
+        if self.starts_after(node).is_empty() {
+            return self.launch(node);
+        }
+        // The same fault may be about to release a node that must start before this node.
+        self.returning.push(node);
+        Ok(())
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
         let Some(process) = self.state_mut(node).process() else { return Ok(false) };
         process.stop().map_err(doing(format!("pausing {node}")))?;
-        self.state_mut(node).paused = true;
+        self.state_mut(node).lifecycle.pause();
         self.presence[&node].set_absent(true);
         Ok(true)
     }
@@ -115,15 +111,14 @@ impl FaultActions for LiveWorld {
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
         let ready_by = self.clock.now() + self.restart_timeout;
         let state = self.state_mut(node);
-        if !state.paused {
+        if !state.lifecycle.is_paused() {
             return Ok(());
         }
         if let Some(process) = state.process() {
             process.resume().map_err(doing(format!("resuming {node}")))?;
         }
-        state.paused = false;
-        state.startup.set_deadline(state.startup.deadline().max(ready_by));
-        if state.startup.is_ready() {
+        state.lifecycle.resume(ready_by);
+        if state.lifecycle.is_ready() {
             self.returned(node);
         }
         Ok(())
@@ -264,16 +259,18 @@ impl LiveWorld {
             return Err(WorldError::Node { node: *node, reason: "it does not answer".to_owned() });
         }
         for state in self.states.values() {
-            let problem = match &state.process {
-                ProcessState::Killed if state.membership.has_left() => continue,
-                ProcessState::Killed => "is not running",
-                ProcessState::Crashed(reason) => reason,
-                ProcessState::Running(_) if state.has_lost_control => "is being ended by the harness",
-                ProcessState::Running(_) if state.paused => "is paused",
-                ProcessState::Running(_) if state.startup.is_ready() && state.orders.is_clock_wrong() => {
-                    "its clock is wrong"
-                }
-                ProcessState::Running(_) | ProcessState::Exited(_) | ProcessState::External => continue,
+            let lifecycle = &state.lifecycle;
+            if lifecycle.is_killed() && state.membership.has_left() {
+                continue;
+            }
+            let problem = if lifecycle.is_alive() && state.has_lost_control {
+                "is being ended by the harness"
+            } else if let Some(problem) = lifecycle.problem() {
+                problem
+            } else if lifecycle.is_ready() && state.orders.is_clock_wrong() {
+                "its clock is wrong"
+            } else {
+                continue;
             };
             return not_healed(format!("{}: {problem}", state.node));
         }

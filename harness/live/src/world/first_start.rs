@@ -62,7 +62,7 @@ impl LiveWorld {
         loop {
             self.launch_unblocked()?;
             self.check_start(interrupted)?;
-            if self.states.values().all(|state| state.startup.is_ready()) {
+            if self.states.values().all(|state| state.lifecycle.is_ready()) {
                 return Ok(());
             }
             self.observe_start(&mut progress, &[]);
@@ -151,8 +151,7 @@ impl LiveWorld {
             let state = &self.states[&node];
             if state.is_starting() {
                 let extended = self.start_deadline(node, state.startup.first_started_at(), progress);
-                let deadline = extended.max(state.startup.deadline());
-                self.state_mut(node).startup.set_deadline(deadline);
+                self.state_mut(node).lifecycle.extend_deadline(extended);
             }
         }
     }

@@ -55,7 +55,7 @@ use crate::process::control::NodeCounters;
 use crate::process::log_watch::LogFindings;
 use crate::process::machine::Machine;
 use crate::process::notice::{Notice, Notices};
-use node::{NodeState, ProcessState};
+use node::NodeState;
 use redactor::Redactor;
 
 /// Capacity of the notice channel.
@@ -296,13 +296,7 @@ impl LiveWorld {
 
     /// The process id of each node that has a process.
     pub fn pids(&self) -> BTreeMap<NodeId, i32> {
-        let pid = |state: &NodeState| match &state.process {
-            ProcessState::Running(process) => Some((state.node, process.pid())),
-            ProcessState::Killed
-            | ProcessState::Crashed(_)
-            | ProcessState::Exited(_)
-            | ProcessState::External => None,
-        };
+        let pid = |state: &NodeState| Some((state.node, state.lifecycle.process()?.pid()));
         self.states.values().filter_map(pid).collect()
     }
 
@@ -378,7 +372,7 @@ impl LiveWorld {
         let until = self
             .states
             .values()
-            .filter_map(NodeState::restart_at)
+            .filter_map(|state| state.lifecycle.restart_at())
             .chain(self.next_ready_by())
             .chain(self.needs_polling().then(|| self.clock.now() + POLL))
             .fold(until, Time::min);
@@ -471,7 +465,7 @@ impl World for LiveWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact = self.change_faults(|world| FaultRecord::heal(world, id));
         let ready_by = self.clock.now() + self.restart_timeout;
-        self.states.values_mut().for_each(|state| state.startup.set_deadline(ready_by));
+        self.states.values_mut().for_each(|state| state.lifecycle.set_deadline(ready_by));
         impact
     }
 
@@ -489,7 +483,7 @@ impl World for LiveWorld {
     }
 
     fn ready(&self) -> Vec<NodeId> {
-        self.running().into_iter().filter(|node| self.states[node].startup.is_ready()).collect()
+        self.running().into_iter().filter(|node| self.states[node].lifecycle.is_ready()).collect()
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {

@@ -16,7 +16,6 @@ use rashomon_linux::tree;
 use rashomon_system_file::NodeContext;
 use rustix::process::Signal;
 
-use super::node::ProcessState;
 use super::{LiveWorld, doing};
 use crate::command::context::NodeCommands;
 use crate::disk::damage::Damage;
@@ -137,15 +136,17 @@ impl LiveWorld {
     }
 
     fn ask_to_stop(&mut self, fault: FaultId, node: NodeId) {
-        let Some(process) =
-            self.context(node).filter(|_| self.states[&node].is_alive()).and_then(NodeContext::process)
+        let Some(process) = self
+            .context(node)
+            .filter(|_| self.states[&node].lifecycle.is_alive())
+            .and_then(NodeContext::process)
         else {
             return;
         };
         let (signal, timeout, sent) = (process.stop_signal, process.stop_timeout, self.clock.now());
         let state = self.state_mut(node);
         state.stopping =
-            Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.startup.is_ready() });
+            Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.lifecycle.is_ready() });
         self.signal(node, signal);
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
@@ -224,7 +225,9 @@ impl LiveWorld {
     pub(super) fn throttle(&mut self, node: NodeId, now: Time) {
         let state = self.state_mut(node);
         let Some(stops) = state.throttle.advance(now) else { return };
-        if let (ProcessState::Running(process), false) = (&state.process, state.paused) {
+        if let Some(process) = state.lifecycle.process()
+            && !state.lifecycle.is_paused()
+        {
             let sent = if stops { tree::signal(process.pid(), Signal::STOP) } else { process.resume() };
             if stops && sent.is_ok() {
                 state.throttle.record_stop();

@@ -79,10 +79,10 @@ impl LiveWorld {
         self.events.retain(|event| !matches!(event, Event::Exit { .. }));
         for node in self.nodes.clone() {
             self.wipe_disk(node)?;
-            self.state_mut(node).process = super::ProcessState::Killed;
+            self.state_mut(node).lifecycle.keep_down();
         }
         self.unstarted = self.nodes.clone();
-        while !self.states.values().all(|state| state.startup.is_ready())
+        while !self.states.values().all(|state| state.lifecycle.is_ready())
             && !self.events.iter().any(|event| matches!(event, Event::Point { .. }))
         {
             self.launch_unblocked()?;

@@ -11,10 +11,12 @@ use rashomon_core::{
 use rashomon_disk::Control;
 use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
 
-use super::node::{NodeState, ProcessState};
+use super::node::NodeState;
 use super::{LiveWorld, doing};
 use crate::logging::OrLog;
+use crate::process::NodeProcess;
 use crate::process::control::{Order, Report};
+use crate::process::lifecycle::ProcessState;
 use crate::process::notice::{Notice, OutputLine};
 
 /// The pause before a program that has exited is started again.
@@ -32,7 +34,7 @@ impl LiveWorld {
         }
         self.check_jobs()?;
         for state in self.states.values() {
-            if let ProcessState::Crashed(reason) = &state.process {
+            if let ProcessState::Crashed(reason) = state.lifecycle.state() {
                 return Err(self.with_advice(state.node, reason.clone()));
             }
         }
@@ -66,7 +68,7 @@ impl LiveWorld {
         self.states
             .values()
             .filter(|state| state.is_starting() && !self.faults.is_disruptive())
-            .map(|state| state.startup.deadline())
+            .map(|state| state.lifecycle.deadline())
             .min()
     }
 
@@ -77,7 +79,7 @@ impl LiveWorld {
         if first > now {
             return;
         }
-        let late = |state: &&NodeState| state.is_starting() && state.startup.deadline() <= now;
+        let late = |state: &&NodeState| state.is_starting() && state.lifecycle.deadline() <= now;
         let late: Vec<NodeId> = self.states.values().filter(late).map(|state| state.node).collect();
         for node in late {
             let startup = &self.states[&node].startup;
@@ -108,9 +110,9 @@ impl LiveWorld {
     pub(super) fn restart_exited(&mut self) {
         let now = self.clock.now();
         while let Some(state) =
-            self.states.values().find(|state| state.restart_at().is_some_and(|at| at <= now))
+            self.states.values().find(|state| state.lifecycle.restart_at().is_some_and(|at| at <= now))
         {
-            let (node, ready_by) = (state.node, state.startup.deadline());
+            let (node, ready_by) = (state.node, state.lifecycle.deadline());
             if self.faults.keeps_dead(node)
                 || self
                     .launch(node)
@@ -118,9 +120,9 @@ impl LiveWorld {
                     .is_err()
             {
                 // `verify_healed` reports this as a failure of the harness.
-                self.state_mut(node).process = ProcessState::Killed;
+                self.state_mut(node).lifecycle.keep_down();
             }
-            self.state_mut(node).startup.set_deadline(ready_by);
+            self.state_mut(node).lifecycle.set_deadline(ready_by);
         }
     }
 
@@ -178,8 +180,8 @@ impl LiveWorld {
             format!(" while it had lost `{role}` (if a supervisor restarts it, set `restart = \"{policy}\"`)")
         });
         let state = self.state_mut(node);
-        if state.startup.is_ready() || is_restored || state.stopping.is_some() {
-            state.startup.set_deadline(now + timeout);
+        if state.lifecycle.is_ready() || is_restored || state.stopping.is_some() {
+            state.lifecycle.set_deadline(now + timeout);
         }
         state.storage.set_beyond_repair(exit.has_damage && !is_restored && !exit.has_served);
         let (next, when) = if state.membership.has_left() {
@@ -189,9 +191,9 @@ impl LiveWorld {
         } else if exit.is_outside_policy && state.startup.has_lost_child() {
             (None, " after it lost a process, so `restart = \"on-failure\"` leaves it down")
         } else if !restarts || state.storage.is_beyond_repair() {
-            let is_restarting = !state.startup.is_ready() && state.startup.incarnation() > 1;
+            let is_restarting = !state.lifecycle.is_ready() && state.startup.incarnation() > 1;
             (None, alone.as_deref().unwrap_or(if is_restarting { " while it restarted" } else { "" }))
-        } else if has_faults || now + timeout / 4 < state.startup.deadline() {
+        } else if has_faults || now + timeout / 4 < state.lifecycle.deadline() {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
         } else {
@@ -237,7 +239,7 @@ impl LiveWorld {
     }
 
     /// Cleans up after a process has ended.
-    fn remove_process(&mut self, node: NodeId, next: ProcessState) {
+    fn remove_process(&mut self, node: NodeId, next: ProcessState<NodeProcess>) {
         self.states[&node].storage.notify(Control::mark_down);
         // Handle the process's last output before its exit event.
         self.handle_notices();
@@ -245,13 +247,10 @@ impl LiveWorld {
         self.clients.process_ended(node);
         self.set_leads(node, false);
         let state = self.state_mut(node);
-        state.startup.end();
         (state.stopping, state.checks) = (None, None);
         state.health_check = None;
-        // A pause ends with the process.
-        state.paused = false;
         state.syncs.end_incarnation();
-        if let ProcessState::Running(process) = std::mem::replace(&mut state.process, next) {
+        if let Some(process) = state.lifecycle.end(next) {
             // A thread that has ended keeps its stack for as long as there is a handle to it.
             self.threads.retain(|thread| !thread.is_finished());
             self.threads.extend(process.into_threads());
@@ -284,7 +283,7 @@ impl LiveWorld {
             Notice::Completion(process, outcome, hidden_error) => {
                 self.events.extend(hidden_error.map(|reason| Event::Retried { process, reason }));
                 if let Outcome::Ok(node, _) = outcome {
-                    self.state_mut(node).startup.record_reply();
+                    self.state_mut(node).record_reply();
                 }
                 self.events.push_back(Event::Completion { process, outcome });
             }
@@ -349,9 +348,9 @@ impl LiveWorld {
                     state.unmount_container().or_log("unmounting the container of a job");
                 }
                 state.storage.notify(Control::mark_ready);
-                state.startup.mark_ready(now);
+                state.mark_ready(now);
                 state.orders.acknowledge_configuration();
-                if !state.paused {
+                if !state.lifecycle.is_paused() {
                     self.returned(node);
                 }
                 if self.reports_events && incarnation > 1 {
@@ -390,7 +389,7 @@ impl LiveWorld {
     pub(super) fn await_orders(&mut self, nodes: &[NodeId], timeout: Duration) -> Vec<NodeId> {
         let until = self.clock.now() + timeout;
         loop {
-            let waits = |state: &NodeState| state.is_running() && state.orders.are_pending();
+            let waits = |state: &NodeState| state.lifecycle.is_running() && state.orders.are_pending();
             let open: Vec<NodeId> = nodes.iter().copied().filter(|node| waits(&self.states[node])).collect();
             if open.is_empty() || self.clock.now() >= until {
                 return open;
@@ -425,9 +424,7 @@ impl LiveWorld {
             if let Some(mut checks) = state.checks.take() {
                 checks.finish().or_log(format_args!("waiting for {}", state.node));
             }
-            if let ProcessState::Running(mut process) =
-                std::mem::replace(&mut state.process, ProcessState::Killed)
-            {
+            if let Some(mut process) = state.lifecycle.shut_down() {
                 // A process that cannot be killed ends with its machine.
                 process.kill().or_log("killing a node");
                 self.threads.extend(process.into_threads());

@@ -9,7 +9,7 @@ use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, written_bytes};
 use regex_lite::Regex;
 
-use super::node::{NodeState, ProcessState};
+use super::node::NodeState;
 use crate::supervisor::SUPERVISOR_PREFIX;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -50,8 +50,8 @@ impl Progress {
             return;
         }
         self.sampled = now;
-        for NodeState { node, process, startup, .. } in nodes {
-            let ProcessState::Running(process) = process else { continue };
+        for NodeState { node, lifecycle, startup, .. } in nodes {
+            let Some(process) = lifecycle.process() else { continue };
             let pids = tree::descendants(process.pid()).unwrap_or_default();
             let cpu = Duration::from_nanos(pids.iter().copied().filter_map(cpu_time).sum());
             let written = pids.into_iter().filter_map(written_bytes).sum();

@@ -121,7 +121,7 @@ impl LiveWorld {
         if let (Some((TestCommand::Verify, ..)), Ok(())) = (self.suite.running.take(), &result) {
             let servers = self.contexts().filter(|context| context.role().clients);
             for node in servers.map(|context| context.node).collect::<Vec<_>>() {
-                self.state_mut(node).startup.record_reply();
+                self.state_mut(node).record_reply();
             }
         }
         Some(result)

@@ -18,6 +18,7 @@ use super::job::Job;
 use super::operational::Stopping;
 use crate::process::NodeProcess;
 use crate::process::control::Order;
+use crate::process::lifecycle::Lifecycle;
 use crate::process::log_watch::LogWatch;
 use crate::process::machine::Machine;
 use membership::Membership;
@@ -26,21 +27,6 @@ use startup::Startup;
 use storage::Storage;
 use syncs::Syncs;
 use throttle::Throttle;
-
-/// The process of a node.
-#[derive(Debug)]
-pub(super) enum ProcessState {
-    /// The process runs, unless it is paused.
-    Running(NodeProcess),
-    /// A fault killed the process, or it was never started.
-    Killed,
-    /// The process ended by itself for this reason, and stays down.
-    Crashed(String),
-    /// The process exited in an allowed way, and restarts at this time.
-    Exited(Time),
-    /// The process runs on a host listed in the system file, where the harness cannot observe it.
-    External,
-}
 
 /// A node, its process and its machine.
 #[derive(Debug)]
@@ -53,9 +39,7 @@ pub(super) struct NodeState {
     pub(super) machine: Machine,
     /// The variant of the program that the node runs.
     pub(super) program: Option<Arc<Program>>,
-    pub(super) process: ProcessState,
-    /// Whether a fault pauses the process.
-    pub(super) paused: bool,
+    pub(super) lifecycle: Lifecycle<NodeProcess>,
     pub(super) stopping: Option<Stopping>,
     /// Whether the supervisor has ended the program because it could not control its clock or disk.
     pub(super) has_lost_control: bool,
@@ -86,8 +70,7 @@ impl NodeState {
             dir,
             machine,
             program,
-            process: ProcessState::Killed,
-            paused: false,
+            lifecycle: Lifecycle::new(),
             stopping: None,
             has_lost_control: false,
             watch: LogWatch::default(),
@@ -105,18 +88,25 @@ impl NodeState {
 
     /// Whether this incarnation still runs. The output of a process may arrive after its end.
     pub(super) fn is_current(&self, incarnation: u32) -> bool {
-        self.startup.incarnation() == incarnation && (self.is_alive() || self.is_external())
+        self.startup.incarnation() == incarnation && !self.lifecycle.is_down()
     }
 
-    /// Its process, if there is one.
-    pub(super) fn process(&mut self) -> Option<&mut NodeProcess> {
-        match &mut self.process {
-            ProcessState::Running(process) => Some(process),
-            ProcessState::Killed
-            | ProcessState::Crashed(_)
-            | ProcessState::Exited(_)
-            | ProcessState::External => None,
+    /// Records that the node has finished starting.
+    pub(super) fn mark_ready(&mut self, now: Time) {
+        self.lifecycle.mark_ready();
+        self.startup.record_ready(now);
+    }
+
+    /// Records a successful request. Until the process is ready, the reply may be from its predecessor.
+    pub(super) fn record_reply(&mut self) {
+        if self.lifecycle.is_ready() {
+            self.startup.record_reply();
         }
+    }
+
+    /// The node's process, if there is one.
+    pub(super) fn process(&mut self) -> Option<&mut NodeProcess> {
+        self.lifecycle.process_mut()
     }
 
     /// Sends the order with this number to its process, if there is one.
@@ -129,46 +119,18 @@ impl NodeState {
         }
     }
 
-    /// Whether there is a process.
-    pub(super) fn is_alive(&self) -> bool {
-        match self.process {
-            ProcessState::Running(_) => true,
-            ProcessState::Killed
-            | ProcessState::Crashed(_)
-            | ProcessState::Exited(_)
-            | ProcessState::External => false,
-        }
-    }
-
-    /// Whether there is a process that is not paused.
-    pub(super) fn is_running(&self) -> bool {
-        self.is_alive() && !self.paused
-    }
-
     /// Whether there is a process that is neither paused nor ready.
     pub(super) fn is_starting(&self) -> bool {
-        (self.is_running() || self.is_external())
-            && !self.startup.is_ready()
-            && !self.membership.has_left()
-            && self.stopping.is_none()
+        self.lifecycle.is_starting() && !self.membership.has_left() && self.stopping.is_none()
     }
 
     /// Whether there is a process that is ready, and neither paused nor about to stop.
     pub(super) fn is_serving(&self) -> bool {
-        self.is_running() && self.startup.is_ready() && self.stopping.is_none()
+        self.lifecycle.is_running() && self.lifecycle.is_ready() && self.stopping.is_none()
     }
 
     /// Whether the node runs, and is neither paused nor about to stop.
     pub(super) fn is_up(&self) -> bool {
-        self.is_running() && self.stopping.is_none() || self.is_external()
-    }
-
-    fn is_external(&self) -> bool {
-        matches!(self.process, ProcessState::External)
-    }
-
-    /// When its process is started again, if it has exited.
-    pub(super) fn restart_at(&self) -> Option<Time> {
-        if let ProcessState::Exited(at) = self.process { Some(at) } else { None }
+        self.lifecycle.is_running() && self.stopping.is_none() || self.lifecycle.is_external()
     }
 }

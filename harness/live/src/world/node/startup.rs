@@ -1,4 +1,4 @@
-//! The progress of a node's latest process: started, ready, and serving.
+//! When a node's latest process started and got ready, and what it has been through since.
 
 use std::time::Duration;
 
@@ -9,8 +9,6 @@ pub(crate) struct Startup {
     incarnation: u32,
     first_started_at: Time,
     started_at: Time,
-    deadline: Time,
-    is_ready: bool,
     ready_at: Time,
     has_served: bool,
     has_lost_child: bool,
@@ -22,8 +20,6 @@ impl Default for Startup {
             incarnation: 0,
             first_started_at: Time::MAX,
             started_at: Time::ZERO,
-            deadline: Time::MAX,
-            is_ready: false,
             ready_at: Time::MAX,
             has_served: false,
             has_lost_child: false,
@@ -36,25 +32,23 @@ impl Startup {
         self.incarnation += 1;
     }
 
-    /// Records the start of a process that must be ready by `deadline`.
-    pub(crate) fn begin(&mut self, now: Time, deadline: Time) {
+    /// Records the start of a process.
+    pub(crate) fn begin(&mut self, now: Time) {
         *self = Startup {
             incarnation: self.incarnation,
             first_started_at: self.first_started_at.min(now),
             started_at: now,
-            deadline,
             ..Startup::default()
         };
     }
 
-    pub(crate) fn mark_ready(&mut self, now: Time) {
-        self.is_ready = true;
+    pub(crate) fn record_ready(&mut self, now: Time) {
         self.ready_at = now;
     }
 
-    /// Records a successful request. Until the process is ready, the reply may be from its predecessor.
+    /// Records that the process has answered a request successfully.
     pub(crate) fn record_reply(&mut self) {
-        self.has_served |= self.is_ready;
+        self.has_served = true;
     }
 
     /// Records that `kill-child` has hit the program.
@@ -64,19 +58,6 @@ impl Startup {
 
     pub(crate) fn has_lost_child(&self) -> bool {
         self.has_lost_child
-    }
-
-    pub(crate) fn end(&mut self) {
-        self.is_ready = false;
-    }
-
-    pub(crate) fn set_deadline(&mut self, deadline: Time) {
-        self.deadline = deadline;
-    }
-
-    /// The time by which the process must be ready.
-    pub(crate) fn deadline(&self) -> Time {
-        self.deadline
     }
 
     /// The number of starts so far.
@@ -91,10 +72,6 @@ impl Startup {
 
     pub(crate) fn started_at(&self) -> Time {
         self.started_at
-    }
-
-    pub(crate) fn is_ready(&self) -> bool {
-        self.is_ready
     }
 
     pub(crate) fn ready_for(&self, now: Time) -> Duration {
