@@ -16,7 +16,10 @@ use rashomon_adapters::{beginning, secrets, split_command};
 use rashomon_core::{TestFailure, excerpt};
 use rashomon_linux::{namespace, tree};
 use rashomon_system_file::{CommandTemplate, Program, describe};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, memfd_create};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
@@ -27,7 +30,10 @@ use crate::supervisor::PipedProgram;
 const MAX_OUTPUT: u64 = 64 << 20;
 /// Number of trailing output lines shown in an error.
 const LAST_LINES: usize = 12;
-const POLL: Duration = Duration::from_millis(5);
+/// How often a running command is checked for cancellation, its timeout and too much output. Its exit is
+/// noticed at once.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// The pause before a failed command is run again.
 const RETRY: Duration = Duration::from_millis(300);
 /// How long a test may take to clean up after SIGINT.
 const CLEAN_UP: Duration = Duration::from_secs(5);
@@ -141,7 +147,7 @@ impl Task {
                 None if start.elapsed() >= timeout => {
                     break format!("did not end within {:.0} s", timeout.as_secs_f64());
                 }
-                None => std::thread::sleep(POLL),
+                None => process.await_exit(CHECK_INTERVAL)?,
             }
         };
         Err(io::Error::other(
@@ -171,7 +177,7 @@ impl Task {
                     let late = is_late.then(|| format!("did not end within {timeout:?} (`timeout`)"));
                     interrupted = Some((Instant::now(), late.unwrap_or("was interrupted".to_owned())));
                 }
-                _ => std::thread::sleep(POLL),
+                _ => process.await_exit(CHECK_INTERVAL)?,
             }
             if let old @ 1.. = process.stderr.length().saturating_sub(TEST_OUTPUT) {
                 fallocate(&process.stderr.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, old)?;
@@ -217,6 +223,18 @@ impl Task {
 pub(crate) struct TaskProcess {
     pub(crate) child: Child,
     pub(crate) stderr: Capture,
+}
+
+impl TaskProcess {
+    /// Waits until the supervisor exits, at most for `timeout`. The supervisor must not have been reaped.
+    fn await_exit(&self, timeout: Duration) -> io::Result<()> {
+        let process = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty())?;
+        let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
+        match poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&timeout)) {
+            Ok(_) | Err(Errno::INTR) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
 }
 
 impl Drop for TaskProcess {
