@@ -32,6 +32,7 @@ mod zookeeper;
 pub use adapter::{Adapter, ClientProtocol, Expand, HTTP_HOST, HTTP_PORT};
 pub use client_keys::CLIENT;
 pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
+pub use http::http_status;
 pub use reply::beginning;
 pub use requests::ANY_FIELD;
 pub use server::{Endpoint, NewSocket};

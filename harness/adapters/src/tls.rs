@@ -1,6 +1,6 @@
 //! The `tls` table of a client: the trusted authorities and the client certificate.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -9,7 +9,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 use crate::client_keys::TLS;
 use crate::fields::{Field, ProgramError};
@@ -92,13 +92,6 @@ impl Tls {
         stream: S,
     ) -> io::Result<TlsStream<S>> {
         TlsConnector::from(Arc::clone(&self.config)).connect(self.name()?, stream).await
-    }
-
-    /// Secures a blocking connection.
-    pub fn wrap(&self, stream: std::net::TcpStream) -> io::Result<impl Read + Write + use<>> {
-        let connection =
-            ClientConnection::new(Arc::clone(&self.config), self.name()?).map_err(io::Error::other)?;
-        Ok(StreamOwned::new(connection, stream))
     }
 }
 

@@ -6,6 +6,7 @@ mod login;
 mod pages;
 mod reply;
 mod selector;
+mod status;
 mod stream;
 
 use std::error::Error as _;
@@ -37,6 +38,7 @@ use login::{LOGIN, Session, TOKEN};
 use pages::Redirect;
 pub(crate) use pages::UsualPages;
 use reply::HttpReply;
+pub use status::http_status;
 use stream::Stream;
 
 /// One node of a program, over HTTP.

@@ -13,7 +13,6 @@
 //! A thread writes the file. The switch only copies a packet into a buffer, and never waits for the disk.
 //! Packets that do not fit into the buffer or the file are left out, and the file records their number.
 
-use crate::logging::OrLog;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -21,8 +20,18 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
+use pcap_file::pcapng::blocks::interface_description::{
+    InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
+};
+use pcap_file::pcapng::blocks::interface_statistics::{InterfaceStatisticsBlock, InterfaceStatisticsOption};
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
+use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
+use pcap_file::{DataLink, Endianness};
 use rashomon_core::switch::Fate;
 use rashomon_core::{NodeId, Time};
+
+use crate::logging::OrLog;
 
 /// Size of the write buffer in bytes.
 const BUFFER: usize = 8 << 20;
@@ -30,13 +39,6 @@ const BUFFER: usize = 8 << 20;
 const FLUSH_AFTER: Duration = Duration::from_millis(200);
 /// The longest comment, in bytes.
 const MAX_COMMENT: usize = 1000;
-
-const SECTION_HEADER: u32 = 0x0A0D_0D0A;
-const INTERFACE_DESCRIPTION: u32 = 1;
-const INTERFACE_STATISTICS: u32 = 5;
-const ENHANCED_PACKET: u32 = 6;
-/// Packets begin with an IPv4 or IPv6 header.
-const LINKTYPE_RAW: u32 = 101;
 
 /// A file of packets that is being written.
 #[derive(Debug)]
@@ -63,12 +65,12 @@ struct Shared {
     hurry: Condvar,
 }
 
-#[derive(Debug, Default)]
 struct State {
-    /// Whole blocks that are not written yet.
-    buffer: Vec<u8>,
-    /// Maximum file size in bytes, and the current size including the buffer.
+    /// Encodes blocks into a buffer, which the writer thread empties.
+    encoder: PcapNgWriter<Vec<u8>>,
+    /// Maximum file size in bytes.
     limit: u64,
+    /// The current file size in bytes, including the buffer.
     length: u64,
     packets: u64,
     /// How many packets of each interface were left out.
@@ -76,6 +78,31 @@ struct State {
     /// No further packets are taken: the log has ended, its file is full, or writing failed.
     is_full: bool,
     has_ended: bool,
+}
+
+impl std::fmt::Debug for State {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("State").field("packets", &self.packets).finish_non_exhaustive()
+    }
+}
+
+impl State {
+    /// The number of bytes that are not written yet.
+    fn buffered(&self) -> usize {
+        self.encoder.get_ref().len()
+    }
+
+    /// Appends a block for each interface that says how many of its packets were left out.
+    fn add_statistics(&mut self) -> Result<(), PcapNgWriteError> {
+        for (interface_id, count) in (0..).zip(&self.left_out) {
+            self.encoder.write_pcapng_block(InterfaceStatisticsBlock {
+                interface_id,
+                timestamp: Duration::ZERO,
+                options: vec![InterfaceStatisticsOption::IsbIfDrop(*count)],
+            })?;
+        }
+        Ok(())
+    }
 }
 
 impl Shared {
@@ -89,25 +116,19 @@ impl PacketLog {
     /// Creates the file, with at most `limit` bytes, for the clients and this many nodes.
     pub(crate) fn create(path: &Path, nodes: u16, limit: u64) -> io::Result<PacketLog> {
         let mut file = File::create(path)?;
-        let mut header = Vec::new();
-        block(&mut header, SECTION_HEADER, |body| {
-            // Byte order, version 1.0, and a section of unknown length.
-            words(body, [0x1A2B_3C4D, 1, u32::MAX, u32::MAX]);
-        });
-        for interface in 0..=nodes {
-            block(&mut header, INTERFACE_DESCRIPTION, |body| {
-                // No snapshot length: packets are never truncated.
-                words(body, [LINKTYPE_RAW, 0]);
-                let endpoint = if interface == 0 { NodeId::CLIENTS } else { NodeId(interface) };
-                option(body, 2, endpoint.to_string().as_bytes());
-                // Timestamps are in nanoseconds.
-                option(body, 9, &[9]);
-                option(body, 0, &[]);
-            });
-        }
+        let mut encoder = encode_header(nodes).map_err(io::Error::other)?;
+        let header = std::mem::take(encoder.get_mut());
         file.write_all(&header)?;
         let left_out = vec![0; usize::from(nodes) + 1];
-        let state = State { limit, length: header.len() as u64, left_out, ..State::default() };
+        let state = State {
+            encoder,
+            limit,
+            length: header.len() as u64,
+            left_out,
+            packets: 0,
+            is_full: false,
+            has_ended: false,
+        };
         let shared = Arc::new(Shared { state: Mutex::new(state), hurry: Condvar::new() });
         let for_thread = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("packets".to_owned()).spawn(move || {
@@ -124,7 +145,7 @@ impl PacketLog {
         let interface = if from == NodeId::CLIENTS { 0 } else { from.0 };
         let mut state = self.shared.state();
         let state = &mut *state;
-        let before = state.buffer.len();
+        let before = state.buffered();
         // A comment, a header and padding take less than this.
         let most = packet.len() + MAX_COMMENT + 64;
         state.is_full |= state.length + most as u64 > state.limit;
@@ -134,18 +155,22 @@ impl PacketLog {
             }
             return;
         }
-        block(&mut state.buffer, ENHANCED_PACKET, |body| {
-            let length = packet.len() as u32;
-            let (high, low) = ((time.0 >> 32) as u32, time.0 as u32);
-            words(body, [interface.into(), high, low, length, length]);
-            body.extend(packet);
-            pad(body);
-            option(body, 1, &comment.as_bytes()[..comment.floor_char_boundary(MAX_COMMENT)]);
-            option(body, 0, &[]);
-        });
+        let comment = &comment[..comment.floor_char_boundary(MAX_COMMENT)];
+        let block = EnhancedPacketBlock {
+            interface_id: interface.into(),
+            timestamp: time.since(Time::ZERO),
+            original_len: packet.len() as u32,
+            data: packet.into(),
+            options: vec![EnhancedPacketOption::Common(CommonOption::Comment(comment.into()))],
+        };
+        if let Err(error) = state.encoder.write_pcapng_block(block) {
+            tracing::warn!("encoding a packet of {from}: {error}");
+            state.encoder.get_mut().truncate(before);
+            return;
+        }
         state.packets += 1;
-        state.length += (state.buffer.len() - before) as u64;
-        if before < BUFFER / 2 && state.buffer.len() >= BUFFER / 2 {
+        state.length += (state.buffered() - before) as u64;
+        if before < BUFFER / 2 && state.buffered() >= BUFFER / 2 {
             self.shared.hurry.notify_one();
         }
     }
@@ -177,57 +202,41 @@ fn write(mut file: File, shared: &Shared) -> io::Result<()> {
     let mut blocks = Vec::new();
     loop {
         let state = shared.state();
-        let can_wait = |state: &mut State| state.buffer.len() < BUFFER / 2 && !state.has_ended;
+        let can_wait = |state: &mut State| state.buffered() < BUFFER / 2 && !state.has_ended;
         let (mut state, _) = shared
             .hurry
             .wait_timeout_while(state, FLUSH_AFTER, can_wait)
             .unwrap_or_else(PoisonError::into_inner);
-        std::mem::swap(&mut state.buffer, &mut blocks);
-        let left_out = state.has_ended.then(|| state.left_out.clone());
-        state.is_full |= state.has_ended;
-        drop(state);
-        for (interface, count) in (0_u32..).zip(left_out.iter().flatten()) {
-            block(&mut blocks, INTERFACE_STATISTICS, |body| {
-                // The timestamp is zero.
-                words(body, [interface, 0, 0]);
-                option(body, 5, &count.to_le_bytes());
-                option(body, 0, &[]);
-            });
+        let has_ended = state.has_ended;
+        if has_ended {
+            state.is_full = true;
+            state.add_statistics().map_err(io::Error::other)?;
         }
+        std::mem::swap(state.encoder.get_mut(), &mut blocks);
+        drop(state);
         file.write_all(&blocks)?;
         blocks.clear();
-        if left_out.is_some() {
+        if has_ended {
             return Ok(());
         }
     }
 }
 
-/// Appends a block: its type, its length, the body, and the length again.
-fn block(out: &mut Vec<u8>, kind: u32, body: impl FnOnce(&mut Vec<u8>)) {
-    let start = out.len();
-    words(out, [kind, 0]);
-    body(out);
-    let length = ((out.len() - start + 4) as u32).to_le_bytes();
-    out[start + 4..start + 8].copy_from_slice(&length);
-    out.extend(length);
-}
-
-/// Appends an option of a block.
-fn option(out: &mut Vec<u8>, code: u16, value: &[u8]) {
-    words(out, [u32::from(code) | (value.len() as u32) << 16]);
-    out.extend(value);
-    pad(out);
-}
-
-fn words<const COUNT: usize>(out: &mut Vec<u8>, words: [u32; COUNT]) {
-    for word in words {
-        out.extend(word.to_le_bytes());
+/// An encoder whose buffer has the start of the file, with an interface for the clients and for each node.
+fn encode_header(nodes: u16) -> Result<PcapNgWriter<Vec<u8>>, PcapNgWriteError> {
+    let mut encoder = PcapNgWriter::with_endianness(Vec::new(), Endianness::Little)?;
+    for endpoint in std::iter::once(NodeId::CLIENTS).chain(NodeId::first(nodes)) {
+        encoder.write_pcapng_block(InterfaceDescriptionBlock {
+            linktype: DataLink::RAW,
+            // Zero means that packets are never truncated.
+            snaplen: 0,
+            options: vec![
+                InterfaceDescriptionOption::IfName(endpoint.to_string().into()),
+                InterfaceDescriptionOption::IfTsResol(InterfaceTsResolution::NANO),
+            ],
+        })?;
     }
-}
-
-/// Pads to a multiple of four bytes, the alignment of blocks.
-fn pad(out: &mut Vec<u8>) {
-    out.resize(out.len().next_multiple_of(4), 0);
+    Ok(encoder)
 }
 
 /// The fate of a packet that entered the switch at `now`, as a comment: `delivered`, `cut`,
@@ -250,6 +259,12 @@ mod tests {
     use rashomon_core::{FaultId, Link, Seed};
 
     use super::*;
+
+    // The tests parse the file by hand, so that they check the format independently of the encoder.
+    const SECTION_HEADER: u32 = 0x0A0D_0D0A;
+    const INTERFACE_DESCRIPTION: u32 = 1;
+    const INTERFACE_STATISTICS: u32 = 5;
+    const ENHANCED_PACKET: u32 = 6;
 
     /// A block: its type and its body.
     type Block = (u32, Vec<u8>);

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
 
 use procfs_core::net::{TcpNetEntries, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
-use rashomon_adapters::Tls;
+use rashomon_adapters::{Tls, http_status};
 use rashomon_core::{Reason, ReasonKind};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
+use url::{Position, Url};
 
 /// How long one attempt to reach the program may take.
 const ATTEMPT: Duration = Duration::from_secs(1);
@@ -136,53 +137,54 @@ fn end_of(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
-fn connect(address: &str) -> io::Result<TcpStream> {
+fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let resolved: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
     let address = resolved
         .iter()
         .find(|address| address.is_ipv4())
         .or(resolved.first())
         .ok_or_else(|| io::Error::other("it has no address"))?;
-    let stream = TcpStream::connect_timeout(address, ATTEMPT)?;
-    stream.set_read_timeout(Some(ATTEMPT))?;
-    stream.set_write_timeout(Some(ATTEMPT))?;
-    Ok(stream)
+    TcpStream::connect_timeout(address, ATTEMPT)
 }
 
 /// Sends a GET request and returns the status of the reply.
 fn get(url: &str, tls: Option<&Tls>) -> io::Result<u16> {
-    let (_, rest) = url.split_once("://").unwrap_or_default();
-    let port = if tls.is_some() { 443 } else { 80 };
-    let (host, path) = rest.find('/').map_or((rest, "/"), |slash| rest.split_at(slash));
-    let address = if host.contains(':') { host.to_owned() } else { format!("{host}:{port}") };
-    let stream = connect(&address)?;
-    match tls {
-        Some(tls) => status(tls.wrap(stream)?, host, path),
-        None => status(stream, host, path),
-    }
+    let url = Url::parse(url).map_err(io::Error::other)?;
+    let stream = connect(url.socket_addrs(|| None)?.as_slice())?;
+    let host = &url[Position::BeforeHost..Position::AfterPort];
+    let path = &url[Position::BeforePath..Position::AfterQuery];
+    status(stream, tls, host, path, ATTEMPT)
+}
+
+/// The host of a URL, without the port. Empty if the URL is invalid, which [`check_url`] reports.
+pub(crate) fn host_of(url: &str) -> String {
+    Url::parse(url).ok().and_then(|url| url.host_str().map(str::to_owned)).unwrap_or_default()
 }
 
 /// Sends `GET /` to an address, and returns the status of the reply.
 pub(crate) fn probe(address: &str, host: &str, timeout: Duration) -> io::Result<u16> {
-    let stream = connect(address)?;
-    stream.set_read_timeout(Some(timeout))?;
-    status(stream, host, "/")
+    status(connect(address)?, None, host, "/", timeout)
 }
 
-fn status(mut stream: impl Read + Write, host: &str, path: &str) -> io::Result<u16> {
-    // Send the request in one write: a program may answer the first part that it reads, and close the
-    // connection.
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    let mut line = Vec::new();
-    BufReader::new(stream.take(256)).read_until(b'\n', &mut line)?;
-    let line = String::from_utf8_lossy(&line);
-    let status = line.strip_prefix("HTTP/").and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
-    status.ok_or_else(|| io::Error::other(format!("`{}` is not an HTTP reply", line.trim_end())))
+/// Runs [`http_status`] to completion. Checks run in plain threads, so each request gets a runtime of its own.
+fn status(
+    stream: TcpStream,
+    tls: Option<&Tls>,
+    host: &str,
+    path: &str,
+    timeout: Duration,
+) -> io::Result<u16> {
+    stream.set_nonblocking(true)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let stream = tokio::net::TcpStream::from_std(stream)?;
+        http_status(stream, tls, host, path, timeout).await
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
     use std::net::TcpListener;
 
     use super::*;
@@ -206,6 +208,23 @@ mod tests {
         assert_eq!(check("HTTP/1.1 204 No Content\r\n\r\n"), Ok(()));
         assert!(check("HTTP/1.0 503 Service Unavailable\r\n\r\n").unwrap_err().contains("status 503"));
         assert!(check("+PONG\r\n").unwrap_err().contains("`+PONG` is not an HTTP reply"));
+    }
+
+    #[test]
+    fn the_status_counts_even_if_the_reply_is_early_sloppy_and_unfinished() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = connect(listener.local_addr().unwrap()).unwrap();
+        let (mut server, _) = listener.accept().unwrap();
+        server.write_all(b"HTTP/1.1 200 OK\nnot a header\nContent-Length: 100\n\n").unwrap();
+        assert_eq!(status(client, None, "app", "/", Duration::from_mins(1)).unwrap(), 200);
+    }
+
+    #[test]
+    fn a_silent_port_times_out() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let error = probe(&address, "app", Duration::from_millis(1)).unwrap_err();
+        assert_eq!(error.to_string(), "no reply within 1ms");
     }
 
     #[test]

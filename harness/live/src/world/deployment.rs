@@ -24,7 +24,7 @@ use crate::process::control::Report;
 use crate::process::notice::{Notice, OutputLine};
 use crate::process::output::LogFile;
 use crate::supervisor::SupervisedProgram;
-use crate::supervisor::ready::{Ready, check_url, open_ports};
+use crate::supervisor::ready::{Ready, check_url, host_of, open_ports};
 
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -171,8 +171,7 @@ impl LiveWorld {
             NodeCondition::Tcp(url) => (context.expand(url), None),
             NodeCondition::Http(url, tls) => (context.expand(url), tls.as_ref()),
         };
-        let tls = tls
-            .map(|tls| tls.of_node(url.split('/').nth(2).unwrap_or_default(), &|text| context.expand(text)));
+        let tls = tls.map(|tls| tls.of_node(&host_of(&url), &|text| context.expand(text)));
         Some(Box::new(move |_| {
             check_url(&url, tls.as_ref())
                 .map_err(|reason| Reason { text: secrets::redact(&reason.text), ..reason })

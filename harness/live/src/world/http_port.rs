@@ -3,7 +3,6 @@
 //! The most likely port is probed first, so ports of other protocols rarely get a request.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -95,10 +94,8 @@ impl LiveWorld {
         let address = format!("{}:{port}", context.value("ip"));
         let (host, timeout) = (context.published_host(port), context.program.timeout);
         let mut job = Job::start(&self.states[&context.node].machine, move |_| {
-            probe(&address, &host, timeout).map_err(|error| match error.kind() {
-                ErrorKind::WouldBlock => format!("no reply within {timeout:?}"),
-                _ => secrets::redact(&error.to_string()).replace(char::is_control, "?"),
-            })
+            probe(&address, &host, timeout)
+                .map_err(|error| secrets::redact(&error.to_string()).replace(char::is_control, "?"))
         });
         loop {
             self.continue_start(progress, &[context.node], interrupted)?;

@@ -1,0 +1,71 @@
+//! A single GET request of which only the status matters, as in a readiness check.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper::header::{CONNECTION, HOST};
+use tokio::io::ReadBuf;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::ExchangeError;
+use super::stream::Stream;
+use crate::Tls;
+
+/// Maximum number of bytes that an error quotes from a reply that is not HTTP.
+const MAX_QUOTED: usize = 256;
+
+/// Sends `GET path` on a new connection, and returns the status of the reply without waiting for its body.
+///
+/// The TLS handshake and the reply may each take as long as `limit`.
+pub async fn http_status(
+    socket: TcpStream,
+    tls: Option<&Tls>,
+    host: &str,
+    path: &str,
+    limit: Duration,
+) -> io::Result<u16> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no reply within {limit:?}"));
+    let request = Request::get(path).header(HOST, host).header(CONNECTION, "close");
+    let request = request.body(String::new()).map_err(io::Error::other)?;
+    let socket = Arc::new(socket);
+    let stream = timeout(limit, Stream::open(Arc::clone(&socket), tls)).await.map_err(timed_out)??;
+    let (mut sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .ignore_invalid_headers_in_responses(true)
+        .handshake(stream)
+        .await
+        .map_err(io::Error::other)?;
+
+    let mut connection = Some(connection);
+    let mut reply = pin!(sender.send_request(request));
+    let mut buffer = [0; MAX_QUOTED];
+    let mut first_bytes = ReadBuf::new(&mut buffer);
+    let exchange = poll_fn(|cx| {
+        // hyper does not return the bytes that it cannot parse, but they show which protocol a port speaks.
+        if tls.is_none() && first_bytes.filled().is_empty() {
+            let _ = socket.poll_peek(cx, &mut first_bytes);
+        }
+        // If the connection fails, the reply has the error.
+        if let Some(open) = &mut connection
+            && Pin::new(open).poll(cx).is_ready()
+        {
+            connection = None;
+        }
+        reply.as_mut().poll(cx)
+    });
+    let error = match timeout(limit, exchange).await.map_err(timed_out)? {
+        Ok(reply) => return Ok(reply.status().as_u16()),
+        Err(error) => error,
+    };
+    let reason = match String::from_utf8_lossy(first_bytes.filled()).lines().next() {
+        Some(line) if !line.starts_with("HTTP/") => format!("`{}` is not an HTTP reply", line.trim_end()),
+        _ => ExchangeError::Protocol(error).to_string(),
+    };
+    Err(io::Error::other(reason))
+}
