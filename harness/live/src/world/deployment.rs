@@ -76,7 +76,10 @@ impl LiveWorld {
                 continue;
             }
             self.unstarted.retain(|other| *other != node);
-            self.launch(node)?;
+            // If a crash in the first start has targeted this node, healing it may have started the node.
+            if self.states[&node].lifecycle.is_killed() {
+                self.launch(node)?;
+            }
             // An earlier node may have waited for this start.
             return self.launch_unblocked();
         }
