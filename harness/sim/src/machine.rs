@@ -138,11 +138,24 @@ pub(crate) struct Machine {
     /// The latest incarnation of each node that this process received a message from.
     pub(crate) incarnations: Vec<u32>,
     pub(crate) counters: NodeCounters,
-    /// The millisecond of the last step, and the number of steps in that millisecond.
-    last_steps: (u64, u32),
-    /// The second of the last message, the number of messages in that second, and the number of earlier
-    /// client attempts.
-    last_messages: (u64, u64, u64),
+    last_steps: StepCount,
+    last_messages: MessageCount,
+}
+
+/// The steps of a node within one millisecond. Too many steps show an endless loop.
+#[derive(Debug, Default)]
+struct StepCount {
+    millisecond: u64,
+    steps: u32,
+}
+
+/// The messages to a node within one second. Too many messages show a message storm.
+#[derive(Debug, Default)]
+struct MessageCount {
+    second: u64,
+    messages: u64,
+    /// The number of client attempts before the first of these messages.
+    earlier_attempts: u64,
 }
 
 impl Machine {
@@ -168,8 +181,8 @@ impl Machine {
             syncing: 0,
             incarnations: vec![0; nodes],
             counters: NodeCounters::default(),
-            last_steps: (0, 0),
-            last_messages: (0, 0, 0),
+            last_steps: StepCount::default(),
+            last_messages: MessageCount::default(),
         }
     }
 
@@ -254,24 +267,26 @@ impl Machine {
     /// more messages in this second than timers and clients can cause.
     pub(crate) fn count_message(&mut self, now: Time, attempts: u64) -> bool {
         const SECOND: u64 = 1_000_000_000;
-        let (second, messages, before) = &mut self.last_messages;
+        let MessageCount { second, messages, earlier_attempts } = &mut self.last_messages;
         if *second != now.0 / SECOND {
-            (*second, *messages, *before) = (now.0 / SECOND, 0, attempts);
+            *second = now.0 / SECOND;
+            *messages = 0;
+            *earlier_attempts = attempts;
         }
         *messages += 1;
         self.counters.received += 1;
-        *messages <= MAX_MESSAGES + MESSAGES_PER_ATTEMPT * (attempts - *before)
+        *messages <= MAX_MESSAGES + MESSAGES_PER_ATTEMPT * (attempts - *earlier_attempts)
     }
 
     /// Counts a step. Returns false if there are more than `limit` in this millisecond.
     pub(crate) fn count_step(&mut self, now: Time, limit: u32) -> bool {
         const MILLISECOND: u64 = 1_000_000;
         let millisecond = now.0 / MILLISECOND;
-        if self.last_steps.0 != millisecond {
-            self.last_steps = (millisecond, 0);
+        if self.last_steps.millisecond != millisecond {
+            self.last_steps = StepCount { millisecond, steps: 0 };
         }
-        self.last_steps.1 += 1;
+        self.last_steps.steps += 1;
         self.counters.steps += 1;
-        self.last_steps.1 <= limit
+        self.last_steps.steps <= limit
     }
 }

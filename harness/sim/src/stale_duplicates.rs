@@ -75,7 +75,8 @@ mod tests {
     fn a_kind_depends_on_names_and_not_on_data() {
         assert_eq!(kind(&Some((1, ["A"])), 4), kind(&Some((2, ["B"])), 4));
         assert_ne!(kind(&Some(1), 1), kind(&None::<u8>, 1));
-        let (ok, error) = (Some(Ok::<u8, u8>(1)), Some(Err::<u8, u8>(1)));
+        let ok = Some(Ok::<u8, u8>(1));
+        let error = Some(Err::<u8, u8>(1));
         assert_eq!(kind(&ok, 1), kind(&error, 1));
         assert_ne!(kind(&ok, 2), kind(&error, 2));
     }

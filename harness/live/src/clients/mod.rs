@@ -220,7 +220,8 @@ impl Shared {
     /// Runs a call to its end.
     async fn run(self: Arc<Self>, process: u64, mut attempts: Attempts, mut body: Body, reserved: bool) {
         let instant = |time: Time| self.start + time.since(Time::ZERO);
-        let (mut is_extended, mut is_first) = (false, true);
+        let mut is_extended = false;
+        let mut is_first = true;
         let mut hidden_error = None;
         let mut outcome = loop {
             match attempts.step(self.clock.now()) {
@@ -236,19 +237,18 @@ impl Shared {
                         attempt,
                         Attempt::Refused | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. })
                     );
-                    if !std::mem::take(&mut is_first)
-                        && is_unsent
-                        && Instant::now() >= instant(attempts.deadline())
-                    {
+                    if !is_first && is_unsent && Instant::now() >= instant(attempts.deadline()) {
                         // The deadline has cut this attempt short. The previous attempt has the reason, such
                         // as a wrong password.
                         presence.request_ends();
                         break attempts.conclude();
                     }
+                    is_first = false;
                     attempts.ended(attempt);
                     // Extend the deadline only once, so that the operation ends even if a client keeps
                     // crashing.
-                    if end > instant(until) && !std::mem::replace(&mut is_extended, true) {
+                    if end > instant(until) && !is_extended {
+                        is_extended = true;
                         attempts.extend(end - instant(until));
                     }
                     presence.request_ends();

@@ -35,7 +35,8 @@ fn strings(line: &mut CommandLine) -> impl Iterator<Item = &mut String> {
 pub(crate) fn record(run: &Path, name: &str, heal: &Task, timeout: Duration) -> io::Result<PathBuf> {
     let mut entry = Entry { version: VERSION, place: heal.place.clone(), heal: heal.line.clone(), timeout };
     strings(&mut entry.heal).for_each(|text| *text = secrets::redact(text));
-    let (folder, draft) = (run.join(FOLDER), run.join(".active-fault"));
+    let folder = run.join(FOLDER);
+    let draft = run.join(".active-fault");
     let path = folder.join(format!("{name}.json"));
     fs::create_dir_all(&folder)?;
     let mut file = File::create(&draft)?;

@@ -69,7 +69,8 @@ impl CommandLine {
     pub(crate) fn command(&self) -> Command {
         let output = self.sdk.iter().map(|file| (sdk::VARIABLE, file));
         if self.container.is_some() {
-            let (mut command, line) = (Command::new("/proc/self/exe"), serde_json::json!(self).to_string());
+            let mut command = Command::new("/proc/self/exe");
+            let line = serde_json::json!(self).to_string();
             command
                 .args(Subprocess::Container.arguments())
                 .env(PROGRAM_VARIABLE, line)

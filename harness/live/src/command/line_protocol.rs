@@ -43,7 +43,9 @@ impl LineProtocol {
     }
 
     fn exchange(&mut self, mut unsent: &[u8]) -> Result<String, String> {
-        let (start, mut answer, mut chunk) = (Instant::now(), Vec::new(), [0; 4096]);
+        let start = Instant::now();
+        let mut answer = Vec::new();
+        let mut chunk = [0; 4096];
         loop {
             if !unsent.is_empty() {
                 match self.stdin.write(unsent) {

@@ -64,7 +64,7 @@ impl Recipe {
 
 fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
     let Some(process) = context.process() else { return Vec::new() };
-    let first = process.first_command.as_ref().filter(|_| context.position().1 == 0);
+    let first = if context.position().1 == 0 { process.first_command.as_ref() } else { None };
     let init = process.init.iter().map(|init| ("to prepare its empty data folder", init));
     init.chain(first.map(|first| ("to start for the first time", first)))
         .chain([("to start", &process.command)])

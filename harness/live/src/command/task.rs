@@ -122,7 +122,8 @@ impl Task {
 
     /// Retries the command until it succeeds or `timeout` expires.
     pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
-        let (start, mut earlier) = (Instant::now(), None);
+        let start = Instant::now();
+        let mut earlier = None;
         loop {
             let result = self.run(timeout.saturating_sub(start.elapsed()), cancelled);
             if result.is_ok() || start.elapsed() + RETRY >= timeout || cancelled.load(Ordering::Relaxed) {
@@ -136,7 +137,8 @@ impl Task {
     }
 
     fn run_here(&self, timeout: Duration, cancelled: &AtomicBool) -> io::Result<String> {
-        let (start, stdout) = (Instant::now(), Capture::new()?);
+        let start = Instant::now();
+        let stdout = Capture::new()?;
         let mut process = self.spawn(Stdio::null(), stdout.0.try_clone()?.into())?;
         let end = loop {
             match process.child.try_wait()? {
@@ -162,7 +164,8 @@ impl Task {
         timeout: Duration,
         cancelled: &AtomicBool,
     ) -> io::Result<Result<String, TestFailure>> {
-        let (start, output) = (Instant::now(), Capture::new()?);
+        let start = Instant::now();
+        let output = Capture::new()?;
         let mut process = self.spawn_with(Stdio::null(), output.0.try_clone()?.into(), output)?;
         let mut interrupted: Option<(Instant, String)> = None;
         let (status, ending) = loop {
@@ -174,12 +177,18 @@ impl Task {
                 }
                 (None, None) if is_late || cancelled.load(Ordering::Relaxed) => {
                     tree::signal(process.child.id().cast_signed(), rustix::process::Signal::INT)?;
-                    let late = is_late.then(|| format!("did not end within {timeout:?} (`timeout`)"));
-                    interrupted = Some((Instant::now(), late.unwrap_or("was interrupted".to_owned())));
+                    let ending = if is_late {
+                        format!("did not end within {timeout:?} (`timeout`)")
+                    } else {
+                        "was interrupted".to_owned()
+                    };
+                    interrupted = Some((Instant::now(), ending));
                 }
                 _ => process.await_exit(CHECK_INTERVAL)?,
             }
-            if let old @ 1.. = process.stderr.length().saturating_sub(TEST_OUTPUT) {
+            // Free the memory of the output that is too old to be shown.
+            let old = process.stderr.length().saturating_sub(TEST_OUTPUT);
+            if old > 0 {
                 fallocate(&process.stderr.0, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, old)?;
             }
         };

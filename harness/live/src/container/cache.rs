@@ -133,7 +133,8 @@ pub(super) fn entries(cache: &Path) -> Vec<(PathBuf, CachedImage)> {
 
 /// The caller must have locked the cache.
 pub(super) fn remove_unless_used(entry: &Path) -> io::Result<()> {
-    let (lock, partial) = (File::open(entry)?, entry.with_file_name(PARTIAL));
+    let lock = File::open(entry)?;
+    let partial = entry.with_file_name(PARTIAL);
     if lock.try_lock().is_err() {
         return Ok(());
     }

@@ -127,10 +127,8 @@ impl Place {
         let name = match &mount.source {
             Source::Volume { name: Some(name), .. } => flat_name(name),
             Source::Bind(path) => {
-                let (name, hash) = (
-                    path.file_name().unwrap_or_default(),
-                    crc32c::crc32c(path.as_os_str().as_encoded_bytes()),
-                );
+                let name = path.file_name().unwrap_or_default();
+                let hash = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
                 format!("{:.50}@{hash:08x}", name.to_string_lossy())
             }
             Source::Volume { .. } | Source::Text(..) | Source::Memory(_) => {
@@ -162,11 +160,13 @@ impl Place {
 
     /// Mounts a writable layer over a folder, unless it is mounted already. Returns the path of the overlay.
     fn overlay(&self, name: &str, lower: &Path) -> io::Result<PathBuf> {
-        let (merged, layers) = (self.stage.join("layers").join(name), self.disk.join(LAYERS));
+        let merged = self.stage.join("layers").join(name);
+        let layers = self.disk.join(LAYERS);
         if merged.exists() {
             return Ok(merged);
         }
-        let (upper, work) = (layers.join(name), layers.join(".work").join(name));
+        let upper = layers.join(name);
+        let work = layers.join(".work").join(name);
         fs::create_dir_all(&work)?;
         if !upper.exists() {
             fs::create_dir(&upper)?;

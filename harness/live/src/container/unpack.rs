@@ -49,8 +49,8 @@ impl Export {
         if matches!(self.ids, Ids::Subordinate { .. }) && !privileges::is_privileged() {
             namespace::enter_user_namespace(self.ids)?;
         }
-        let (cache, partial) =
-            (self.entry.parent().unwrap_or(&self.entry), self.entry.with_file_name(cache::PARTIAL));
+        let cache = self.entry.parent().unwrap_or(&self.entry);
+        let partial = self.entry.with_file_name(cache::PARTIAL);
         let _lock = cache::lock(cache)?;
         if self.entry.exists() {
             return Ok(());
@@ -112,11 +112,14 @@ struct Attributes {
 
 /// Unpacks a tar archive into an empty folder, and returns the size of its files in bytes.
 fn unpack(archive: impl Read, folder: &Path, ids: Ids) -> io::Result<u64> {
-    let (root, mut archive, mut bytes) = (open_folder(folder)?, Archive::new(archive), 0_u64);
+    let root = open_folder(folder)?;
+    let mut archive = Archive::new(archive);
+    let mut bytes = 0_u64;
     let mut folders = Vec::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
-        let (name, header) = (entry.path()?.into_owned(), entry.header());
+        let name = entry.path()?.into_owned();
+        let header = entry.header();
         let in_entry = || doing(format!("`{}`", name.display()));
         let id = |id: io::Result<u64>| id.map(|id| u32::try_from(id).unwrap_or(0));
         let attributes = Attributes {
@@ -177,7 +180,8 @@ fn create_file(
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(Errno::ISDIR)?;
         io::Result::Ok((create_folder(root, parent)?, PathBuf::from(name)))
     };
-    let ((folder, name), kind) = (split(path)?, entry.header().entry_type());
+    let (folder, name) = split(path)?;
+    let kind = entry.header().entry_type();
     let target = entry.link_name()?.unwrap_or_default().into_owned();
     match rustix::fs::unlinkat(&folder, &name, AtFlags::empty()) {
         Ok(()) | Err(Errno::NOENT) => {}
@@ -204,7 +208,8 @@ fn create_file(
 impl Attributes {
     /// `has_mode` must be false for a link, which a change of its mode would follow.
     fn apply(&self, folder: &File, name: &Path, has_mode: bool) -> io::Result<()> {
-        let (uid, gid) = (Uid::from_raw_unchecked(self.owner.0), Gid::from_raw_unchecked(self.owner.1));
+        let uid = Uid::from_raw_unchecked(self.owner.0);
+        let gid = Gid::from_raw_unchecked(self.owner.1);
         let time = Timespec { tv_sec: self.modified, tv_nsec: 0 };
         let times = Timestamps { last_access: time, last_modification: time };
         rustix::fs::chownat(folder, name, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW)?;
@@ -227,7 +232,8 @@ mod tests {
     /// Unpacks entries of a kind, a path and a link target. `OUT` in these is a folder outside.
     fn unpack_entries(entries: &[(EntryType, &str, &str)]) -> (tempfile::TempDir, io::Result<u64>) {
         let top = tempfile::tempdir().unwrap();
-        let (root, outside) = (top.path().join("root"), top.path().join("out"));
+        let root = top.path().join("root");
+        let outside = top.path().join("out");
         for folder in [&root, &outside] {
             fs::create_dir(folder).unwrap();
         }
@@ -236,7 +242,8 @@ mod tests {
             [&outside, &outside.join("file")]
                 .map(|path| path.metadata().map(|file| (file.mode(), file.nlink(), file.mtime())).unwrap())
         };
-        let (before, mut archive) = (state(), Builder::new(Vec::new()));
+        let before = state();
+        let mut archive = Builder::new(Vec::new());
         for (kind, path, target) in entries {
             let mut header = Header::new_gnu();
             let [path, target] = [path, target].map(|text| text.replace("OUT", outside.to_str().unwrap()));

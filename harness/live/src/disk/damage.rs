@@ -69,7 +69,8 @@ impl Damage {
         for path in paths {
             let Ok(file) = open_below(&root, &path, OFlags::RDWR) else { continue };
             let Some((offset, before)) = last_content(&file)? else { continue };
-            let (mut after, length) = (before.clone(), file.metadata()?.len());
+            let mut after = before.clone();
+            let length = file.metadata()?.len();
             let description = if kind == FaultKind::Truncate {
                 after.truncate(before.len() - rng.random_range(1..=before.len().min(MAX_CUT)));
                 file.set_len(offset + after.len() as u64)?;
@@ -95,7 +96,8 @@ impl Damage {
     /// Undoes the damage. Returns false if the program has changed that part of the file since.
     pub(crate) fn repair(&self, dir: &Path) -> io::Result<bool> {
         let file = open_below(&open_folder(dir)?, &self.path, OFlags::RDWR)?;
-        let (mut now, length) = (vec![0; self.after.len()], file.metadata()?.len());
+        let mut now = vec![0; self.after.len()];
+        let length = file.metadata()?.len();
         file.read_exact_at(&mut now, self.offset)?;
         let has_grown = self.after.len() < self.before.len() && length > self.offset + now.len() as u64;
         if now != self.after || has_grown {
@@ -110,11 +112,13 @@ impl Damage {
 /// The regular files below a folder, newest first. Skips hard-linked files, which may also have a name
 /// outside the folder.
 fn files_by_age(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let (mut files, mut folders) = (Vec::new(), vec![PathBuf::new()]);
+    let mut files = Vec::new();
+    let mut folders = vec![PathBuf::new()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(dir.join(&folder))? {
             let entry = entry?;
-            let (file, path) = (entry.metadata()?, folder.join(entry.file_name()));
+            let file = entry.metadata()?;
+            let path = folder.join(entry.file_name());
             if file.is_dir() {
                 folders.push(path);
             } else if file.is_file() && file.nlink() == 1 {
@@ -152,8 +156,10 @@ mod tests {
 
     #[test]
     fn nothing_is_damaged_or_wiped_through_a_link() {
-        let (dir, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (dir, outside) = (dir.path(), outside.path());
+        let dir = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let outside = outside.path();
         for name in ["soft", "hard"] {
             fs::write(outside.join(name), "precious").unwrap();
         }
@@ -173,7 +179,8 @@ mod tests {
 
     #[test]
     fn every_file_can_be_damaged() {
-        let (dir, rng) = (tempfile::tempdir().unwrap(), &mut Seed(1).rng());
+        let dir = tempfile::tempdir().unwrap();
+        let rng = &mut Seed(1).rng();
         (0..8).for_each(|name| fs::write(dir.path().join(name.to_string()), "records").unwrap());
         let mut hit = |_| {
             let damage = Damage::inflict(FaultKind::BitFlip, dir.path(), &|_| true, rng).unwrap().unwrap();
@@ -194,7 +201,8 @@ mod tests {
     fn damage_hits_the_content_and_is_undone_once() {
         for kind in [FaultKind::BitFlip, FaultKind::Truncate] {
             let dir = tempfile::tempdir().unwrap();
-            let (log, original) = (dir.path().join("log"), [&b"records"[..], &[0; 9000]].concat());
+            let log = dir.path().join("log");
+            let original = [&b"records"[..], &[0; 9000]].concat();
             fs::write(&log, &original).unwrap();
             let damage = Damage::inflict(kind, dir.path(), &|_| true, &mut Seed(1).rng()).unwrap().unwrap();
             assert!(!fs::read(&log).unwrap().starts_with(b"records"));

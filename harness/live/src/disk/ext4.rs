@@ -104,7 +104,8 @@ impl Ext4 {
         if self.before.is_some() {
             return Ok(());
         }
-        let (root, commits_journal) = (File::open(&self.folder)?, seed.rng().random());
+        let root = File::open(&self.folder)?;
+        let commits_journal = seed.rng().random();
         self.lacked_space = self.has_lacked_space()?;
         let mut open = Vec::new();
         self.before = Some((contents(&self.folder, &mut open)?, self.filler.take().is_some()));
@@ -223,10 +224,12 @@ type Contents = BTreeMap<PathBuf, Vec<u32>>;
 /// Leaves the first files in `open`. Closing a file that was truncated and rewritten makes ext4 write it
 /// back.
 fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
-    let (mut contents, mut folders) = (Contents::new(), vec![folder.to_owned()]);
+    let mut contents = Contents::new();
+    let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder)? {
-            let (entry, mut block) = (entry?, Vec::new());
+            let entry = entry?;
+            let mut block = Vec::new();
             let kind = entry.file_type()?;
             if kind.is_dir() {
                 folders.push(entry.path());
@@ -237,7 +240,9 @@ fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
                     blocks.push(crc32c::crc32c(&block));
                     block.clear();
                 }
-                open.extend((open.len() < MAX_OPEN).then_some(file));
+                if open.len() < MAX_OPEN {
+                    open.push(file);
+                }
             }
         }
     }

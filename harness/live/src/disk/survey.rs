@@ -16,7 +16,8 @@ pub(crate) struct Survey {
 /// The program may still run, so entries that vanish are ignored.
 pub(super) fn of(root: &Path) -> io::Result<Survey> {
     let root = root.canonicalize()?;
-    let (mut survey, mut open) = (Survey::default(), vec![root.clone()]);
+    let mut survey = Survey::default();
+    let mut open = vec![root.clone()];
     while let Some(path) = open.pop() {
         let Ok(file) = path.symlink_metadata() else { continue };
         survey.has_data |= file.is_file() && file.len() > 0;

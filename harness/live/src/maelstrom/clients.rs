@@ -76,9 +76,8 @@ impl OpenCalls {
     /// Parses a reply and returns the client process waiting for it, if any. Fails if the message is not a
     /// valid reply.
     pub(super) fn reply(&self, message: &Message<'_>) -> Result<Option<(u64, Attempt)>, String> {
-        let (Some(process), mut body) = (self.process(&message.dest), message.body()) else {
-            return Ok(None);
-        };
+        let Some(process) = self.process(&message.dest) else { return Ok(None) };
+        let mut body = message.body();
         let id = match body.remove("in_reply_to") {
             Some(id) => {
                 id.as_u64().ok_or_else(|| format!("`in_reply_to` is {id}, not the `msg_id` of a request"))?

@@ -138,7 +138,9 @@ impl Process {
 
     /// Writes as much queued input as the pipe accepts. Returns whether input remains.
     pub(super) fn flush(&mut self) -> bool {
-        while let Some(stdin) = self.stdin.as_mut().filter(|_| self.written < self.waiting.len()) {
+        while let Some(stdin) = &mut self.stdin
+            && self.written < self.waiting.len()
+        {
             match stdin.write(&self.waiting[self.written..]) {
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

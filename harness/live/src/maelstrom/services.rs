@@ -262,7 +262,8 @@ mod tests {
         for value in 1..=300 {
             write(&mut services, "seq-kv", value);
             assert_eq!(read(&mut services, "seq-kv", "n1"), Some(value), "a client sees its own writes");
-            let (first, second) = (read(&mut services, "seq-kv", "n2"), read(&mut services, "seq-kv", "n2"));
+            let first = read(&mut services, "seq-kv", "n2");
+            let second = read(&mut services, "seq-kv", "n2");
             assert!(first <= second, "{first:?} before {second:?}");
             assert!(second.is_none_or(|seen| seen + WINDOW >= value));
             old += u64::from(second < Some(value));

@@ -22,7 +22,8 @@ impl Topology {
     pub fn neighbours(self, nodes: &[NodeId]) -> BTreeMap<NodeId, Vec<NodeId>> {
         let side = (1..=nodes.len()).find(|side| side * side >= nodes.len()).unwrap_or(1);
         let are_neighbours = |one: usize, other: usize| {
-            let (low, high) = (one.min(other), one.max(other));
+            let low = one.min(other);
+            let high = one.max(other);
             match self {
                 Topology::Grid => high == low + side || high == low + 1 && high % side != 0,
                 Topology::Line => high == low + 1,

@@ -275,7 +275,8 @@ impl MaelstromWorld {
             eprint!("{node} received {}", String::from_utf8_lossy(line));
         }
         let fits = if later { process.hold(line) } else { process.send(line) };
-        if !fits && !std::mem::replace(&mut member.overflowed, true) {
+        if !fits && !member.overflowed {
+            member.overflowed = true;
             self.events.push_back(Event::Overload { node });
         }
     }
@@ -508,7 +509,8 @@ impl World for MaelstromWorld {
     }
 
     fn call(&mut self, call: Call) {
-        let (process, now) = (call.process, self.clock.now());
+        let process = call.process;
+        let now = self.clock.now();
         let kind = call.body.get("type").and_then(Value::as_str).unwrap_or_default().to_owned();
         let (node, request) = self.clients.begin(call, now);
         let link = Link { from: NodeId::CLIENTS, to: node };

@@ -55,7 +55,8 @@ impl<'a> Packet<'a> {
     /// Parses a packet. `None` if it is not IPv4.
     pub(super) fn parse(bytes: &'a [u8]) -> Option<Packet<'a>> {
         let header = Ipv4HeaderSlice::from_slice(bytes).ok()?;
-        let (source, destination) = (header.source_addr(), header.destination_addr());
+        let source = header.source_addr();
+        let destination = header.destination_addr();
         let body = &bytes[header.slice().len()..];
         let content = match header.protocol() {
             _ if header.fragments_offset().value() > 0 => None,
@@ -219,9 +220,11 @@ mod tests {
     #[test]
     fn later_parts_of_a_packet_have_no_ports() {
         let mut bytes = packet(UDP, &[0; 30]);
-        (bytes[6], bytes[7]) = (0x20, 0);
+        bytes[6] = 0x20;
+        bytes[7] = 0;
         assert_eq!(Packet::parse(&bytes).unwrap().kind(), "udp 0>0");
-        (bytes[6], bytes[7]) = (0, 185);
+        bytes[6] = 0;
+        bytes[7] = 185;
         assert_eq!(Packet::parse(&bytes).unwrap().kind(), "ip 17");
     }
 
@@ -239,7 +242,10 @@ mod tests {
                 packet.kind();
             }
             if bytes.len() > 20 {
-                (bytes[0], bytes[6], bytes[7], bytes[9]) = (0x45, 0, 0, protocol);
+                bytes[0] = 0x45;
+            bytes[6] = 0;
+            bytes[7] = 0;
+            bytes[9] = protocol;
                 let packet = Packet::parse(&bytes).unwrap();
                 let _ = (packet.kind(), packet.needs_process());
             }

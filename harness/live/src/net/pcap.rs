@@ -289,7 +289,8 @@ mod tests {
         let mut options = Vec::new();
         loop {
             let header = number(bytes, 0);
-            let (code, length) = (header as u16, (header >> 16) as usize);
+            let code = header as u16;
+            let length = (header >> 16) as usize;
             if code == 0 {
                 assert_eq!(bytes.len(), 4, "the end of options is the end of the block");
                 return options;

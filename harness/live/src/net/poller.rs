@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn a_wake_from_another_thread_is_seen_once_unless_it_is_unfinished() {
-        let (mut poller, mut ready) = (Poller::new().unwrap(), Vec::new());
+        let mut poller = Poller::new().unwrap();
+        let mut ready = Vec::new();
         let waker = poller.waker(7).unwrap();
         poller.wait(Some(Duration::ZERO), &mut ready).unwrap();
         assert!(ready.is_empty());

@@ -43,6 +43,7 @@ impl Presence {
 
     /// A client no longer waits for the node.
     pub(crate) fn request_ends(&self) {
-        self.pending.fetch_sub(1, SeqCst);
+        let pending = self.pending.fetch_sub(1, SeqCst);
+        assert!(pending > 0, "a request ends only after it has begun");
     }
 }

@@ -42,8 +42,10 @@ pub struct LogMatches {
 
 impl LogMatches {
     fn observe(&mut self, now: Time, line: &str, matches: bool) {
-        self.at = self.at.or(matches.then_some(now));
-        self.count += u64::from(matches);
+        if matches {
+            self.at.get_or_insert(now);
+            self.count += 1;
+        }
         if self.count > 0 && self.excerpt.len() < EXCERPT {
             self.excerpt.push(beginning(line.as_bytes()));
         }

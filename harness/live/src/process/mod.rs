@@ -93,7 +93,8 @@ impl NodeProcess {
         let sdk = sdk::Output { node, dir, incarnation, watch: launch.watch, clock: launch.clock };
         let sdk =
             program.map(|program| sdk.follow(machine, &program.command, notices.clone())).transpose()?;
-        let (watch, events) = (watch.clone(), notices.clone());
+        let watch = watch.clone();
+        let events = notices.clone();
         let caught_signal = CaughtSignal::default();
         let signals = caught_signal.clone();
         // The supervisor prints the command, which may contain the very pattern that is watched for.

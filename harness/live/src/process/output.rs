@@ -182,7 +182,8 @@ impl LineSplitter {
         let Some(last) = bytes.iter().rposition(|byte| *byte == b'\n') else {
             return self.append(bytes);
         };
-        let (complete, rest) = (&bytes[..last], &bytes[last + 1..]);
+        let complete = &bytes[..last];
+        let rest = &bytes[last + 1..];
         let mut lines = complete.split(|byte| *byte == b'\n');
         let first = lines.next().unwrap_or_default();
         self.append(first);
@@ -236,8 +237,12 @@ impl LogFile {
     }
 
     pub(crate) fn write(&mut self, bytes: &[u8]) {
-        let Some(clock) = self.clock.filter(|_| !self.full) else { return self.write_raw(bytes) };
-        let (stamp, mut stamped) = (format!("[{:11.6}] ", clock.now().as_secs_f64()), Vec::new());
+        if self.full {
+            return;
+        }
+        let Some(clock) = self.clock else { return self.write_raw(bytes) };
+        let stamp = format!("[{:11.6}] ", clock.now().as_secs_f64());
+        let mut stamped = Vec::new();
         for line in bytes.split_inclusive(|byte| *byte == b'\n') {
             if !self.is_in_line {
                 stamped.extend_from_slice(stamp.as_bytes());

@@ -138,14 +138,16 @@ fn run(
                 Write::Append(number, payload) => {
                     log.append(&payload);
                     shared.records.fetch_add(1, Ordering::Relaxed);
-                    (last, pending) = (number, true);
+                    last = number;
+                    pending = true;
                 }
                 Write::Checkpoint(number, payloads) => {
                     // The replaced records need no sync: nothing is released before the checkpoint is
                     // durable.
                     log.checkpoint(&payloads, &mut before_sync)?;
                     shared.records.fetch_add(payloads.len() as u64, Ordering::Relaxed);
-                    (last, pending) = (number, false);
+                    last = number;
+                    pending = false;
                 }
             }
         }

@@ -303,7 +303,8 @@ impl Driver {
     }
 
     fn current_counters(&mut self) -> NodeCounters {
-        (self.counters.records, self.counters.syncs, self.counters.slow_syncs) = self.disk.counts();
+        let (records, syncs, slow_syncs) = self.disk.counts();
+        self.counters = NodeCounters { records, syncs, slow_syncs, ..self.counters };
         self.counters
     }
 

@@ -54,7 +54,8 @@ impl MachineFaults {
         syncs.set_delay(config.disk_delay);
         syncs.set_failing(config.syncs_fail);
         let seed = config.seed.split("disk").split(&config.me.to_string());
-        let (for_thread, observed) = (syncs.clone(), clock.clone());
+        let for_thread = syncs.clone();
+        let observed = clock.clone();
         let child = syncs.spawn(command, seed.split_number(config.incarnation.into()), move |event| {
             match event {
                 Event::Sync => return report(&Report::Sync),
@@ -65,7 +66,8 @@ impl MachineFaults {
                     log!("the program is ended, since its syncs cannot be observed any more: {error}");
                     report(&Report::LostControl);
                     // This process ends with the program.
-                    return drop(tree::kill(root));
+                    let _ = tree::kill(root);
+                    return;
                 }
             }
             // The power may fail before the harness asks.

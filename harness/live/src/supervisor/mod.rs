@@ -210,17 +210,20 @@ pub(crate) fn run(config: &Path) -> Result<Infallible, NodeError> {
     let bridge = bridge.transpose().map_err(doing("starting a thread"))?;
     let child = Pid::from_child(&child);
     thread("ready", move || {
-        let ready = program.ready.inspect(|ready| ready.wait(&output, &start));
+        if let Some(ready) = &program.ready {
+            ready.wait(&output, &start);
+        }
         if let Some(Err(error)) = bridge.map(Bridge::listen) {
             log!("the program is ended, since its clients cannot connect: {error}");
             report(&Report::LostControl);
             end_tree();
         }
-        if ready.is_some() {
+        if program.ready.is_some() {
             report(&Report::Ready);
         }
     })?;
-    let (runs_once, entry) = (program.runs_once, program.command.container);
+    let runs_once = program.runs_once;
+    let entry = program.command.container;
     thread("watcher", move || {
         let status = watch(child);
         if runs_once && status.exit_status() == Some(0) {
@@ -405,20 +408,19 @@ impl SupervisedProgram {
         is_empty: bool,
     ) -> Result<SupervisedProgram, ProgramError> {
         let process = context.process().expect("only roles with a process have a supervisor");
-        let special = if is_first_start {
-            process.first_command.as_ref().filter(|_| context.position().1 == 0)
-        } else {
+        let is_first_of_role = context.position().1 == 0;
+        let special = if !is_first_start {
             process.restart_command.as_ref()
+        } else if is_first_of_role {
+            process.first_command.as_ref()
+        } else {
+            None
         };
         let command = special.unwrap_or(&process.command);
         let files = process.files.iter().filter(|file| is_empty || !file.once);
+        let init = if is_empty { &process.init[..] } else { &[] };
         Ok(SupervisedProgram {
-            init: process
-                .init
-                .iter()
-                .filter(|_| is_empty)
-                .map(|init| (init.place.clone(), context.command(init)))
-                .collect(),
+            init: init.iter().map(|init| (init.place.clone(), context.command(init))).collect(),
             files: files.map(|file| file.render(context)).collect::<Result<_, _>>()?,
             command: context.command(command),
             dir: context.dir(),

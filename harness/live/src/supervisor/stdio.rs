@@ -50,8 +50,11 @@ impl Bridge {
     pub(super) fn listen(self: Arc<Self>) -> io::Result<()> {
         let listener = TcpListener::bind(self.address)?;
         let accept = move || {
-            for stream in listener.incoming().flatten().filter(|_| Arc::strong_count(&self) < MAX_CONNECTIONS)
-            {
+            for stream in listener.incoming().flatten() {
+                // The thread of each connection holds one reference to the bridge.
+                if Arc::strong_count(&self) >= MAX_CONNECTIONS {
+                    continue;
+                }
                 let bridge = Arc::clone(&self);
                 // Without a thread the connection closes, and the outcome of its request is unknown.
                 let _ = thread::Builder::new().spawn(move || bridge.forward_requests(&Arc::new(stream)));

@@ -69,7 +69,8 @@ impl LiveWorld {
         let supervised = self.supervised(node)?;
         // A container may have volumes on the disks of other nodes.
         self.mount_container(node).map_err(doing(format!("preparing the container of {node}")))?;
-        let (backend, program) = (self.backend(node), self.states[&node].program.clone());
+        let backend = self.backend(node);
+        let program = self.states[&node].program.clone();
         let role =
             |program| NodeContext { program, addresses: &self.ips, run: &self.config.dir, node }.role();
         let context = StartContext {
@@ -111,7 +112,8 @@ impl NodeBackend for LocalProcess {
         let StartContext {
             config, nodes, addresses, clock, notices, supervised, timeout, last_order, ..
         } = context;
-        let (node, now) = (state.node, clock.now());
+        let node = state.node;
+        let now = clock.now();
         let link = |from, to| Link { from, to };
         let others = nodes.iter().filter(|other| **other != node);
         let peers = others.map(|peer| Peer {
@@ -186,7 +188,8 @@ impl NodeBackend for ExistingHost {
     }
 
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
-        let (role, now) = (context.role.expect("only programs have hosts"), context.clock.now());
+        let role = context.role.expect("only programs have hosts");
+        let now = context.clock.now();
         state.lifecycle.attach_external(now + role.timeout);
         state.startup.next_incarnation();
         state.startup.begin(now);

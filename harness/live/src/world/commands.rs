@@ -91,15 +91,15 @@ impl LiveWorld {
             .and_then(|program| program.faults.iter().find(|fault| fault.kind == kind));
         let fault =
             fault.ok_or_else(|| WorldError::Node { node, reason: format!("it has no fault `{kind}`") })?;
-        let entry = fault.heal.as_ref().filter(|_| self.backend(node).capabilities().exclusive).map(|heal| {
-            ledger::record(
-                &self.config.dir,
-                &format!("{:06}-{kind}-{node}", id.0),
-                &self.fault_task(fault, heal, node),
-                fault.timeout,
-            )
-        });
-        let entry = entry.transpose().map_err(doing("recording an active fault"))?;
+        let entry = match &fault.heal {
+            Some(heal) if self.backend(node).capabilities().exclusive => {
+                let name = format!("{:06}-{kind}-{node}", id.0);
+                let task = self.fault_task(fault, heal, node);
+                let recorded = ledger::record(&self.config.dir, &name, &task, fault.timeout);
+                Some(recorded.map_err(doing("recording an active fault"))?)
+            }
+            _ => None,
+        };
         let task = self.fault_task(fault, &fault.start, node);
         let timeout = fault.timeout;
         let stage = Stage::Starting(Job::start(&self.states[&node].machine, move |cancelled| {
@@ -168,7 +168,8 @@ impl LiveWorld {
             Stage::Starting(job) => {
                 let Some(result) = job.result() else { return true };
                 self.log_command(node, &format!("start of {}", fault.kind), &result);
-                (command.stage, command.has_started) = (Stage::Active, result.is_ok());
+                command.stage = Stage::Active;
+                command.has_started = result.is_ok();
                 if result.is_ok() || !is_interrupted {
                     *self.commands.has_succeeded.entry(fault.kind).or_default() |= result.is_ok();
                 }
@@ -237,7 +238,8 @@ impl LiveWorld {
     /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
     fn advance_membership(&mut self) {
         let Some((process, change)) = self.commands.changes.front().copied() else { return };
-        let (node, joins) = (change.node(), matches!(change, MembershipChange::Add(_)));
+        let node = change.node();
+        let joins = matches!(change, MembershipChange::Add(_));
         let Some(job) = &mut self.commands.change else {
             let context = self.context(node).expect("only programs have commands");
             let timeout = context.role().timeout;
@@ -265,7 +267,8 @@ impl LiveWorld {
         self.commands.changes.pop_front();
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {
-            let (now, timeout) = (self.clock.now(), self.restart_timeout);
+            let now = self.clock.now();
+            let timeout = self.restart_timeout;
             let state = self.state_mut(node);
             state.membership.join(now);
             state.lifecycle.set_deadline(now + timeout);

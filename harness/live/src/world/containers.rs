@@ -36,7 +36,8 @@ impl LiveWorld {
             self.contexts().map(|context| (&self.states[&context.node].machine, Some(context.host_name())));
         let mut sockets = Vec::new();
         for (machine, host_name) in nodes.chain([(&*self.clients_machine, None)]) {
-            let (names, scratch) = (self.names(), self.config.dir.join("nodes"));
+            let names = self.names();
+            let scratch = self.config.dir.join("nodes");
             sockets.push(machine.run(move || names.install(host_name.as_deref(), &scratch))?);
         }
         self.name_server = Some(names::Server::start(self.names(), sockets)?);
@@ -93,7 +94,8 @@ impl LiveWorld {
     pub(super) fn mount_test_container(&mut self, node: NodeId) -> io::Result<()> {
         let container =
             self.context(node).and_then(NodeContext::container).expect("`in` has an image").clone();
-        let (place, etc) = (self.test_place(), self.etc(&container, Ipv4Addr::LOCALHOST, HOST_NAME));
+        let place = self.test_place();
+        let etc = self.etc(&container, Ipv4Addr::LOCALHOST, HOST_NAME);
         let mut sources = Vec::new();
         for mount in &container.options.mounts {
             let is_shared = self.home(node, mount).is_none();
@@ -151,7 +153,9 @@ impl LiveWorld {
             .chain(users.iter().map(|user| (user.container, user.mount)))
             .find_map(|(container, mount)| contents_of(container, mount));
         let is_written = users.iter().any(|user| !user.mount.is_read_only);
-        let (home, mount, owner) = (self.home(node, mount), mount.clone(), owner_of(container, mount));
+        let home = self.home(node, mount);
+        let owner = owner_of(container, mount);
+        let mount = mount.clone();
         let source = move |place: &Place| {
             place
                 .source(&mount, contents, owner, is_written)
@@ -190,7 +194,8 @@ impl LiveWorld {
     /// Handles a node that has exited with status 0. For Compose that is a success, and for a server it is a
     /// crash. Only the user can say which it is.
     pub(super) fn ask_if_job(&mut self, node: NodeId) {
-        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
+        let Some(context) = self.context(node) else { return };
+        let state = &self.states[&node];
         let has_served =
             context.role().clients && (state.startup.incarnation() > 1 || state.startup.has_served());
         if context.container().is_some_and(|container| container.options.may_be_job)

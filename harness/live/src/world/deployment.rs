@@ -64,7 +64,8 @@ impl LiveWorld {
                 let (Some(own), Some(other)) = (self.context(node), self.context(state.node)) else {
                     return false;
                 };
-                let (own, position) = (own.role(), other.position().0);
+                let own = own.role();
+                let position = other.position().0;
                 let follows_start = own.after_start.contains(&position);
                 // A container without a health check is soon ready, and cannot be waiting for this node.
                 let awaits_ready =
@@ -89,7 +90,8 @@ impl LiveWorld {
     /// The nodes of the roles in this node's `after`, in their `after`, and so on.
     pub(super) fn starts_after(&self, node: NodeId) -> Vec<NodeId> {
         let Some(own) = self.context(node) else { return Vec::new() };
-        let (mut earlier, mut next) = (BTreeSet::new(), vec![own.position().0]);
+        let mut earlier = BTreeSet::new();
+        let mut next = vec![own.position().0];
         while let Some(role) = next.pop().map(|position| &own.program.roles[position]) {
             next.extend(
                 role.after.iter().chain(&role.after_start).filter(|position| earlier.insert(**position)),
@@ -142,18 +144,20 @@ impl LiveWorld {
 
     /// The program for the node's next supervisor; `None` for a reference system and for a host.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
-        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
+        let Some(context) = self.context(node) else { return Ok(None) };
+        let state = &self.states[&node];
         let Some(process) = context.process() else { return Ok(None) };
         if state.startup.incarnation() > 0 && !state.storage.is_prepared() && !process.init.is_empty() {
             // A fault may have interrupted `init`.
             self.empty_folder(node)?;
         }
-        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return Ok(None) };
+        let Some(context) = self.context(node) else { return Ok(None) };
+        let state = &self.states[&node];
         let supervised =
             SupervisedProgram::new(context, state.startup.incarnation() == 0, !state.storage.is_prepared());
         let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
-        let (syncs, mut watch) =
-            (state.storage.has_disk() && !state.storage.is_prepared(), state.watch.clone());
+        let syncs = state.storage.has_disk() && !state.storage.is_prepared();
+        let mut watch = state.watch.clone();
         let phase = if state.storage.is_prepared() { Phase::Recovery } else { Phase::FirstStart };
         state.storage.notify(|disk| disk.expect_start(phase));
         let is_fuse = state.storage.control().is_some();
@@ -190,7 +194,9 @@ impl LiveWorld {
             return None;
         }
         let health = health_condition(context).and_then(|condition| self.check(context, &condition));
-        let (needs_port, start, healthy_since) = (context.is_awaited(), Instant::now(), OnceCell::new());
+        let needs_port = context.is_awaited();
+        let start = Instant::now();
+        let healthy_since = OnceCell::new();
         Some(Box::new(move |cancelled| {
             // Asked in this order, a port cannot belong to a later server than the healthy one.
             let has_port = !open_ports().is_empty();
@@ -207,20 +213,21 @@ impl LiveWorld {
 
     /// Polls a node for readiness, unless its supervisor does so. Then keeps polling whether the node leads.
     pub(super) fn start_checks(&mut self, node: NodeId) {
-        let (Some(context), state) = (self.context(node), &self.states[&node]) else { return };
-        let ready = context
-            .role()
-            .ready
-            .as_ref()
-            .filter(|_| !self.backend(node).capabilities().supervised || Ready::of(context).is_none());
-        let [ready, leader] =
-            [ready, context.role().leader.as_ref()].map(|condition| self.check(context, condition?));
-        let ready = if context.role().ready.is_none() { self.container_check(context) } else { ready };
-        let (notices, incarnation) = (self.notices_sender.clone(), state.startup.incarnation());
+        let Some(context) = self.context(node) else { return };
+        let state = &self.states[&node];
+        let ready = match &context.role().ready {
+            None => self.container_check(context),
+            Some(_) if self.backend(node).capabilities().supervised && Ready::of(context).is_some() => None,
+            Some(condition) => self.check(context, condition),
+        };
+        let leader = context.role().leader.as_ref().and_then(|condition| self.check(context, condition));
+        let notices = self.notices_sender.clone();
+        let incarnation = state.startup.incarnation();
         let job = Job::start(&state.machine, move |cancelled| {
             let is_cancelled = || cancelled.load(Ordering::Relaxed);
             if let Some(ready) = ready {
-                let (mut earlier, start) = (None, Instant::now());
+                let mut earlier = None;
+                let start = Instant::now();
                 while let Err(Reason { text: missing, .. }) = ready(cancelled) {
                     if is_cancelled() {
                         return Err(earlier.unwrap_or(missing));
@@ -238,7 +245,9 @@ impl LiveWorld {
                 });
             }
             let mut leads = false;
-            while let Some(leader) = leader.as_ref().filter(|_| !is_cancelled()) {
+            while let Some(leader) = &leader
+                && !is_cancelled()
+            {
                 let start = Instant::now();
                 if leader(cancelled).is_ok() != leads && !is_cancelled() {
                     leads = !leads;
@@ -294,9 +303,12 @@ impl LiveWorld {
             self.claims.clear();
         }
         self.claims.retain(|other| *other != node);
-        self.claims.extend(leads.then_some(node));
+        if leads {
+            self.claims.push(node);
+        }
         if let Some(node) = self.claims.last().copied().filter(|node| self.leader != Some(*node)) {
-            (self.leader, self.term) = (Some(node), self.term + 1);
+            self.leader = Some(node);
+            self.term += 1;
             let probe = AnyProbe::leader(self.term);
             self.events.push_back(Event::Probe { at: self.clock.now(), node, probe });
         }
@@ -340,9 +352,10 @@ impl LiveWorld {
 
     /// Makes sure that no secret stays in the configuration files and logs after the run.
     pub(super) fn start_redactor(&mut self) -> io::Result<()> {
-        let Some(program) = self.config.program.as_deref().filter(|_| secrets::exist()) else {
+        let Some(program) = self.config.program.as_deref() else { return Ok(()) };
+        if !secrets::exist() {
             return Ok(());
-        };
+        }
         let variants = [Some(program), program.upgrade.as_deref()].into_iter().flatten();
         let contexts = self
             .contexts()
@@ -387,7 +400,8 @@ mod tests {
 
     #[test]
     fn a_process_that_has_ended_cannot_claim_to_lead() {
-        let (dir, node) = (tempfile::tempdir().unwrap(), NodeId(1));
+        let dir = tempfile::tempdir().unwrap();
+        let node = NodeId(1);
         let config = Config::named("test", |_| unreachable!(), 1, Seed(1), RunId(1), dir.path().to_owned());
         let mut world = LiveWorld::prepare(config).unwrap();
         world.state_mut(node).startup.next_incarnation();

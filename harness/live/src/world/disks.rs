@@ -30,7 +30,8 @@ impl LiveWorld {
     pub(super) fn create_disks(&mut self, kind: DiskKind) -> Result<(), WorldError> {
         self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
         for (&node, state) in &mut self.states {
-            let (data, clients) = (state.dir.join("data"), Arc::clone(&self.clients_machine));
+            let data = state.dir.join("data");
+            let clients = Arc::clone(&self.clients_machine);
             let notices = self.notices_sender.clone();
             let on_event = move |event| {
                 // The world may be waiting for a reply that this thread delivers.

@@ -77,7 +77,8 @@ impl LiveWorld {
         }
         let state = self.state_mut(node);
         state.evidence.crashes += 1;
-        let (number, all) = (state.evidence.crashes, state.dir.join("crashes"));
+        let number = state.evidence.crashes;
+        let all = state.dir.join("crashes");
         if number > MAX_CRASHES {
             fs::remove_dir_all(all.join((number - MAX_CRASHES).to_string())).or_log("deleting an old crash");
         }
@@ -136,7 +137,8 @@ fn publish(unmasked: &Path, place: PathBuf) -> io::Result<(PathBuf, u64)> {
 
 /// Overwrites the secrets in all files below a folder, and returns the space that the files use.
 fn mask(folder: &Path) -> io::Result<u64> {
-    let (mut paths, mut used) = (vec![folder.to_owned()], 0);
+    let mut paths = vec![folder.to_owned()];
+    let mut used = 0;
     while let Some(path) = paths.pop() {
         let metadata = path.symlink_metadata()?;
         used += metadata.blocks() * 512;
@@ -165,7 +167,8 @@ mod tests {
     #[test]
     fn only_the_newest_copies_stay() {
         for (bytes, kept) in [(1, MAX_COPIES), (MAX_BYTES / 3, 3)] {
-            let (root, mut evidence) = (tempfile::tempdir().unwrap(), Evidence::default());
+            let root = tempfile::tempdir().unwrap();
+            let mut evidence = Evidence::default();
             for folder in (0..50).map(|number| root.path().join(number.to_string())) {
                 fs::create_dir(&folder).unwrap();
                 evidence.add_copy(folder, bytes);
@@ -177,7 +180,8 @@ mod tests {
 
     #[test]
     fn secrets_are_masked_in_place_and_not_through_links() {
-        let (root, secret) = (tempfile::tempdir().unwrap(), secrets::read("CARGO_PKG_DESCRIPTION").unwrap());
+        let root = tempfile::tempdir().unwrap();
+        let secret = secrets::read("CARGO_PKG_DESCRIPTION").unwrap();
         let content = |text: &str| [b"\xff\0", text.as_bytes(), b"\xfe", text.as_bytes()].concat();
         let [inside, outside] = ["copy/sub/file", "outside"].map(|name| root.path().join(name));
         fs::create_dir_all(inside.parent().unwrap()).unwrap();

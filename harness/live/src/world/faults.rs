@@ -45,7 +45,8 @@ impl FaultActions for LiveWorld {
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
         let state = &self.states[&node];
-        let (log, was_paused) = (state.dir.join("wal"), state.lifecycle.is_paused());
+        let log = state.dir.join("wal");
+        let was_paused = state.lifecycle.is_paused();
         let mut killed = Killed::default();
         self.returning.retain(|other| *other != node);
         if power_fails && self.config.program.is_some() {

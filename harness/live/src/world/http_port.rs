@@ -29,7 +29,8 @@ impl LiveWorld {
     pub(super) fn find_http_ports(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         let Some(program) = self.config.program.clone() else { return Ok(()) };
         let ClientProtocol::Adapter(adapter) = &program.client else { return Ok(()) };
-        let (addresses, run) = (self.ips.clone(), self.config.dir.clone());
+        let addresses = self.ips.clone();
+        let run = self.config.dir.clone();
         for node in self.nodes.clone() {
             let context = NodeContext { program: &program, addresses: &addresses, run: &run, node };
             if context.role().clients && program.client.needs_http_port() {
@@ -48,7 +49,8 @@ impl LiveWorld {
         context: NodeContext<'_>,
         interrupted: &AtomicBool,
     ) -> Result<u16, WorldError> {
-        let (node, began) = (context.node, self.clock.now());
+        let node = context.node;
+        let began = self.clock.now();
         let options = &context.container().expect("the system file has an image for the role").options;
         let mut progress = Progress::new(began);
         let mut replies = Replies::new();
@@ -92,7 +94,8 @@ impl LiveWorld {
         interrupted: &AtomicBool,
     ) -> Result<JobResult<u16>, WorldError> {
         let address = format!("{}:{port}", context.value("ip"));
-        let (host, timeout) = (context.published_host(port), context.program.timeout);
+        let host = context.published_host(port);
+        let timeout = context.program.timeout;
         let mut job = Job::start(&self.states[&context.node].machine, move |_| {
             probe(&address, &host, timeout)
                 .map_err(|error| secrets::redact(&error.to_string()).replace(char::is_control, "?"))

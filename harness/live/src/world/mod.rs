@@ -216,7 +216,8 @@ impl LiveWorld {
         let fabric = fabric::connect(config.fabric, &machines, &clients, settings);
         let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
-        let (mut states, mut servers) = (BTreeMap::new(), BTreeMap::new());
+        let mut states = BTreeMap::new();
+        let mut servers = BTreeMap::new();
         let shared = &SharedState::default();
         for (node, machine) in machines {
             let dir = config.dir.join("nodes").join(node.to_string());
@@ -421,15 +422,14 @@ impl World for LiveWorld {
     }
 
     fn call(&mut self, call: Call) {
-        match self
-            .config
-            .program
-            .as_deref()
-            .and_then(|_| MembershipChange::parse(&call.body)?.ok())
-            .filter(|change| self.nodes.contains(&change.node()))
+        // A program changes its members through commands of the system file, and not through a request.
+        if self.config.program.is_some()
+            && let Some(Ok(change)) = MembershipChange::parse(&call.body)
+            && self.nodes.contains(&change.node())
         {
-            Some(change) => self.commands.changes.push_back((call.process, change)),
-            None => self.clients.call(call),
+            self.commands.changes.push_back((call.process, change));
+        } else {
+            self.clients.call(call);
         }
     }
 

@@ -36,7 +36,16 @@ pub(super) struct OperationalFaults {
     /// The nodes that wait for their rolling restart.
     waiting: VecDeque<(FaultId, NodeId)>,
     /// The node that is being restarted, and the deadline of its turn.
-    turn: Option<(FaultId, NodeId, Time)>,
+    turn: Option<Turn>,
+}
+
+/// The restart of one node in a rolling restart.
+#[derive(Clone, Copy, Debug)]
+struct Turn {
+    fault: FaultId,
+    node: NodeId,
+    /// When the next node may be stopped. It is `Time::MAX` until this node serves again.
+    end: Time,
 }
 
 /// A process that was asked to stop.
@@ -86,7 +95,7 @@ impl LiveWorld {
     /// Whether a fault still stops or restarts nodes.
     pub(super) fn is_in_progress(&self, id: FaultId) -> bool {
         self.operational.waiting.iter().any(|(fault, _)| *fault == id)
-            || self.operational.turn.is_some_and(|(fault, ..)| fault == id)
+            || self.operational.turn.is_some_and(|turn| turn.fault == id)
             || self.states.values().any(|state| state.stopping.is_some_and(|stopping| stopping.fault == id))
     }
 
@@ -136,14 +145,15 @@ impl LiveWorld {
     }
 
     fn ask_to_stop(&mut self, fault: FaultId, node: NodeId) {
-        let Some(process) = self
-            .context(node)
-            .filter(|_| self.states[&node].lifecycle.is_alive())
-            .and_then(NodeContext::process)
-        else {
+        if !self.states[&node].lifecycle.is_alive() {
+            return;
+        }
+        let Some(process) = self.context(node).and_then(NodeContext::process) else {
             return;
         };
-        let (signal, timeout, sent) = (process.stop_signal, process.stop_timeout, self.clock.now());
+        let signal = process.stop_signal;
+        let timeout = process.stop_timeout;
+        let sent = self.clock.now();
         let state = self.state_mut(node);
         state.stopping =
             Some(Stopping { fault, signal, timeout, sent, was_disturbed: !state.lifecycle.is_ready() });
@@ -168,7 +178,8 @@ impl LiveWorld {
             return;
         }
         if was_disturbed {
-            (stopping.sent, stopping.was_disturbed) = (now, false);
+            stopping.sent = now;
+            stopping.was_disturbed = false;
             return self.signal(node, signal);
         }
         if promised.is_some() {
@@ -190,7 +201,7 @@ impl LiveWorld {
     }
 
     fn roll(&mut self, now: Time) {
-        if let Some((_, node, end)) = &mut self.operational.turn {
+        if let Some(Turn { node, end, .. }) = &mut self.operational.turn {
             if self.states[node].is_serving() {
                 *end = (*end).min(now + ROLLING_PAUSE);
             }
@@ -218,7 +229,7 @@ impl LiveWorld {
                 impact.details.push(format!("{node} was upgraded to {}{layer}", upgrade.name));
             });
         }
-        self.operational.turn = Some((id, node, Time::MAX));
+        self.operational.turn = Some(Turn { fault: id, node, end: Time::MAX });
     }
 
     /// Stops or continues the processes of a slow node, if that is due.
@@ -258,13 +269,11 @@ impl LiveWorld {
     fn damage(&mut self, id: FaultId, kind: FaultKind, node: NodeId) -> Result<(), WorldError> {
         self.kill_process(node, false)?;
         let Some(context) = self.context(node) else { return Ok(()) };
-        let (dir, pattern) = (
-            context.place().disk,
-            context
-                .process()
-                .and_then(|process| process.data_files.as_ref())
-                .map(|pattern| context.regex(pattern)),
-        );
+        let dir = context.place().disk;
+        let pattern = context
+            .process()
+            .and_then(|process| process.data_files.as_ref())
+            .map(|pattern| context.regex(pattern));
         let own = context.dir().strip_prefix(&dir).map(Path::to_owned).unwrap_or_default();
         let rendered: Vec<PathBuf> =
             context.role().files().iter().map(|file| own.join(context.expand(&file.path))).collect();

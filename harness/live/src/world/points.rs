@@ -25,7 +25,9 @@ impl LiveWorld {
                 .filter_map(Point::file)
                 .map(pattern)
                 .collect();
-            if let Some(control) = state.storage.control().filter(|_| !patterns.is_empty()) {
+            if let Some(control) = state.storage.control()
+                && !patterns.is_empty()
+            {
                 control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
             }
         }

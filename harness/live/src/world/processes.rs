@@ -41,7 +41,8 @@ impl LiveWorld {
         if let Some(Event::InvalidOutput { node, line }) =
             self.events.iter().find(|event| matches!(event, Event::InvalidOutput { .. }))
         {
-            let (node, line) = (*node, line.clone());
+            let node = *node;
+            let line = line.clone();
             let end = format!("wrote a line to its standard output that is not a probe: `{line}`");
             let reason = match self.state_mut(node).process() {
                 Some(process) => {
@@ -112,7 +113,8 @@ impl LiveWorld {
         while let Some(state) =
             self.states.values().find(|state| state.lifecycle.restart_at().is_some_and(|at| at <= now))
         {
-            let (node, ready_by) = (state.node, state.lifecycle.deadline());
+            let node = state.node;
+            let ready_by = state.lifecycle.deadline();
             if self.faults.keeps_dead(node)
                 || self
                     .launch(node)
@@ -144,7 +146,8 @@ impl LiveWorld {
         self.states[&node].storage.notify(Control::mark_down);
         self.handle_notices();
         let (signal, ending) = self.ending(node, status);
-        let (state, now) = (&self.states[&node], self.clock.now());
+        let state = &self.states[&node];
+        let now = self.clock.now();
         if state.has_lost_control {
             // The harness has ended the program, and an event has reported that already.
             let reason = "the harness lost control of its clock or disk, and ended it; see its log";
@@ -172,10 +175,12 @@ impl LiveWorld {
             && state.stopping.is_none()
             && !state.membership.has_left()
             && self.state_mut(node).repair_files();
-        let (restarts, timeout) = (self.restarts_after(node, status), self.restart_timeout);
+        let restarts = self.restarts_after(node, status);
+        let timeout = self.restart_timeout;
         let has_faults = self.faults.is_disruptive();
         // A program that exits without its dependency usually relies on a supervisor.
-        let alone = self.absent_dependency(node).filter(|_| !restarts && exit.signal.is_none()).map(|role| {
+        let dependency = if !restarts && exit.signal.is_none() { self.absent_dependency(node) } else { None };
+        let alone = dependency.map(|role| {
             let policy = if status.success() { "always" } else { "on-failure" };
             format!(" while it had lost `{role}` (if a supervisor restarts it, set `restart = \"{policy}\"`)")
         });
@@ -247,7 +252,8 @@ impl LiveWorld {
         self.clients.process_ended(node);
         self.set_leads(node, false);
         let state = self.state_mut(node);
-        (state.stopping, state.checks) = (None, None);
+        state.stopping = None;
+        state.checks = None;
         state.health_check = None;
         state.syncs.end_incarnation();
         if let Some(process) = state.lifecycle.end(next) {

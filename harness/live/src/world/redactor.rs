@@ -82,8 +82,8 @@ struct NodeFiles {
 impl NodeFiles {
     fn of(context: NodeContext<'_>) -> NodeFiles {
         // The files of a container end with its mounts.
-        let files = context.role().files().iter().filter(|_| context.container().is_none());
-        let paths = files.map(|file| context.expand(&file.path).into());
+        let files = if context.container().is_none() { context.role().files() } else { &[] };
+        let paths = files.iter().map(|file| context.expand(&file.path).into());
         NodeFiles { dir: context.dir(), paths: paths.collect() }
     }
 
@@ -125,7 +125,8 @@ impl NodeFiles {
     }
 
     fn redact_file(&self, path: &Path) -> io::Result<()> {
-        let (dir, mut bytes) = (open_folder(&self.dir)?, Vec::new());
+        let dir = open_folder(&self.dir)?;
+        let mut bytes = Vec::new();
         let mut file = open_below(&dir, path, OFlags::RDONLY)?;
         file.read_to_end(&mut bytes)?;
         let text = String::from_utf8_lossy(&bytes);

@@ -52,7 +52,8 @@ impl LiveWorld {
         let context = (self.nodes.iter().copied().map(context))
             .find(|context| suite.role.map_or(context.role().clients, |role| role == context.position().0))
             .expect("some role gets requests");
-        let (node, folder) = (context.node, self.config.dir.join(format!("nodes/{}", NodeId::CLIENTS)));
+        let node = context.node;
+        let folder = self.config.dir.join(format!("nodes/{}", NodeId::CLIENTS));
         std::fs::create_dir_all(&folder)?;
         let mut line = self.test_line(context, template, suite.role.is_some())?;
         if suite.role.is_some() && self.suite.starts == 0 {
@@ -75,8 +76,9 @@ impl LiveWorld {
         if suite.role.is_some() {
             task.processes = Processes::Isolated;
         }
-        let (timeout, clock, file) =
-            (suite.timeout, self.clock, self.config.dir.join(format!("{command}.log")));
+        let timeout = suite.timeout;
+        let clock = self.clock;
+        let file = self.config.dir.join(format!("{command}.log"));
         let job = Job::start(&self.clients_machine, move |cancelled| {
             let result = task.run_test(timeout, cancelled).map_err(|error| error.to_string())?;
             let (ending, output) = match &result {
@@ -96,7 +98,7 @@ impl LiveWorld {
         command: &CommandTemplate,
         in_image: bool,
     ) -> io::Result<CommandLine> {
-        if let Some(own) = context.container().filter(|_| in_image) {
+        if in_image && let Some(own) = context.container() {
             let words = command.words.iter().map(|word| context.expand(word)).collect();
             let env = context.role().env.iter().map(|(name, value)| (name.clone(), context.expand(value)));
             return Ok(container::command::command(

@@ -14,8 +14,11 @@ impl LiveWorld {
         }
         let is_program = self.config.program.is_some();
         // On the loopback fabric, the packets of programs do not pass the harness.
-        let traffic =
-            self.fabric.traffic().ok().filter(|_| !is_program || self.config.fabric == FabricKind::Tun);
+        let sees_traffic = !is_program || self.config.fabric == FabricKind::Tun;
+        let traffic = match self.fabric.traffic() {
+            Ok(traffic) if sees_traffic => Some(traffic),
+            _ => None,
+        };
         let between_nodes = |count: fn(&LinkCounts) -> u64| {
             let links = traffic.as_ref()?.links.iter().filter(|(link, _)| !link.is_of_clients());
             Some(links.map(|(_, counts)| count(counts)).sum())

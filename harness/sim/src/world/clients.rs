@@ -109,7 +109,8 @@ impl SimWorld {
         let attempt = self.clients.counter + 1;
         let link = Link { from: NodeId::CLIENTS, to: node };
         let mut arrivals = std::mem::take(&mut self.arrivals);
-        let (latency, seed) = (self.config.timing.client, self.seeds.client.split_number(2 * attempt));
+        let latency = self.config.timing.client;
+        let seed = self.seeds.client.split_number(2 * attempt);
         let fate = self.route(link, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
         if !self.clients.policy.sessions {
             // The connection removes duplicates, as TCP does. Only a client that retries sends a request
@@ -238,7 +239,8 @@ impl SimWorld {
     fn send_end(&mut self, process: u64, node: NodeId, attempt: u64, end: &Attempt) -> bool {
         let link = Link { from: node, to: NodeId::CLIENTS };
         let mut arrivals = std::mem::take(&mut self.arrivals);
-        let (latency, seed) = (self.config.timing.client, self.seeds.client.split_number(2 * attempt + 1));
+        let latency = self.config.timing.client;
+        let seed = self.seeds.client.split_number(2 * attempt + 1);
         let fate = self.route(link, &mut arrivals, |_, copy| latency.draw(seed_of_copy(seed, copy)));
         let at = self.now;
         let mut trace = |arrives| {

@@ -30,7 +30,8 @@ impl FaultActions for SimWorld {
         self.becomes_absent(node);
         self.reset_connections(node);
         let encode = self.system.records.encode;
-        let (at, how) = (self.now, if power_fails { "power failed" } else { "killed" });
+        let at = self.now;
+        let how = if power_fails { "power failed" } else { "killed" };
         self.tracer.record(at, || TraceEvent::End { at, node, how: how.to_owned() });
         let mut rng = self.incarnation_seed(self.seeds.power_off, node).rng();
         let machine = self.machine_mut(node);

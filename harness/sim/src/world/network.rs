@@ -52,7 +52,8 @@ impl SimWorld {
         let link = Link { from, to };
         let mut arrivals = std::mem::take(&mut self.arrivals);
         let number = u64::from(link.from.0) << 16 | u64::from(link.to.0);
-        let (latency, seed) = (self.config.timing.message, self.seeds.message.split_number(number));
+        let latency = self.config.timing.message;
+        let seed = self.seeds.message.split_number(number);
         let fate = self.route(link, &mut arrivals, |sequence, copy| {
             latency.draw(seed.split_number(sequence).split_number(copy))
         });
@@ -133,7 +134,8 @@ impl SimWorld {
     pub(super) fn message_arrives(&mut self, to: NodeId, envelope: Envelope) {
         let machine = self.machine_mut(to);
         machine.counters.missed += u64::from(machine.absent);
-        let (link, sequence) = (Link { from: envelope.from, to }, envelope.sequence);
+        let link = Link { from: envelope.from, to };
+        let sequence = envelope.sequence;
         if !machine.has_started() {
             return self.undelivered(link, sequence, "the node was down");
         }
@@ -151,7 +153,8 @@ impl SimWorld {
     /// Gives a message to the state machine.
     pub(super) fn receive(&mut self, to: NodeId, envelope: Envelope) {
         let Envelope { from, incarnation, message, .. } = envelope;
-        let (now, attempts) = (self.now, self.clients.attempts());
+        let now = self.now;
+        let attempts = self.clients.attempts();
         let machine = self.machine_mut(to);
         let latest = &mut machine.incarnations[usize::from(from.0) - 1];
         machine.counters.stale += u64::from(incarnation < *latest);

@@ -41,7 +41,8 @@ impl SimWorld {
     pub(super) fn boot(&mut self, node: NodeId) {
         let setup = self.setup.of(node);
         let rng = self.incarnation_seed(self.seeds.node, node).rng();
-        let (through_json, codec) = (self.config.through_json, self.system.records);
+        let through_json = self.config.through_json;
+        let codec = self.system.records;
         let machine = self.machine_mut(node);
         machine.rng = rng;
         let records = if through_json {
@@ -99,7 +100,8 @@ impl SimWorld {
             return;
         }
         let writes = machine.disk.end_sync();
-        let (paused, durable) = (machine.paused, machine.syncing);
+        let paused = machine.paused;
+        let durable = machine.syncing;
         if paused {
             // On resume, a timer may begin the next sync before the process gets this result.
             machine.keep(Input::Synced(durable));

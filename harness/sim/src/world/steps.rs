@@ -115,7 +115,8 @@ impl SimWorld {
 
     /// Begins to sync all pending writes, unless a sync is in progress. See [`SyncBegins::has_sent`].
     fn begin_sync(&mut self, node: NodeId, has_sent: bool) {
-        let (seed, sync) = (self.seeds.sync.split_number(node.0.into()), self.config.timing.sync);
+        let seed = self.seeds.sync.split_number(node.0.into());
+        let sync = self.config.timing.sync;
         let machine = self.machine_mut(node);
         if machine.disk.begin_sync() == 0 {
             return;

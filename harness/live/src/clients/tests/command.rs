@@ -43,7 +43,8 @@ fn pid(outcome: &Outcome) -> u64 {
 #[test]
 fn a_process_serves_one_request_after_the_other() {
     let (mut clients, _folder) = clients("while read -r line; do REPLY; done");
-    let (first, second) = (clients.call(1), clients.call(2));
+    let first = clients.call(1);
+    let second = clients.call(2);
     assert_eq!(pid(&first), pid(&second));
     drop(clients);
     assert!(!Path::new(&format!("/proc/{}", pid(&first))).exists(), "it ends with the clients");

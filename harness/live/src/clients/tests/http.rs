@@ -49,7 +49,8 @@ fn listen(connections: Vec<(Vec<String>, End)>) -> (u16, JoinHandle<Vec<String>>
 
 /// Reads a request with its body.
 fn request(stream: &mut TcpStream) -> String {
-    let (mut text, mut byte) = (String::new(), [0]);
+    let mut text = String::new();
+    let mut byte = [0];
     while !text.ends_with("\r\n\r\n") {
         stream.read_exact(&mut byte).unwrap();
         text.push(byte[0].into());

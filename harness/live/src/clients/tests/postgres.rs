@@ -44,7 +44,9 @@ fn receive(stream: &mut impl Read, is_first: bool) -> String {
         stream.read_exact(&mut header).unwrap();
         let mut body = vec![0; u32::from_be_bytes(*header.last_chunk().unwrap()) as usize - 4];
         stream.read_exact(&mut body).unwrap();
-        text.extend(body.into_iter().filter(|_| header[0] != b'D').map(|byte| byte.max(b' ')));
+        if header[0] != b'D' {
+            text.extend(body.into_iter().map(|byte| byte.max(b' ')));
+        }
         if !b"PBDE".contains(&header[0]) {
             return String::from_utf8_lossy(&text).split_whitespace().collect::<Vec<_>>().join(" ");
         }

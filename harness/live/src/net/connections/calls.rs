@@ -11,8 +11,10 @@ use rashomon_core::{
 const RECENT: usize = 256;
 /// How many messages of the caller are kept before a fault, and after each of its events.
 const CONTEXT: usize = 6;
-/// Maximum number of faults whose calls are kept, and of those that can still get more.
-const MAX_FAULTS: (usize, usize) = (2000, 64);
+/// Maximum number of faults whose calls are kept.
+const MAX_FAULTS: usize = 2000;
+/// A new message is added only to the excerpts of this many latest faults.
+const MAX_OPEN_EXCERPTS: usize = 64;
 
 /// One message, from its sender to its receiver.
 #[derive(Clone, Debug)]
@@ -32,7 +34,8 @@ impl Message {
     }
 
     fn observed(&self, event: CallEvent) -> ObservedCall {
-        let (name, is_reply) = (self.class.name.clone(), self.class.role == MessageRole::Reply);
+        let name = self.class.name.clone();
+        let is_reply = self.class.role == MessageRole::Reply;
         ObservedCall { time: self.time, link: self.link, name, is_reply, event }
     }
 }
@@ -53,7 +56,7 @@ pub(super) struct CallLog {
 
 impl CallLog {
     pub(super) fn add(&mut self, message: Message) {
-        for excerpt in self.excerpts.iter_mut().rev().take(MAX_FAULTS.1) {
+        for excerpt in self.excerpts.iter_mut().rev().take(MAX_OPEN_EXCERPTS) {
             if excerpt.room > 0 && message.touches(excerpt.hit.caller()) {
                 excerpt.room -= 1;
                 excerpt.calls.calls.push(message.observed(CallEvent::Sent));
@@ -70,7 +73,7 @@ impl CallLog {
         let mut calls: Vec<_> = earlier.take(CONTEXT).map(|other| other.observed(CallEvent::Sent)).collect();
         calls.reverse();
         calls.push(hit.observed(CallEvent::Hit));
-        if self.excerpts.len() == MAX_FAULTS.0 {
+        if self.excerpts.len() == MAX_FAULTS {
             self.excerpts.pop_front();
         }
         self.excerpts.push_back(Excerpt { calls: FaultCalls { fault, calls }, hit, room: CONTEXT });

@@ -11,17 +11,20 @@ use rustc_hash::FxHashMap;
 use super::{CALLER, naming};
 use crate::net::packet::{Control, Segment};
 
-/// Maximum number of names for one port of a role, and of those with the same first word.
-pub(super) const MAX_NAMES: (usize, usize) = (48, 16);
+/// Maximum number of message names for one port of a role.
+pub(super) const MAX_NAMES: usize = 48;
+/// Maximum number of names for one port that begin with the same word.
+pub(super) const MAX_SIMILAR_NAMES: usize = 16;
 /// Maximum number of ports of one role that have classes of their own.
 const MAX_PORTS: usize = 8;
 /// Maximum number of prepared statements that are known for one connection.
 const MAX_STATEMENTS: usize = 64;
 /// A login may go on for this many writes without a reply.
 const LOGIN_WRITES: u8 = 4;
-/// Writes that follow each other within this time are one message. The second value is for a body after
-/// the head of an HTTP message.
-const SAME_MESSAGE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// Writes that follow each other within this time are one message.
+const SAME_MESSAGE: Duration = Duration::from_millis(2);
+/// Data that follows the head of an HTTP message within this time is the body of that message.
+const HTTP_BODY_DELAY: Duration = Duration::from_millis(100);
 /// A segment of this size is full, so its message goes on.
 const FULL: usize = rashomon_linux::tun::MTU as usize - 100;
 
@@ -62,7 +65,7 @@ impl Exchange {
             return None;
         }
         let is_head = segment.data.ends_with(b"\r\n\r\n");
-        self.last = Some((side, now + if is_head { SAME_MESSAGE.1 } else { SAME_MESSAGE.0 }));
+        self.last = Some((side, now + if is_head { HTTP_BODY_DELAY } else { SAME_MESSAGE }));
         self.disorder =
             if own.is_some() { (self.disorder + 4).min(32) } else { self.disorder.saturating_sub(1) };
         let role = match side {
@@ -112,12 +115,11 @@ impl Classes {
         data: &[u8],
         is_wanted: impl Fn(&str) -> bool,
     ) -> Arc<MessagePoint> {
-        let mut port = ((self.roles[&link.to].clone(), Some(port)), link.is_of_clients());
-        if !self.names.contains_key(&port)
-            && self.names.keys().filter(|((to, _), _)| *to == port.0.0).count() >= MAX_PORTS
-        {
-            port.0.1 = None;
-        }
+        let listener = &self.roles[&link.to];
+        let is_of_clients = link.is_of_clients();
+        let has_room = self.names.contains_key(&((listener.clone(), Some(port)), is_of_clients))
+            || self.names.keys().filter(|((to, _), _)| to == listener).count() < MAX_PORTS;
+        let port: Port = (listener.clone(), has_room.then_some(port));
         let statement = naming::statement(data).map(|(tag, id)| (tag, crc32c::crc32c(id)));
         let name = match exchange.request.take() {
             Some(request) if role == MessageRole::Reply => request,
@@ -127,7 +129,7 @@ impl Classes {
             {
                 name.clone()
             }
-            _ => admit(self.names.entry(port.clone()).or_default(), data, is_wanted),
+            _ => admit(self.names.entry((port.clone(), is_of_clients)).or_default(), data, is_wanted),
         };
         if let Some((b'P', id)) = statement
             && exchange.statements.len() < MAX_STATEMENTS
@@ -141,9 +143,10 @@ impl Classes {
             MessageRole::Reply | MessageRole::Push => 0,
         };
         exchange.request = (role == MessageRole::Request).then(|| name.clone());
-        let entry = self.counts.entry((self.roles[&link.from].clone(), port.0, name, role));
+        let entry = self.counts.entry((self.roles[&link.from].clone(), port, name, role));
         let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, _)| {
-            let (from, to) = (Some(from.to_string()), Some(to.to_string()));
+            let from = Some(from.to_string());
+            let to = Some(to.to_string());
             (Arc::new(MessagePoint { from, to, port: *port, name: name.to_string(), role, skip: 0 }), 0)
         });
         *count += u64::from(!link.is_of_clients());
@@ -168,11 +171,11 @@ fn admit(names: &mut Vec<Arc<str>>, data: &[u8], is_wanted: impl Fn(&str) -> boo
     if find(&name).is_none() && !is_wanted(&name) {
         let first = name.split_inclusive(' ').next().unwrap_or_default();
         if first.ends_with(' ')
-            && names.iter().filter(|known| known.starts_with(first)).count() >= MAX_NAMES.1
+            && names.iter().filter(|known| known.starts_with(first)).count() >= MAX_SIMILAR_NAMES
         {
             name = format!("{first}*");
         }
-        if names.len() >= MAX_NAMES.0 && find(&name).is_none() {
+        if names.len() >= MAX_NAMES && find(&name).is_none() {
             name = naming::size(data);
         }
     }

@@ -73,6 +73,19 @@ impl Connection {
         }
     }
 
+    /// Moves the connection to another state. A fault always begins by holding a message, and a broken
+    /// connection never opens again: a new SYN creates a new `Connection`.
+    pub(super) fn enter(&mut self, next: State) {
+        let is_allowed = match (self.state, next) {
+            // A fault claims the message that a breakpoint holds.
+            (State::Held(before), State::Held(after)) => before.is_none() && after.is_some(),
+            (State::Open, State::Held(_) | State::Forgotten) | (State::Held(_), _) => true,
+            _ => false,
+        };
+        assert!(is_allowed, "a connection cannot go from {:?} to {next:?}", self.state);
+        self.state = next;
+    }
+
     /// The end that has sent a segment.
     pub(super) fn side(&self, segment: &Segment<'_>) -> usize {
         if self.ends[CALLER].address == segment.from { CALLER } else { LISTENER }
@@ -99,11 +112,13 @@ impl Connection {
     /// Records a segment that goes on to its receiver.
     pub(super) fn pass(&mut self, now: Time, segment: &Segment<'_>) {
         let end = &mut self.ends[self.side(segment)];
-        (self.used, end.window) = (now, segment.window);
+        self.used = now;
+        end.window = segment.window;
         match segment.control {
             Control::Reset => self.ends.iter_mut().for_each(|end| end.is_closed = true),
             Control::Syn => {
-                (end.next, self.is_accepted) = (segment.end(), self.is_accepted || segment.ack.is_some());
+                end.next = segment.end();
+                self.is_accepted |= segment.ack.is_some();
             }
             _ if segment.end().wrapping_sub(end.next).cast_signed() > 0 => end.next = segment.end(),
             _ => {}
@@ -126,14 +141,18 @@ impl Connection {
     /// so the first message of each end still gets an acknowledgement, as from a proxy that then fails.
     pub(super) fn swallow(&mut self, now: Time, segment: &Segment<'_>) -> Option<Outgoing> {
         let side = self.side(segment);
-        let end = Some(&mut self.ends[side]).filter(|_| !segment.data.is_empty())?;
+        if segment.data.is_empty() {
+            return None;
+        }
+        let end = &mut self.ends[side];
         end.is_repeating = now >= *end.first_lost.get_or_insert(now) + LAST_MESSAGE;
         (!end.is_repeating).then(|| self.acknowledge(side, Some(segment.end())))
     }
 
     fn forge(&self, side: usize, control: Control, sequence: Option<u32>, ack: Option<u32>) -> Outgoing {
         let End { address: from, next, window, .. } = self.ends[1 - side];
-        let (to, sequence) = (self.ends[side].address, sequence.unwrap_or(next));
+        let to = self.ends[side].address;
+        let sequence = sequence.unwrap_or(next);
         let packet = Segment { from, to, control, sequence, ack, window, data: &[] }.to_packet();
         Outgoing { link: self.link(1 - side), packet, route: Route::Forward }
     }
@@ -149,7 +168,8 @@ impl Connection {
             State::Open | State::Held(_) | State::Reset => return None,
         };
         let side = [CALLER, LISTENER].into_iter().find(|side| {
-            let (own, other) = (&self.ends[*side], &self.ends[1 - side]);
+            let own = &self.ends[*side];
+            let other = &self.ends[1 - side];
             !own.has_lost_power && is_open(own.node, [own.address.port(), other.address.port()])
         })?;
         Some(SilentConnection {

@@ -97,17 +97,16 @@ pub(crate) struct Tracker {
 impl Tracker {
     /// `roles` has the role of each node.
     pub(crate) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Tracker {
-        let (connections, log, armed, waiting, hits, queues, reached, outbox) = Default::default();
         Tracker {
-            connections,
+            connections: FxHashMap::default(),
             classes: Classes::new(roles),
-            log,
-            armed,
-            waiting,
-            hits,
-            queues,
-            reached,
-            outbox,
+            log: CallLog::default(),
+            armed: Vec::new(),
+            waiting: BTreeMap::new(),
+            hits: BTreeSet::new(),
+            queues: BTreeMap::new(),
+            reached: None,
+            outbox: Vec::new(),
         }
     }
 
@@ -126,12 +125,15 @@ impl Tracker {
             self.connections.insert(key, Connection::new(now, link, segment));
         }
         let Some(connection) = self.connections.get_mut(&key) else { return Some(Route::Forward) };
-        let (side, is_reset) = (connection.side(segment), segment.control == Control::Reset);
-        if (is_reset || segment.control == Control::Fin)
-            && !std::mem::replace(&mut connection.ends[side].is_closed, true)
-            && let (CALLER, State::Held(Some(id)) | State::Blackholed(id)) = (side, connection.state)
-        {
-            self.log.follow(id, now, link, CallEvent::Closed);
+        let side = connection.side(segment);
+        let is_reset = segment.control == Control::Reset;
+        if (is_reset || segment.control == Control::Fin) && !connection.ends[side].is_closed {
+            connection.ends[side].is_closed = true;
+            if side == CALLER
+                && let State::Held(Some(id)) | State::Blackholed(id) = connection.state
+            {
+                self.log.follow(id, now, link, CallEvent::Closed);
+            }
         }
         match connection.state {
             State::Open => return self.route_open(now, key, segment, packet),
@@ -160,7 +162,9 @@ impl Tracker {
     /// Lets a segment pass, unless it begins a message that a fault or a breakpoint waits for.
     fn route_open(&mut self, now: Time, key: Key, segment: &Segment<'_>, packet: &[u8]) -> Option<Route> {
         let connection = self.connections.get_mut(&key).expect("the caller has found the connection");
-        let (side, call, port) = (connection.side(segment), connection.link(CALLER), connection.port());
+        let side = connection.side(segment);
+        let call = connection.link(CALLER);
+        let port = connection.port();
         if connection.is_next(segment)
             && let Some(role) = connection.exchange.begin(now, side, segment)
         {
@@ -178,11 +182,13 @@ impl Tracker {
                 if fault.is_none() { count_down(&mut self.armed, call, &message.class) } else { None };
             if fault.is_some() || stopped.is_some() {
                 let id = fault.map(|(id, _)| id);
-                connection.state = State::Held(id);
+                connection.enter(State::Held(id));
                 self.reached = stopped.map(|node| (node, MessagePoint::clone(&message.class)));
                 let packets = vec![(message.link, packet.to_vec())];
                 self.queues.insert(id, Queue { key, message, packets, bytes: packet.len() });
-                fault.inspect(|(id, kind)| self.inject(now, *id, *kind, &[]));
+                if let Some((id, kind)) = fault {
+                    self.inject(now, id, kind, &[]);
+                }
                 return None;
             }
             self.log.add(message);
@@ -221,7 +227,7 @@ impl Tracker {
         if let Some(connection) =
             self.connections.get_mut(&queue.key).filter(|own| own.state == State::Held(None))
         {
-            connection.state = State::Held(Some(id));
+            connection.enter(State::Held(Some(id)));
         }
         self.queues.insert(Some(id), queue);
     }
@@ -230,10 +236,15 @@ impl Tracker {
     /// next message of these nodes.
     pub(crate) fn inject(&mut self, now: Time, id: FaultId, kind: FaultKind, nodes: &[NodeId]) {
         let Some(Queue { message, .. }) = self.queues.get(&Some(id)) else {
-            return self.waiting.extend(kind.is_connection().then(|| (id, (kind, nodes.to_vec()))));
+            if kind.is_connection() {
+                self.waiting.insert(id, (kind, nodes.to_vec()));
+            }
+            return;
         };
         self.waiting.remove(&id);
-        self.hits.extend(kind.is_connection().then_some(id));
+        if kind.is_connection() {
+            self.hits.insert(id);
+        }
         self.log.begin(id, message.clone());
         match kind {
             FaultKind::Stall => {}
@@ -256,13 +267,16 @@ impl Tracker {
         let mut route = Route::Drop;
         // A power failure may have come first.
         if let Some(connection) = self.connections.get_mut(&key).filter(|own| own.state == State::Held(id)) {
-            (connection.state, connection.used) = (next, now);
+            connection.enter(next);
+            connection.used = now;
             let segments = packets.iter().filter_map(|(_, packet)| Segment::of(packet));
             match next {
                 State::Open => {
                     route = Route::Forward;
                     segments.for_each(|segment| connection.pass(now, &segment));
-                    id.inspect(|id| self.log.follow(*id, now, message.link, CallEvent::Released));
+                    if let Some(id) = id {
+                        self.log.follow(id, now, message.link, CallEvent::Released);
+                    }
                 }
                 State::Blackholed(_) => {
                     // A reply also acknowledges its request, and that part still arrives.
@@ -283,15 +297,17 @@ impl Tracker {
             |own: &&mut Connection| own.is_accepted && !own.is_closed() && !own.link(CALLER).is_of_clients();
         for connection in self.connections.values_mut().filter(is_lost) {
             let Some(end) = connection.ends.iter_mut().find(|end| end.node == node) else { continue };
-            (end.has_lost_power, end.is_closed) = (true, true);
+            end.has_lost_power = true;
+            end.is_closed = true;
             // The request of a held reply has arrived, so its sender does not repeat it.
             if let State::Held(_) = connection.state {
-                let survivor = usize::from(connection.ends[CALLER].node == node);
+                let survivor = if connection.ends[CALLER].node == node { LISTENER } else { CALLER };
                 self.outbox.push(Outgoing { route: Route::Local, ..connection.acknowledge(survivor, None) });
                 connection.exchange.is_awaited = true;
             }
             if matches!(connection.state, State::Open | State::Held(_)) {
-                (connection.state, connection.used) = (State::Forgotten, now);
+                connection.enter(State::Forgotten);
+                connection.used = now;
             }
         }
     }
@@ -330,11 +346,15 @@ fn count_down(
     class: &MessagePoint,
 ) -> Option<NodeId> {
     let stopped = armed.iter_mut().filter(|(point, _)| point.matches(class)).find_map(|(point, nodes)| {
-        let (node, is_due) = (end_among(call, nodes)?, point.skip == 0);
+        let node = end_among(call, nodes)?;
+        let is_due = point.skip == 0;
         point.skip = point.skip.saturating_sub(1);
         is_due.then_some(node)
     });
-    stopped.inspect(|_| armed.clear())
+    if stopped.is_some() {
+        armed.clear();
+    }
+    stopped
 }
 
 /// Passes any bytes to the parser and the tracker, for the fuzzer. Each part between two bytes `0xff` is used
@@ -342,10 +362,12 @@ fn count_down(
 #[doc(hidden)]
 pub fn fuzz_packets(bytes: &[u8]) {
     let nodes = [NodeId(1), NodeId(2)];
-    let (mut tracker, mut next) = (Tracker::new(nodes.map(|node| (node, node.to_string()))), [0; 2]);
+    let mut tracker = Tracker::new(nodes.map(|node| (node, node.to_string())));
+    let mut next = [0; 2];
     for (number, part) in (0..).zip(bytes.split(|byte| *byte == 0xff)) {
         let Some((&choice, data)) = part[..part.len().min(9000)].split_first() else { continue };
-        let (now, side) = (Time(u64::from(number) * 1_500_000), usize::from(choice & 1));
+        let now = Time(u64::from(number) * 1_500_000);
+        let side = usize::from(choice & 1);
         let link = Link { from: nodes[side], to: nodes[1 - side] };
         let _ = Packet::parse(data)
             .map(|packet| (packet.kind(), packet.needs_process(), packet.accepting_port()));

@@ -115,13 +115,18 @@ fn sql(start: &[u8]) -> Option<&[u8]> {
 /// The first words of a text, without values. `is_cut` says whether its last word may be incomplete.
 fn words(text: &[u8], is_cut: bool) -> String {
     let is_separator = |byte: &u8| !byte.is_ascii_alphanumeric() && !b"_-%".contains(byte);
-    let (mut name, mut count, mut before, mut rest) = (String::with_capacity(PREFIX), 0, b' ', text);
+    let mut name = String::with_capacity(PREFIX);
+    let mut count = 0;
+    let mut before = b' ';
+    let mut rest = text;
     while count < MAX_WORDS && !rest.is_empty() {
         if rest[0].is_ascii_whitespace() {
-            (before, rest) = (b' ', rest.trim_ascii_start());
+            before = b' ';
+            rest = rest.trim_ascii_start();
         }
         let length = rest.iter().position(is_separator).unwrap_or(rest.len());
-        let (word, after) = (str::from_utf8(&rest[..length]).unwrap_or_default(), &rest[length..]);
+        let word = str::from_utf8(&rest[..length]).unwrap_or_default();
+        let after = &rest[length..];
         if is_cut && after.is_empty() || after.starts_with(b"@") || word == "HTTP" && count > 0 {
             break;
         }
@@ -145,7 +150,8 @@ fn words(text: &[u8], is_cut: bool) -> String {
         if is_login(word) || b"?='".contains(&next) || !is_text(next) || after.starts_with(b"://") {
             break;
         }
-        (before, rest) = (next, following);
+        before = next;
+        rest = following;
     }
     name
 }
@@ -168,7 +174,8 @@ fn is_word(token: &str) -> bool {
 /// This runs for every word of every message, so it neither allocates nor prepares a search.
 fn is_login(word: &str) -> bool {
     let has = |part: &str| {
-        let (word, part) = (word.as_bytes(), part.as_bytes());
+        let word = word.as_bytes();
+        let part = part.as_bytes();
         word.len() >= part.len()
             && word
                 .windows(part.len())

@@ -28,7 +28,8 @@ impl Pair {
     }
 
     fn connect(&mut self, number: u32) {
-        (self.caller, self.next) = (SocketAddrV4::new(number.into(), 1), [INITIAL; 2]);
+        self.caller = SocketAddrV4::new(number.into(), 1);
+        self.next = [INITIAL; 2];
         self.send(CALLER, Control::Syn, b"");
         self.send(LISTENER, Control::Syn, b"");
         self.arrived = Default::default();
@@ -37,11 +38,14 @@ impl Pair {
     fn send(&mut self, side: usize, control: Control, data: &[u8]) -> Option<Route> {
         let ends = [self.caller, SocketAddrV4::new(0.into(), 7000)];
         let has_ack = control != Control::Reset && (side, control) != (CALLER, Control::Syn);
-        let (sequence, ack) = (self.next[side], has_ack.then_some(self.next[1 - side]));
+        let sequence = self.next[side];
+        let ack = has_ack.then_some(self.next[1 - side]);
         let segment =
             Segment { from: ends[side], to: ends[1 - side], control, sequence, ack, window: 99, data };
-        (self.next[side], self.now) = (segment.end(), self.now + Duration::from_millis(300));
-        let (link, packet) = (Link { from: NODES[side], to: NODES[1 - side] }, segment.to_packet());
+        self.next[side] = segment.end();
+        self.now = self.now + Duration::from_millis(300);
+        let link = Link { from: NODES[side], to: NODES[1 - side] };
+        let packet = segment.to_packet();
         let route = self.tracker.route(self.now, link, &packet);
         self.tracker.outbox.extend(route.map(|route| Outgoing { link, packet, route }));
         self.flush();
@@ -156,7 +160,7 @@ fn memory_is_bounded_with_many_connections_and_names_and_a_stalled_transfer() {
         }
     }
     assert!(pair.tracker.connections.len() <= MAX_CONNECTIONS);
-    assert!(pair.names().len() <= 2 * classes::MAX_NAMES.0 + 2);
+    assert!(pair.names().len() <= 2 * classes::MAX_NAMES + 2);
     pair.tracker.heal(pair.now, FAULT);
     pair.flush();
     assert_eq!(pair.arrived[LISTENER].len(), held);
@@ -167,7 +171,9 @@ proptest! {
     fn what_arrives_is_a_prefix_of_what_was_sent(
         steps in prop::collection::vec((0..24_u32, 0..2_usize, prop::collection::vec(any::<u8>(), 1..30)), 0..40),
     ) {
-        let (mut pair, mut sent, mut is_broken) = (Pair::new(), [Vec::new(), Vec::new()], false);
+        let mut pair = Pair::new();
+        let mut sent = [Vec::new(), Vec::new()];
+        let mut is_broken = false;
         let points = ["request", "reply-to"].map(|key| serde_json::from_value(json!({key: "*"})).unwrap());
         for (id, (action, side, data)) in (0..).map(FaultId).zip(steps) {
             is_broken |= matches!(action, 0..3 | 6);

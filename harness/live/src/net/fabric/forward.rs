@@ -120,7 +120,9 @@ impl<P: Ports> Forwarder<P> {
             let now = self.clock.now();
             let (route, outbox) = self.track(now, link, message);
             self.send_all(outbox);
-            route.inspect(|route| self.send(now, link, message, *route));
+            if let Some(route) = route {
+                self.send(now, link, message, route);
+            }
         }
         self.poller.again(port as u64);
         Ok(())
@@ -151,7 +153,10 @@ impl<P: Ports> Forwarder<P> {
             Route::Forward => self.shared.switch().route(now, link, message.len()),
             Route::Drop => self.shared.switch().discard(link, message.len()),
             // If this fails, the socket sends again and gets another reset.
-            Route::Local => return drop(self.ports.send(link, message)),
+            Route::Local => {
+                let _ = self.ports.send(link, message);
+                return;
+            }
         };
         self.journal.write(|| Entry::fate(now, link, P::kind(message), message.len(), &fate));
         if let Some(packets) = &self.packets {

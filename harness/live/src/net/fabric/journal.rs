@@ -132,7 +132,8 @@ impl Journal {
         let left_out = Arc::new(AtomicU64::new(0));
         let full = Arc::new(AtomicBool::new(false));
         let writer = JournalWriter { queue, left_out: Arc::clone(&left_out), full: Arc::clone(&full) };
-        let (cap, for_thread) = (plan.cap, Arc::clone(&left_out));
+        let cap = plan.cap;
+        let for_thread = Arc::clone(&left_out);
         let thread = std::thread::Builder::new().name("journal".to_owned()).spawn(move || {
             let mut written = 0;
             let ended = write(encoder, &entries, cap, &full, &for_thread, &mut written);

@@ -178,7 +178,7 @@ pub(crate) fn connect(
     let shared = Arc::new(Shared {
         switch: Mutex::new(Switch::new(decisions)),
         presence,
-        tracker: tracker.filter(|_| kind == FabricKind::Tun).map(Mutex::new),
+        tracker: if kind == FabricKind::Tun { tracker.map(Mutex::new) } else { None },
         notices,
         strays: AtomicU64::new(0),
         connections: Mutex::default(),

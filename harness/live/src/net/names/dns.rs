@@ -37,7 +37,8 @@ impl Server {
     pub(crate) fn start(names: Names, sockets: Vec<UdpSocket>) -> io::Result<Server> {
         let (ended, running) = io::pipe()?;
         let serve = move || {
-            let (mut buffer, mut queries) = ([0; 4096], 0);
+            let mut buffer = [0; 4096];
+            let mut queries = 0;
             loop {
                 let all = sockets.iter().map(AsFd::as_fd).chain([ended.as_fd()]);
                 let mut ready: Vec<PollFd<'_>> =
@@ -79,7 +80,8 @@ fn answer(names: &Names, query: &[u8], rotation: &mut usize) -> Option<Vec<u8>> 
     }
     let records = match question.qtype {
         QTYPE::TYPE(TYPE::A) | QTYPE::ANY => {
-            if let count @ 2.. = addresses.len() {
+            let count = addresses.len();
+            if count > 1 {
                 *rotation += 1;
                 addresses.rotate_left(*rotation % count);
             }

@@ -40,10 +40,11 @@ pub fn acquire() -> io::Result<Access> {
 /// process in a PID namespace. Like [`acquire`], it must be called while this process has a single thread.
 pub fn try_out() -> io::Result<Access> {
     let access = acquire()?;
-    let mut machine = Machine::start("trial".to_owned(), Isolation::PidNamespace)?;
-    let (own, other) = (Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2));
+    let mut machine = Machine::start("check".to_owned(), Isolation::PidNamespace)?;
+    let own = Ipv4Addr::new(10, 77, 0, 1);
+    let other = Ipv4Addr::new(10, 77, 0, 2);
     let mut uplink = connect(&machine, own)?.wait()?;
-    machine.run(move || UdpSocket::bind((own, 0))?.send_to(b"trial", (other, 9)))?;
+    machine.run(move || UdpSocket::bind((own, 0))?.send_to(b"check", (other, 9)))?;
     uplink.expect_packet_for(other).map_err(doing("the TUN device does not pass packets on"))?;
     let mut process = machine.spawn(Command::new("true"), || {})?;
     let status = process.child.wait()?;

@@ -66,8 +66,11 @@ impl Output<'_> {
         command: &CommandLine,
         notices: Notices,
     ) -> io::Result<(JoinHandle<()>, Sender<()>)> {
-        let (node, clock, watch) = (self.node, self.clock, self.watch.clone());
-        let (command, findings) = (command.clone(), watch.clone());
+        let node = self.node;
+        let clock = self.clock;
+        let watch = self.watch.clone();
+        let command = command.clone();
+        let findings = watch.clone();
         let path = path(self.dir, self.incarnation, &command);
         let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
         let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
@@ -109,8 +112,10 @@ pub struct SdkFindings {
     pub is_incomplete: bool,
     /// The last window in which each name had an event.
     names: BTreeMap<String, Time>,
-    /// When the current window began, and how many events it has.
-    window: (Time, u32),
+    /// When the current window began.
+    window_start: Time,
+    /// The number of events in the current window.
+    window_events: u32,
 }
 
 impl SdkFindings {
@@ -166,12 +171,13 @@ impl SdkFindings {
         if self.names.len() >= MAX_NAMES && !self.names.contains_key(name) {
             return false;
         }
-        if at.since(self.window.0) >= WINDOW {
-            self.window = (at, 0);
+        if at.since(self.window_start) >= WINDOW {
+            self.window_start = at;
+            self.window_events = 0;
         }
-        self.window.1 += 1;
-        let is_first = self.names.insert(name.to_owned(), self.window.0) != Some(self.window.0);
-        is_first || self.window.1 <= MAX_EVENTS
+        self.window_events += 1;
+        let is_first = self.names.insert(name.to_owned(), self.window_start) != Some(self.window_start);
+        is_first || self.window_events <= MAX_EVENTS
     }
 }
 

@@ -93,7 +93,8 @@ fn an_unreadable_assertion_makes_the_findings_incomplete() {
 
 #[test]
 fn a_file_is_followed_when_it_is_emptied_and_skipped_when_it_is_huge() {
-    let (folder, watch) = (tempfile::tempdir().unwrap(), LogWatch::default());
+    let folder = tempfile::tempdir().unwrap();
+    let watch = LogWatch::default();
     let command = CommandLine::new(Vec::new(), PathBuf::new());
     let path = path(folder.path(), 1, &command);
     let (mut tail, _) = Tail::create(path.clone(), &command, watch.clone()).unwrap();

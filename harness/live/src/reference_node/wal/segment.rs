@@ -90,7 +90,8 @@ pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
 
 /// The numbers of the segments in a folder, in order, and the files of unfinished segments.
 pub(super) fn list(dir: &Path) -> io::Result<(Vec<u64>, Vec<PathBuf>)> {
-    let (mut numbers, mut unfinished) = (Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut unfinished = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let stem = path.file_stem().and_then(|stem| stem.to_str());

@@ -43,7 +43,8 @@ fn open(dir: &Path) -> (Log, Vec<Vec<u8>>) {
 fn run(dir: &Path, steps: &[LogAction]) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
     let (mut log, records) = open(dir);
     assert!(records.is_empty());
-    let (mut durable, mut written) = (Vec::<Vec<u8>>::new(), Vec::<Vec<u8>>::new());
+    let mut durable = Vec::<Vec<u8>>::new();
+    let mut written = Vec::<Vec<u8>>::new();
     let mut next = 0;
     let mut record = || {
         next += 1;

@@ -25,6 +25,7 @@ impl Orders {
     }
 
     pub(crate) fn record_sent(&mut self, order: u64) {
+        assert!(order > self.sent, "orders are sent with increasing numbers");
         self.sent = order;
     }
 

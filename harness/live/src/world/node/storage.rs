@@ -28,6 +28,7 @@ pub(crate) struct Storage {
 
 impl Storage {
     pub(crate) fn attach(&mut self, disk: Disk) {
+        assert!(self.disk.is_none(), "a node gets only one disk");
         self.control = disk.control().cloned();
         self.disk = Some(Arc::new(Mutex::new(disk)));
     }
@@ -103,7 +104,8 @@ impl NodeState {
 
     /// Restores the damaged files. Returns whether any was restored.
     pub(crate) fn repair_files(&mut self) -> bool {
-        let (mut damage, dir) = (std::mem::take(&mut self.storage.damage), self.dir.join("data"));
+        let mut damage = std::mem::take(&mut self.storage.damage);
+        let dir = self.dir.join("data");
         let before = damage.len();
         let log = |error: &io::Error| tracing::warn!("restoring a damaged file: {error}");
         let left = self.machine.run(move || {
