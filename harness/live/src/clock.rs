@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The time since the start of the run, by `CLOCK_MONOTONIC`.
 ///
-/// All processes of a machine share that clock. So the nodes only need the start from their configuration to
-/// agree on the time.
+/// All processes on a host share that clock. So each node needs only the start of the run, which is in its
+/// configuration, to agree with the harness on the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Clock {

@@ -11,13 +11,13 @@ use rashomon_system_file::Program;
 
 use crate::supervisor::Traps;
 
-/// A live run.
+/// The configuration of a live run.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent options")]
 pub struct Config {
     /// The system's name, as a node process gets it on its command line.
     pub system: String,
-    /// Parses a probe of that system: [`AnyProbe::parse`] for its type of probes.
+    /// Parses the probes (trace events) that the nodes emit: [`AnyProbe::parse`] for the system's probe type.
     pub parse_probe: ProbeParser,
     /// The program that the nodes run, if it is an external one.
     pub program: Option<Arc<Program>>,
@@ -25,13 +25,15 @@ pub struct Config {
     pub disk: Option<DiskKind>,
     /// The system calls of programs that the plan needs to intercept.
     pub traps: Traps,
-    /// Whether crashes may wait for crash points.
+    /// Whether kills and power failures may be timed to hit a particular file operation, called a crash
+    /// point.
     pub crash_points: bool,
     /// The role of each node, if faults need the `tun` fabric to track TCP connections.
     pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
     /// Whether the caller runs `setup` itself, with [`rashomon_core::Supervision::set_up`].
     pub defers_setup: bool,
-    /// Whether the files on such a disk are copied after each crash. That delays the restart.
+    /// Whether the files on a node's disk are copied after each crash, as evidence. Copying can delay the
+    /// restart.
     pub copies_crashes: bool,
     /// How many nodes; at most 100.
     pub nodes: u16,
@@ -49,12 +51,13 @@ pub struct Config {
     pub policy: Policy,
     /// How the nodes are connected.
     pub fabric: FabricKind,
-    /// Whether every packet is written to `packets.pcapng`, with its fate. That needs the `tun` fabric.
+    /// Whether every packet is written to `packets.pcapng`, with a comment that says whether it was
+    /// delivered. This needs the `tun` fabric.
     pub keep_packets: bool,
     /// The program that runs a node as `PROGRAM node SYSTEM --config FILE`, and each
     /// [`Subprocess`](crate::Subprocess).
     pub executable: PathBuf,
-    /// How long a node may take to start, or to answer an order.
+    /// How long a node may take to start, or to acknowledge a control message of the harness.
     pub ready_timeout: Duration,
     /// Maximum size of the message journal in bytes, before compression.
     pub journal_cap: u64,
@@ -95,7 +98,7 @@ impl Config {
             policy: Policy::default(),
             fabric: FabricKind::default(),
             keep_packets: false,
-            // The program that runs now, even if its file was replaced since.
+            // This path refers to the running executable, even if its file has been replaced since the start.
             executable: PathBuf::from("/proc/self/exe"),
             ready_timeout: Duration::from_secs(5),
             journal_cap: 64 * 1024 * 1024,

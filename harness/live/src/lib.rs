@@ -5,10 +5,21 @@
 //! injects. [`reference_node::run`] is the side of a node process. It drives one state machine with a
 //! write-ahead log, UDP to the other nodes and TCP to clients. [`Subprocess`] lists the other processes.
 //!
+//! # Terms
+//!
+//! - A *program* is an external system under test, as opposed to a built-in reference system.
+//! - A *supervisor* is the process of the harness that starts, observes and ends a program.
+//! - A *machine* is the environment of one node or of the clients: a thread whose namespaces and mounts their
+//!   processes inherit.
+//! - An *incarnation* is one process of a node. Each restart begins the next incarnation.
+//! - An *order* is a control message from the harness to a node's process, and a *report* goes the other way.
+//! - A *notice* is a message from a client or a background thread to the world.
+//! - The *fabric* is the network backend: a relay on the loopback interface, or a TUN device for each node.
+//!
 //! # Invariants
 //!
 //! - No process outlives the harness, even when the harness is killed.
-//! - No effect that follows a record is visible before the record is durable.
+//! - When a node persists a record, its later messages and replies wait until the record is durable.
 //! - Messages that the kernel dropped, or whose checksum was wrong, are counted. They are never reported as
 //!   received.
 

@@ -35,8 +35,8 @@ pub fn is_verbose() -> bool {
 
 /// Writes the events of this thread to the log in a run's folder, until the guard is dropped.
 pub fn start(run: &Path) -> io::Result<DefaultGuard> {
-    // With a single subscriber, `tracing` disables a callsite that is first reached by a thread without a
-    // subscriber.
+    // Register a second, unused subscriber. With only one subscriber, `tracing` disables a log statement if a
+    // thread without a subscriber reaches it first.
     static SECOND: OnceLock<Dispatch> = OnceLock::new();
     SECOND.get_or_init(|| Dispatch::new(NoSubscriber::new()));
     Ok(tracing::subscriber::set_default(tracing_subscriber::registry().with(RunLog {

@@ -16,7 +16,8 @@ const KEYWORD: &str = "subprocess";
 /// A kind of process, with its argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subprocess {
-    /// Runs the program of the node that has this configuration file, and breaks its clock and its syncs.
+    /// Runs the program of the node that has this configuration file, and injects the faults of its clock and
+    /// its syncs.
     Supervisor(PathBuf),
     /// Runs a command that inherits its standard streams, and ends it when the harness ends. Without a file,
     /// the configuration is in the environment.
@@ -50,7 +51,7 @@ impl Subprocess {
         Ok(())
     }
 
-    /// The arguments that start it.
+    /// The command-line arguments that make the harness executable run this subprocess.
     pub(crate) fn arguments(self) -> Vec<OsString> {
         let (name, path) = match self {
             Subprocess::Supervisor(config) => ("supervisor", Some(config)),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Config {
     /// Number of nodes.
     pub nodes: u16,
-    /// The root seed of all random draws in the world.
+    /// The seed from which all random choices of the world are derived.
     pub seed: Seed,
     /// The seeded bugs to enable.
     pub bugs: Vec<String>,
@@ -28,13 +28,15 @@ pub struct Config {
     /// Encoding costs more than the rest of the simulation. Its only purpose is to find types that do not
     /// round-trip and messages that are too large for a packet.
     pub through_json: bool,
-    /// Whether the [limits](rashomon_core::Context::limit) of the nodes are small.
+    /// Whether the nodes use small values for their [limits](rashomon_core::Context::limit), so that a short
+    /// run reaches them.
     pub small_limits: bool,
-    /// Whether a duplicate between nodes is the copy of an older message of the same kind. The old message
-    /// arrives first, and the new message is delayed.
+    /// Whether a fault that duplicates a message between nodes delivers an older message of the same kind as
+    /// the extra copy. The old message arrives first, and the new message is delayed.
     pub stale_duplicates: bool,
-    /// The fates of single messages, overriding the seed and the link rules. The key is the link and the
-    /// message's sequence number on it. Used to shrink runs and to replay shrunk runs.
+    /// Fixes whether and when individual messages arrive, overriding the seed and the faults of links. The
+    /// key is the link and the message's sequence number on that link. Used to shrink runs and to replay
+    /// shrunk runs.
     pub overrides: BTreeMap<(Link, u64), Override>,
     /// Maximum number of events in the trace. 0 disables tracing.
     pub trace: usize,
@@ -44,7 +46,7 @@ pub struct Config {
     pub logs: bool,
 }
 
-/// The fate of one message.
+/// Whether and when one message arrives, regardless of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Override {
@@ -81,13 +83,13 @@ impl Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Timing {
-    /// A message from node to node, one way.
+    /// The one-way latency of a message between nodes.
     pub message: DurationRange,
-    /// A request or reply between a client and a node, one way.
+    /// The one-way latency between a client and a node.
     pub client: DurationRange,
-    /// A sync of the disk.
+    /// The duration of a disk sync.
     pub sync: DurationRange,
-    /// From the start of a process until it serves.
+    /// The time from the start of a process until it serves.
     pub boot: DurationRange,
 }
 

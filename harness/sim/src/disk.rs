@@ -20,9 +20,9 @@ pub(crate) enum Write<R> {
 pub(crate) struct Disk<R> {
     /// The durable records.
     log: Vec<R>,
-    /// Given to the operating system, and being synced.
+    /// The writes that the operating system has received, and is syncing.
     syncing: Vec<Write<R>>,
-    /// Not yet given to the operating system.
+    /// The writes that are only in the memory of the process, and wait for the next sync.
     waiting: Vec<Write<R>>,
 }
 
@@ -91,7 +91,7 @@ impl<R> Disk<R> {
         let writes = std::mem::take(&mut self.syncing);
         let sizes: Vec<u64> = writes.iter().map(|write| size(write, &bytes)).collect();
         let total: u64 = sizes.iter().sum();
-        // Often the operating system has not begun to write to the disk.
+        // In half of all failures, nothing has reached the disk yet.
         let cut = if rng.random_bool(0.5) { 0 } else { rng.random_range(0..=total) };
         let mut end = 0;
         for (write, size) in writes.into_iter().zip(sizes) {

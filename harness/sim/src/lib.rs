@@ -9,8 +9,8 @@
 //!
 //! - The same configuration and the same calls give the same events at the same times on any machine. Nothing
 //!   here reads a clock, depends on addresses or on the order of a hash map, or computes with floats.
-//! - Every random draw has a key that says what it is for, such as the nth message of a link or the nth sync
-//!   of a node. So two runs that differ in one place differ elsewhere only by the consequences.
+//! - Every random choice has its own seed, derived from its purpose, such as the nth message of a link or the
+//!   nth sync of a node. So a change in one place of a run does not shift the random choices elsewhere.
 //! - A node that panics, breaks the protocol or loops forever is a crashed node. It never crashes the
 //!   harness.
 

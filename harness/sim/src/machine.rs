@@ -17,7 +17,7 @@ const MAX_WAITING: usize = 4096;
 /// Maximum number of messages that a node may receive per second without clients. More indicate a message
 /// storm.
 const MAX_MESSAGES: u64 = 50_000;
-/// Number of additional messages allowed per client attempt.
+/// Each request that a client sends raises the limit [`MAX_MESSAGES`] by this many messages.
 const MESSAGES_PER_ATTEMPT: u64 = 20;
 
 /// A message in flight, with the fields of the live world's frame header.
@@ -25,7 +25,7 @@ const MESSAGES_PER_ATTEMPT: u64 = 20;
 pub(crate) struct Envelope {
     /// The sender.
     pub(crate) from: NodeId,
-    /// The incarnation of the sender.
+    /// How often the sender had been started when it sent the message.
     pub(crate) incarnation: u32,
     /// The 0-based sequence number on the link.
     pub(crate) sequence: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Envelope {
 /// A client request in flight.
 #[derive(Debug)]
 pub(crate) struct ClientRequest {
-    /// The ticket for the answer.
+    /// The id by which the node's reply refers to this request.
     pub(crate) ticket: u64,
     /// The parsed request, or the error to reply with.
     pub(crate) request: Result<AnyValue, RpcError>,
@@ -66,7 +66,7 @@ pub(crate) enum ProcessState {
     Crashed(String),
 }
 
-/// Counters of a node and its disk, over all incarnations.
+/// Counters of a node and its disk, summed over the node's restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeCounters {
     /// Inputs that the state machine handled: starts, messages, timers and requests.
@@ -75,7 +75,7 @@ pub struct NodeCounters {
     pub received: u64,
     /// Messages that were damaged on the way and dropped because of their checksum.
     pub damaged: u64,
-    /// Messages that reached the state machine after a message from a later incarnation of their sender.
+    /// Messages from before a restart of their sender that arrived after a message from its new process.
     pub stale: u64,
     /// Messages and requests that were addressed to the node while it was dead or paused.
     pub missed: u64,
@@ -115,9 +115,9 @@ pub(crate) struct Machine {
     pub(crate) absent: bool,
     /// Inputs that arrived while the process was paused.
     pub(crate) waiting: VecDeque<Input>,
-    /// The requests that this incarnation has not answered, by ticket, with the time of their arrival.
+    /// The requests that the current process has not answered, by ticket, with the time of their arrival.
     pub(crate) unanswered: BTreeMap<u64, (Time, AnyValue)>,
-    /// The random numbers of this incarnation.
+    /// The random number generator of the current process.
     pub(crate) rng: Rng,
     /// The wall clock of its machine.
     pub(crate) wall: WallClock,
@@ -126,16 +126,17 @@ pub(crate) struct Machine {
     pub(crate) timers: Timers<AnyTimer>,
     /// The time of the queued wake-up event for the timers.
     wake_up: Option<Time>,
-    /// Effects that wait for the disk.
+    /// Holds messages, replies and probes back until the records that were written before them are durable.
     pub(crate) gate: Gate<VisibleEffect>,
     pub(crate) disk: Disk<AnyValue>,
-    /// How much longer each sync takes.
+    /// The delay that a slow-disk fault adds to each sync.
     pub(crate) disk_delay: Option<DurationRange>,
     /// The factor by which the node's work is slowed.
     pub(crate) slowdown: u8,
     /// Number of records that will be durable when the current sync ends.
     pub(crate) syncing: u64,
-    /// The latest incarnation of each node that this process received a message from.
+    /// For each sender, the highest incarnation (number of starts) in the messages that this process has
+    /// received.
     pub(crate) incarnations: Vec<u32>,
     pub(crate) counters: NodeCounters,
     last_steps: StepCount,
@@ -217,7 +218,7 @@ impl Machine {
     pub(crate) fn keep(&mut self, input: Input) -> bool {
         let fits = match input {
             Input::Message(_) | Input::Request(_) => self.waiting.len() < MAX_WAITING,
-            // There is at most one of each.
+            // These inputs are never dropped, because at most one of each can be waiting.
             Input::Boot | Input::Synced(_) => true,
         };
         if fits {
@@ -238,7 +239,8 @@ impl Machine {
         self.paused = false;
     }
 
-    /// Whether the queue needs a wake-up event at `at`. If so, the caller must add it.
+    /// Whether the event queue needs a new wake-up for a timer that is due at `at`, because no wake-up is
+    /// scheduled by then. If so, the caller must add the event.
     pub(crate) fn needs_wake_up(&mut self, at: Time) -> bool {
         let needed = self.wake_up.is_none_or(|earlier| at < earlier);
         if needed {

@@ -26,7 +26,7 @@ pub(crate) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
         let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
         match LOCATION.take() {
             Some(location) => format!("it panicked at {location}: {message}"),
-            // The program has replaced the hook.
+            // The location is unknown if the user's code has replaced the panic hook.
             None => format!("it panicked: {message}"),
         }
     })

@@ -7,7 +7,7 @@ use rashomon_core::Time;
 
 /// Events in the order of time. Events of one instant keep the order in which they were added.
 ///
-/// The heap moves small keys, while the events stay where they are.
+/// The heap contains only small keys, so that reordering it does not move the much larger events.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
     order: BinaryHeap<Reverse<Key>>,
@@ -17,12 +17,13 @@ pub(crate) struct Queue<T> {
     added: u64,
 }
 
-/// From the highest bits to the lowest: the time, the number of the event, its position in `events`. So one
-/// comparison orders two events.
+/// The sort key of an event, packed into one integer so that a single comparison orders two events. From the
+/// highest bits to the lowest, it holds the time, the sequence number and the position in `events`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key(u128);
 
-/// The bits of a position. This allows 16 million events at a time, and a trillion in a run.
+/// The number of bits in a [`Key`] for the position. This allows 16 million events at a time, and a trillion
+/// in a run.
 const POSITION_BITS: u32 = 24;
 
 impl Key {

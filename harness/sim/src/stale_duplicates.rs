@@ -1,8 +1,8 @@
 //! Stale duplicates: copies of old messages, delivered when they are most likely to cause harm.
 //!
-//! A node can mistake an old reply for a new reply only while it waits for one. This window is often a single
-//! round trip, so a randomly delayed copy rarely hits it. A new message of the same kind on the same link
-//! marks the window exactly.
+//! A node can mistake an old reply for a new reply only while it waits for a reply. That time is often a
+//! single round trip, so a randomly delayed copy rarely arrives within it. Instead, the old message is
+//! delivered just before a new message of the same kind on the same link.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Write as _};
@@ -15,7 +15,7 @@ use crate::machine::Envelope;
 /// so their ages range from one message to about a thousand.
 const KEPT: u32 = 6;
 
-/// Some of the messages that each link has carried.
+/// A sample of the earlier messages of each link, from which stale duplicates are chosen.
 #[derive(Debug)]
 pub(crate) struct StaleDuplicates {
     seed: Seed,
@@ -46,8 +46,8 @@ impl StaleDuplicates {
     }
 }
 
-/// A hash of the first names of types and variants in the debug output of a message. With several names, a
-/// message inside another has a kind of its own.
+/// Identifies the kind of a message by hashing the first `names` type and variant names in its debug output.
+/// With several names, messages that are wrapped in the same outer variant get different kinds.
 fn kind(message: &impl Debug, names: u64) -> u64 {
     struct Names {
         hash: Seed,

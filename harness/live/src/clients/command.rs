@@ -27,11 +27,12 @@ use crate::process::{piped, pipes};
 use crate::subprocess::Subprocess;
 use crate::supervisor::PipedProgram;
 
-/// Maximum number of late processes per node. At the limit, requests wait instead of starting a new process.
+/// Maximum number of client processes per node whose reply is overdue. At the limit, requests wait instead of
+/// starting a new process.
 const MAX_LATE: usize = 4;
 /// How long a process may take to start, or to send an overdue reply, before it is killed.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause before the late processes are checked again.
+/// The polling interval while a request waits for a client process to start or to become free.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long the last output of a process that has ended may take to arrive.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
@@ -41,13 +42,13 @@ const LAST_OUTPUT: Duration = Duration::from_secs(1);
 pub(crate) struct ClientEnvironment<'a> {
     /// The machine that spawns the processes.
     pub(crate) machine: &'a Arc<Machine>,
-    /// The program that runs their supervisors.
+    /// The harness executable, which supervises each client process.
     pub(crate) executable: &'a Path,
-    /// The node's folder, for their files.
+    /// The node's folder, which gets the log of the client processes.
     pub(crate) dir: &'a Path,
-    /// What the clients of all nodes have seen.
+    /// State that the clients of all nodes share.
     pub(crate) shared: &'a SharedState,
-    /// The clock of the run, for their logs.
+    /// The clock of the run, for the timestamps in the log.
     pub(crate) clock: Clock,
 }
 
@@ -55,7 +56,7 @@ pub(crate) struct ClientEnvironment<'a> {
 #[derive(Debug)]
 pub(crate) struct CommandClient {
     command: Vec<String>,
-    /// The supervised program, if `command` starts a supervisor.
+    /// The configuration of the supervisor as JSON; empty if `command` does not start a supervisor.
     program: String,
     machine: Arc<Machine>,
     log: PathBuf,
@@ -63,7 +64,7 @@ pub(crate) struct CommandClient {
     processes: Mutex<Processes>,
 }
 
-/// The processes that have no request, or whose client has given up.
+/// The client processes that no call is using: they are idle, or their request has timed out.
 #[derive(Debug, Default)]
 struct Processes {
     idle: Vec<Process>,
@@ -74,7 +75,7 @@ struct Processes {
 }
 
 impl CommandClient {
-    /// Clients that run `command`, each below a supervisor.
+    /// Creates clients that run `command`. Each process gets a supervisor, so that it ends with the harness.
     pub(super) fn supervised(
         command: CommandLine,
         environment: ClientEnvironment<'_>,
@@ -122,7 +123,8 @@ impl CommandClient {
             // A process has started when it reads its first request.
             while process.is_starting() {
                 if matches!(process.child.try_wait(), Ok(Some(_))) && process.is_starting() {
-                    // The request has had no effect, and another process would end in the same way.
+                    // The process exited without reading the request, so the request had no effect. A retry
+                    // is pointless, because a new process would exit in the same way.
                     let text = self.end(process, "the client did not start").to_string();
                     return Attempt::Error(RpcError::new(ErrorCode::Abort, text));
                 }
@@ -148,8 +150,8 @@ impl CommandClient {
         }
     }
 
-    /// Kills a process. The returned attempt has `reason`, the exit status if the process exited by itself,
-    /// and its last log line.
+    /// Kills a client process, and returns the result of its attempt. The error text consists of `reason`,
+    /// the exit status if the process exited by itself, and its last log line.
     fn end(&self, mut process: Process, reason: &str) -> Attempt {
         let killed = Some(Signal::KILL.as_raw());
         let status = process.kill().ok().filter(|status| status.signal() != killed);

@@ -4,8 +4,8 @@
 //! thread while it injects or heals a fault. The task reports the result of each attempt to the core's
 //! [`Attempts`], which decides the outcome.
 //!
-//! The protocols are in [`rashomon_adapters`]. Only clients that are programs are here, since they need
-//! processes.
+//! The network protocols are implemented in [`rashomon_adapters`]. This module adds only the clients that are
+//! separate programs, because they need process management.
 //!
 //! Clients use tokio, so that protocols can use existing libraries. Nodes and the relay handle very many
 //! small messages, for which their own epoll loops are cheaper.
@@ -43,8 +43,8 @@ use command::CommandClient;
 /// A node, with the protocol that its clients speak.
 #[derive(Debug)]
 pub(crate) enum AnyServer {
-    /// The endpoints, and the node's values for placeholders in requests. The last endpoint is for
-    /// [reserved](Call::reserved) calls.
+    /// A node that is reached over TCP. Holds its endpoints, and its values for the placeholders in requests.
+    /// The last endpoint is used only for [reserved](Call::reserved) calls.
     Tcp(Vec<Box<dyn Endpoint>>, Body),
     Command(CommandClient),
     /// The supervisor of a node that reads requests on standard input.
@@ -79,7 +79,8 @@ impl AnyServer {
         })
     }
 
-    /// A node whose protocol the harness speaks. `http_port` is the result of probing its ports.
+    /// A node whose protocol has a built-in adapter. `http_port` is the port on which the node was found to
+    /// answer HTTP, if the system file does not name the port.
     pub(crate) fn of_adapter(
         adapter: &Arc<dyn Adapter>,
         context: NodeContext<'_>,
@@ -137,11 +138,11 @@ impl AnyServer {
     }
 }
 
-/// All clients.
+/// Runs the calls of all clients.
 #[derive(Debug)]
 pub(crate) struct ClientPool {
     runtime: Handle,
-    /// The policy of the next calls.
+    /// The timeouts and retry rules for calls that begin from now on.
     pub(crate) policy: Policy,
     shared: Arc<Shared>,
 }
@@ -238,8 +239,8 @@ impl Shared {
                         Attempt::Refused | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. })
                     );
                     if !is_first && is_unsent && Instant::now() >= instant(attempts.deadline()) {
-                        // The deadline has cut this attempt short. The previous attempt has the reason, such
-                        // as a wrong password.
+                        // The deadline expired before this attempt was sent. Report the error of the previous
+                        // attempt instead, which names the real cause, such as a wrong password.
                         presence.request_ends();
                         break attempts.conclude();
                     }
@@ -270,7 +271,7 @@ impl Shared {
         if let Some(reason) = &mut hidden_error {
             reason.text = secrets::redact(&reason.text);
         }
-        // The world may have ended meanwhile.
+        // Sending fails only if the run has ended, and then the result is not needed.
         let _ = self.notices.send(Notice::Completion(process, outcome, hidden_error)).await;
     }
 }

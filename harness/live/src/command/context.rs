@@ -14,7 +14,7 @@ use crate::container::root::Place;
 pub(crate) trait NodeCommands {
     /// The node's disk, and the folder on which its container is mounted.
     fn place(self) -> Place;
-    /// Its data folder, as the node's machine sees it.
+    /// The node's data folder, as a path in the node's mount namespace.
     fn dir(self) -> PathBuf;
     /// A command with the user and the environment of the harness.
     fn client_command(self, words: &[Template]) -> CommandLine;
@@ -45,7 +45,8 @@ impl NodeCommands for NodeContext<'_> {
         let role = self.role();
         let env = role.env.iter().map(|(name, value)| (name.clone(), self.expand(value))).collect();
         if let Some(container) = self.container() {
-            // Reading the system file has checked that the image has this user.
+            // This lookup cannot fail: the parser of the system file has checked that the image has this
+            // user.
             let other = user.and_then(|user| container.as_user(&user.name).ok());
             let words = command.words.iter().map(|word| self.expand(word)).collect();
             return container::command::command(

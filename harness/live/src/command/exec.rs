@@ -21,8 +21,10 @@ const NAMESPACES: [(&str, Namespace); 6] = [
     ("ipc", Namespace::INTER_PROCESS_COMMUNICATION),
 ];
 
-/// Runs a command with the network, the files, the processes and the `env` of the node that has this folder.
-/// `{ip}` and `{dir}` in it are replaced. The calling process must have only one thread.
+/// Runs a command in the namespaces and with the environment variables of a running node. `node` is the
+/// node's folder. The placeholders `{ip}` and `{dir}` in `words` are replaced.
+///
+/// The calling process must have only one thread, because it may enter a user namespace.
 pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
     let absent = || io::Error::other("it is not running; `rashomon shell` keeps the nodes up");
     let pid = fs::read_to_string(node.join("pid"))

@@ -1,4 +1,4 @@
-//! The faults that are active on machines which outlive the harness.
+//! A durable record of the faults that are active on external hosts, where they would outlast the harness.
 //!
 //! Before such a fault starts, the command that heals it is written to the run's folder. That file is removed
 //! when the command has succeeded. So `rashomon heal` can heal the faults that a killed harness left active.

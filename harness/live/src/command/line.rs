@@ -26,10 +26,11 @@ pub(crate) struct CommandLine {
     pub(crate) path: Vec<PathBuf>,
     pub(crate) env: Vec<(String, String)>,
     pub(crate) account: Option<Account>,
-    /// The container in which it runs. Then `folder` is a path in there, and `env` is the whole environment.
+    /// The container in which the command runs. If set, `folder` is a path inside the container, and `env` is
+    /// the whole environment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) container: Option<Entry>,
-    /// The file for the output of its SDK, if it is a test.
+    /// For a command of `[tests]`, the file to which an Antithesis SDK writes its assertions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sdk: Option<PathBuf>,
 }
@@ -47,13 +48,13 @@ impl CommandLine {
         }
     }
 
-    /// A command of a program, in the run with this folder.
+    /// A command with the working directory and the `PATH` of a program. `run` is the folder of the run.
     pub(crate) fn in_run(program: &Program, run: &Path, words: Vec<String>) -> CommandLine {
         let line = CommandLine::new(program.words_in(run, words), program.folder_in(run));
         CommandLine { path: program.path.clone(), ..line }
     }
 
-    /// The user and group of the command, unless they are those of the harness.
+    /// The user id and group id of the command; `None` if it runs as the same user as the harness.
     pub(crate) fn owner(&self) -> Option<(u32, u32)> {
         let account = self.account.as_ref().map(|account| (account.uid, account.gid));
         self.container.as_ref().map(Entry::owner).or(account)

@@ -1,4 +1,5 @@
-//! A command that answers each line with a line: a model or a generator.
+//! Talks to a user's command that answers each input line with one output line. Custom workloads use such
+//! commands as models and generators.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
@@ -11,7 +12,7 @@ use rustix::io::ioctl_fionbio;
 use super::task::{Task, TaskError, TaskProcess};
 
 const MAX_ANSWER: usize = 16 << 20;
-/// How often a silent command is checked.
+/// How often the timeout and the output limit are checked while the command does not answer.
 const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// A running command, which is killed on drop.
@@ -67,8 +68,8 @@ impl LineProtocol {
                 read => read.unwrap_or(0),
             };
             answer.extend(&chunk[..count]);
-            // Return several lines together, as an invalid answer. Otherwise an extra line would answer the
-            // next question.
+            // If the command printed several lines, return them all, so that the caller rejects the answer.
+            // Otherwise an extra line would be taken for the answer to the next question.
             if chunk[..count].contains(&b'\n') {
                 return Ok(String::from_utf8_lossy(answer.trim_ascii_end()).into_owned());
             }

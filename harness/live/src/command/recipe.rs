@@ -16,7 +16,8 @@ use super::line::CommandLine;
 pub struct Recipe {
     /// Shell commands, each after a comment that says when it runs.
     pub commands: String,
-    /// The name and text of the rendered files, of the system file, and of its bases.
+    /// The name and text of each configuration file, of the system file, and of the system files that it is
+    /// based on.
     pub files: Vec<(String, String)>,
 }
 
@@ -86,7 +87,7 @@ fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
         .collect()
 }
 
-/// A file that is the same for several nodes is listed once.
+/// The title and text of each configuration file. A file that is the same for several nodes is listed once.
 fn rendered_files(contexts: &[NodeContext<'_>]) -> Vec<(String, String)> {
     let mut owners = BTreeMap::<_, Vec<String>>::new();
     for context in contexts {

@@ -45,11 +45,13 @@ const TEST_OUTPUT: u64 = 65_000;
 pub(crate) enum Processes {
     /// The processes of the harness's machine.
     Harness,
-    /// Like `Harness`, but background processes outlive the command, which operates an external cluster.
+    /// Like `Harness`, but background processes outlive the command. This is for commands that operate a
+    /// cluster on external hosts.
     External,
     /// Only the command's own processes.
     Isolated,
-    /// The processes of the node with this supervisor. Background processes end with the node.
+    /// The processes of one node, which is identified by the pidfd of its supervisor. Background processes of
+    /// the command end with the node.
     Node(Arc<OwnedFd>),
 }
 
@@ -71,9 +73,9 @@ pub struct Task {
     pub place: String,
     pub(crate) line: CommandLine,
     pub(crate) processes: Processes,
-    /// The FUSE disks on which its `sync` and `syncfs` take effect.
+    /// The FUSE disks that are synced when the command calls `sync` or `syncfs`.
     pub(crate) disks: Vec<PathBuf>,
-    /// The program that runs its supervisor.
+    /// The harness executable, which supervises the command.
     executable: PathBuf,
 }
 
@@ -97,7 +99,7 @@ impl Task {
     /// Runs the command to completion and returns its output. An error has the command's place, how it ended
     /// and its last output.
     pub fn run(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
-        // A thread can enter only one PID namespace.
+        // Each run gets a new thread, because a thread can enter only one PID namespace.
         let result = std::thread::scope(|scope| {
             scope.spawn(crate::logging::inherit(|| self.run_here(timeout, cancelled))).join()
         });
@@ -127,7 +129,8 @@ impl Task {
         loop {
             let result = self.run(timeout.saturating_sub(start.elapsed()), cancelled);
             if result.is_ok() || start.elapsed() + RETRY >= timeout || cancelled.load(Ordering::Relaxed) {
-                // The last attempt may have been cut short.
+                // Prefer the error of the previous attempt, because the timeout may have cut the last attempt
+                // short.
                 return result.map_err(|error| earlier.unwrap_or(error));
             }
             result.as_ref().or_log("retrying a command");
@@ -157,8 +160,10 @@ impl Task {
         ))
     }
 
-    /// Runs a command of `[tests]`, in a thread that runs no other. Returns its last output, or how it
-    /// failed. Unlike other commands, it may print any amount, and gets SIGINT before it is killed.
+    /// Runs a command of `[tests]`, and returns its last output or how it failed. Unlike other commands, it
+    /// may print any amount, and gets SIGINT before it is killed.
+    ///
+    /// The calling thread may enter a PID namespace, so it must not run another command.
     pub(crate) fn run_test(
         &self,
         timeout: Duration,
@@ -209,7 +214,8 @@ impl Task {
             Processes::Node(supervisor) if namespace::join_processes(supervisor, &mut command).is_ok() => {
                 (0, true)
             }
-            // The process of the node may have ended.
+            // If the node's process has ended, its namespace cannot be joined, and the command gets a new
+            // namespace.
             Processes::Node(_) | Processes::Isolated => {
                 namespace::isolate_processes(&mut command).map(|()| (0, false))?
             }
@@ -253,7 +259,8 @@ impl Drop for TaskProcess {
     }
 }
 
-/// Output in memory. Unlike a pipe, it needs no reader.
+/// An in-memory file that collects the output of a command. Unlike a pipe, it never blocks the command, so no
+/// thread has to read it.
 #[derive(Debug)]
 pub(crate) struct Capture(File);
 

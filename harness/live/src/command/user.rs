@@ -14,8 +14,8 @@ pub(crate) struct Account {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
     home: PathBuf,
-    /// Whether the account may still read all files, because its folders are below a private folder such as
-    /// `/root`.
+    /// Whether the account keeps root's permission to read all files. It needs that permission if its folders
+    /// are below a private folder such as `/root`.
     reads_all: bool,
 }
 

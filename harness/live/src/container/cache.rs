@@ -1,7 +1,8 @@
-//! The files of exported images, in a folder that only their user can enter.
+//! The cache of exported container images, in a folder that only the current user can enter.
 //!
-//! An entry is a folder with the files and a label, and appears by a rename when it is complete. A process
-//! that uses an entry has a shared lock on it. A process that adds or removes entries locks the whole cache.
+//! Each entry is a folder with the files of one image and a JSON description. It is written under a temporary
+//! name and renamed when it is complete. A process that uses an entry holds a shared lock on the entry. A
+//! process that adds or removes entries locks the whole cache.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -23,15 +24,15 @@ use crate::subprocess::Subprocess;
 
 /// The folder of an entry that is being written or removed.
 pub(super) const PARTIAL: &str = "partial";
-/// The file of an entry that describes it.
+/// The name of the JSON file that describes the image of an entry.
 pub(super) const LABEL: &str = "image.json";
 
 /// An image in the cache.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CachedImage {
-    /// The name under which it was exported.
+    /// The name under which the image was exported.
     pub name: String,
-    /// Its id.
+    /// The id of the image.
     pub id: String,
     /// The size of its files in bytes.
     pub bytes: u64,
@@ -46,7 +47,8 @@ pub fn folder() -> PathBuf {
         !geteuid().is_root() || existing.is_some_and(|folder| folder.uid() == 0)
     };
     let caches = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
-    // The owners of the files depend on the ids, and only these ids can remove them.
+    // Each mapping of user ids gets its own cache. The mapping determines who owns the files, and a process
+    // with another mapping could not remove them.
     let name = match Ids::of_user() {
         Ids::All => "images".to_owned(),
         Ids::Subordinate { user, group } => format!("images-{user}-{group}"),
@@ -71,7 +73,8 @@ pub fn clear() -> io::Result<()> {
     entries(&cache).iter().try_for_each(|(entry, _)| remove_unless_used(entry))
 }
 
-/// The folder with the files of an image, and the lock that keeps it. Exports the image if necessary.
+/// Returns the folder with the files of an image, and a lock that protects the folder from removal. Exports
+/// the image first if it is not in the cache.
 pub fn files(engine: &Engine, name: &str, image: &Description) -> io::Result<(PathBuf, File)> {
     let ids = Ids::of_user();
     let entry = create()?.join(image.id.trim_start_matches("sha256:"));
@@ -89,7 +92,7 @@ pub fn files(engine: &Engine, name: &str, image: &Description) -> io::Result<(Pa
         exporter
             .args(Subprocess::Exporter.arguments())
             .env(PROGRAM_VARIABLE, serde_json::to_string(&export)?);
-        // In a process group of its own, it can clean up after Ctrl-C.
+        // In a separate process group, the exporter survives Ctrl-C and can clean up.
         let output = exporter.process_group(0).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
         if !output.stdout.is_empty() {
             let reason = String::from_utf8_lossy(&output.stdout);
@@ -131,7 +134,7 @@ pub(super) fn entries(cache: &Path) -> Vec<(PathBuf, CachedImage)> {
     folders.filter(|entry| !entry.ends_with(PARTIAL)).filter_map(label).collect()
 }
 
-/// The caller must have locked the cache.
+/// Removes an entry, unless a process is using it. The caller must have locked the cache.
 pub(super) fn remove_unless_used(entry: &Path) -> io::Result<()> {
     let lock = File::open(entry)?;
     let partial = entry.with_file_name(PARTIAL);

@@ -14,7 +14,8 @@ use crate::command::line::CommandLine;
 
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The folder of the image that a new volume at this mount starts with.
+/// The folder in the image whose contents are copied into a new volume at this mount; `None` if the volume
+/// starts empty.
 pub(crate) fn contents_of(container: &Container, mount: &Mount) -> Option<PathBuf> {
     let Source::Volume { starts_empty: false, .. } = mount.source else { return None };
     let folder =
@@ -22,7 +23,7 @@ pub(crate) fn contents_of(container: &Container, mount: &Mount) -> Option<PathBu
     std::fs::read_link(path_of(&folder)).ok()
 }
 
-/// The owner of an empty folder for this mount, as the harness sees it.
+/// The user id and group id that own a new, empty volume at this mount, as seen from outside the container.
 pub(crate) fn owner_of(container: &Container, mount: &Mount) -> (u32, u32) {
     let (uid, gid) =
         if mount.target == Path::new(DIR) { (container.user.uid, container.user.gid) } else { (0, 0) };

@@ -1,8 +1,9 @@
 //! Enters a container whose files are mounted, gives up the privileges of the harness, and executes a
 //! command.
 //!
-//! This happens in a new process of the harness's program, which has a single thread and may allocate. The
-//! supervisor stays outside, so it never waits for the disk of its node.
+//! This happens in a new process of the harness executable, which has a single thread and may allocate
+//! memory. The supervisor stays outside the container, so a fault of the node's disk never blocks the
+//! supervisor.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -24,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::process::sdk;
 
-/// The file in a container to which an SDK writes.
+/// The file in a container to which an Antithesis SDK writes its assertions.
 pub(super) const SDK_FILE: &str = "/rashomon/sdk.jsonl";
 
 /// The parts of `/proc` through which root could change or read the whole machine, even without capabilities.
@@ -89,7 +90,8 @@ impl Entry {
         self.root.parent().unwrap_or(&self.root)
     }
 
-    /// Whether the command runs as root, but cannot use other ids.
+    /// Whether the command runs as root in a user namespace that has no other user ids. There, `chown` and
+    /// switching users fail.
     pub(crate) fn is_only_root(&self) -> bool {
         self.ids == Ids::One && self.user.uid == 0
     }
@@ -106,7 +108,7 @@ impl Entry {
         rustix::process::fchdir(&root)?;
         match rustix::process::pivot_root(".", ".") {
             Ok(()) => unmount(".", UnmountFlags::DETACH)?,
-            // Docker's seccomp profile forbids that call, if the harness itself is in a container.
+            // If the harness itself runs in a container, Docker's seccomp profile forbids `pivot_root`.
             Err(Errno::PERM | Errno::NOSYS) => {
                 mount_move(".", "/").and_then(|()| rustix::process::chroot("."))?;
             }
@@ -131,7 +133,7 @@ impl Entry {
         }
         let kept = CapabilitySet::from_bits_retain(self.capabilities);
         for capability in (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit)) {
-            // The kernel does not know the highest bits.
+            // The highest bits are not capabilities, and the kernel returns an error for them.
             if !kept.contains(capability) && thread::capability_is_in_bounding_set(capability) == Ok(true) {
                 thread::remove_capability_from_bounding_set(capability)?;
             }

@@ -12,7 +12,7 @@
 //! - No path in an image is followed outside the image, neither when it is unpacked nor when it is mounted.
 //! - Other users cannot reach any file that an image or a node has created.
 //!
-//! These guard against accidents. They are no sandbox for untrusted code.
+//! These rules guard against accidents. They are not a sandbox for untrusted code.
 
 pub mod cache;
 pub(crate) mod unpack;

@@ -1,4 +1,4 @@
-//! Mounts the files of a container, in the thread of a machine.
+//! Mounts the file system of a container. This code runs in the thread that owns the node's mount namespace.
 //!
 //! ```text
 //! DISK/layers/root        the writable layer           STAGE/layers/NAME   an overlay of image and layer
@@ -6,8 +6,9 @@
 //! DISK/volumes/NAME       a volume                     STAGE/root          what the container sees
 //! ```
 //!
-//! The stage is a file system in memory. Its `root` is mounted anew for each start, which empties `/dev/shm`.
-//! Overlays stay mounted until the power fails, since unmounting one syncs its disk.
+//! DISK is the node's disk. STAGE is a file system in memory on which the container's mounts are assembled.
+//! `STAGE/root` is mounted anew for each start, which empties `/dev/shm`. Overlays stay mounted until the
+//! power fails, because unmounting an overlay would sync the node's disk.
 
 use std::ffi::CString;
 use std::fs::{self, File, FileTimes, Permissions};
@@ -33,7 +34,8 @@ const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 /// Docker's size of `/dev/shm` in bytes.
 const SHARED_MEMORY: u64 = 64 << 20;
 
-/// The two folders that hold the files of containers.
+/// The two folders that hold the files of a container: the node's disk, and the in-memory stage on which the
+/// mounts are assembled.
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) disk: PathBuf,
@@ -45,12 +47,12 @@ impl Place {
         self.stage.join("root")
     }
 
-    /// The folder of the volume that has this target and no name.
+    /// The folder that stores the anonymous volume which is mounted at `target` in the container.
     pub(crate) fn anonymous_volume(&self, target: &str) -> PathBuf {
         self.disk.join("volumes").join(flat_name(target))
     }
 
-    /// Does nothing if the stage is mounted already.
+    /// Mounts the in-memory file system of the stage, unless it is mounted already.
     pub(crate) fn mount_stage(&self) -> io::Result<()> {
         if self.root().exists() {
             return Ok(());
@@ -64,7 +66,8 @@ impl Place {
         Ok(rustix::mount::unmount(&self.stage, UnmountFlags::DETACH)?)
     }
 
-    /// Deletes the writable layer, as replacing a container does. No overlay may use it.
+    /// Deletes the writable layer, as Docker does when it replaces a container. The layer must not be
+    /// mounted.
     pub(crate) fn remove_layer(&self) -> io::Result<()> {
         let layer = self.disk.join(LAYERS).join("root");
         if layer.exists() { fs::remove_dir_all(layer) } else { Ok(()) }
@@ -88,7 +91,8 @@ impl Place {
         create_inside(&root, Path::new("/proc"), true, 0)?;
         mount_devices(&root, container.options.shared_memory.unwrap_or(SHARED_MEMORY))
             .map_err(doing("/dev"))?;
-        // A user namespace may not be allowed to mount it. Programs read only hints about the hardware there.
+        // A user namespace may not be allowed to mount `/sys`. That error is ignored, because programs read
+        // only hints about the hardware there.
         let _ = mount_new(&root, "/sys", "sysfs", MountFlags::RDONLY | MountFlags::NODEV, "");
         mount_new(&root, "/rashomon", "tmpfs", MountFlags::NODEV, "mode=755")?;
         create_inside(&root, Path::new(SDK_FILE), false, 0)?;
@@ -114,9 +118,11 @@ impl Place {
         Ok(())
     }
 
-    /// A detached mount with the source of `mount`; `None` for memory. A new volume gets a copy of
-    /// `contents`, or else is an empty folder of `owner`. `is_written` says whether any node can change the
-    /// source.
+    /// Prepares the files for `mount`, and returns them as a mount that is not attached anywhere yet. Returns
+    /// `None` for a tmpfs, which has no source.
+    ///
+    /// A new volume gets a copy of `contents`, or else is an empty folder that belongs to `owner`.
+    /// `is_written` says whether any node can change the files.
     pub(crate) fn source(
         &self,
         mount: &Mount,
@@ -172,7 +178,8 @@ impl Place {
             fs::create_dir(&upper)?;
             copy_attributes(&lower.metadata()?, &upper)?;
         }
-        // Descriptors need no escaping in the options.
+        // The mount options name the folders by file descriptor, so special characters in their paths need no
+        // escaping.
         let folders =
             [File::open(lower).map_err(doing(lower.display()))?, File::open(upper)?, File::open(work)?];
         let [lower, upper, work] = folders.each_ref().map(|folder| path_of(folder).display().to_string());
@@ -192,7 +199,7 @@ impl Place {
     }
 }
 
-/// A file name for a path. Different paths get different names.
+/// Escapes a path so that it is a single file name. Different paths get different names.
 fn flat_name(path: &str) -> String {
     path.replace('%', "%25").replace('+', "%2B").replace('/', "+")
 }
@@ -200,7 +207,8 @@ fn flat_name(path: &str) -> String {
 fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
     mount_new(root, "/dev", "tmpfs", MountFlags::NODEV, "mode=755")?;
     for device in DEVICES.map(|name| Path::new("/dev").join(name)).iter().filter(|device| device.exists()) {
-        // A read-only mount of a device allows writes, but keeps its owner and permissions.
+        // A read-only mount of a device still allows writes to the device, but protects its owner and
+        // permissions from changes.
         bind(root, device, clone_tree(device, READ_ONLY)?)?;
     }
     mount_new(root, "/dev/shm", "tmpfs", MountFlags::NODEV, &format!("size={shared_memory}"))?;
@@ -228,7 +236,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     } else if file.is_file() {
         let mut copy = File::create_new(to)?;
         io::copy(&mut File::open(from)?, &mut copy)?;
-        // Faults damage the newest files, which should be those that the program has written.
+        // Keep the modification time. Faults prefer to damage the newest files, which should be files that
+        // the program has written.
         copy.set_times(FileTimes::new().set_modified(file.modified()?))?;
     } else {
         return Ok(());
@@ -238,7 +247,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 
 fn copy_attributes(from: &fs::Metadata, to: &Path) -> io::Result<()> {
     match lchown(to, Some(from.uid()), Some(from.gid())) {
-        // A user namespace lacks the ids of other users.
+        // `EINVAL` is ignored: it means that the owner's id is not mapped in this user namespace.
         Err(error) if error.raw_os_error() != Some(libc::EINVAL) => Err(error),
         _ if from.is_symlink() => Ok(()),
         _ => fs::set_permissions(to, from.permissions()),

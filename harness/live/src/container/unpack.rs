@@ -19,7 +19,7 @@ use super::cache::{self, CachedImage};
 use crate::command::line::PROGRAM_VARIABLE;
 use crate::disk::damage::{open_below, open_folder};
 
-/// The task of an exporter.
+/// The parameters of the process that exports one image.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Export {
     pub(super) engine: Engine,
@@ -42,7 +42,7 @@ pub(crate) fn run() {
 
 impl Export {
     fn run(self) -> io::Result<()> {
-        // The engine must start outside the namespace.
+        // Docker or Podman must be started before this process enters a user namespace.
         let mut engine = self.engine.export(&self.image.id)?;
         let archive =
             WhileParentLives { reader: engine.stdout.take().expect("it has a pipe"), parent: self.parent };
@@ -55,7 +55,7 @@ impl Export {
         if self.entry.exists() {
             return Ok(());
         }
-        // Otherwise each build of a project would add an entry.
+        // Remove older images of the same name. Otherwise the cache would grow with each build of a project.
         let older = cache::entries(cache).into_iter().filter(|(_, other)| other.name == self.image.name);
         older.into_iter().try_for_each(|(entry, _)| cache::remove_unless_used(&entry))?;
 
@@ -88,7 +88,7 @@ impl Export {
     }
 }
 
-/// Fails once the harness has ended.
+/// A reader that returns an error once the harness has ended, so that the export stops.
 struct WhileParentLives<R> {
     reader: R,
     parent: u32,
@@ -136,7 +136,7 @@ fn unpack(archive: impl Read, folder: &Path, ids: Ids) -> io::Result<u64> {
             create_file(&root, &path, &mut entry, &attributes).map_err(in_entry())?;
         }
     }
-    // The engine fails if the padding of its archive is not read.
+    // Docker or Podman fails unless the padding at the end of its archive is read too.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     // A folder may not be writable, so folders get their permissions last.
     for (path, attributes) in folders.iter().rev() {
@@ -206,7 +206,8 @@ fn create_file(
 }
 
 impl Attributes {
-    /// `has_mode` must be false for a link, which a change of its mode would follow.
+    /// Sets the owner and time of a file, and with `has_mode` also its permissions. `has_mode` must be false
+    /// for a symbolic link, because `chmod` would follow the link.
     fn apply(&self, folder: &File, name: &Path, has_mode: bool) -> io::Result<()> {
         let uid = Uid::from_raw_unchecked(self.owner.0);
         let gid = Gid::from_raw_unchecked(self.owner.1);

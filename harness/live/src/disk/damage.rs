@@ -10,9 +10,10 @@ use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng};
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
-/// Half of all damage goes to this many newest files, since most older files are never read.
+/// Half of the time, the file to damage is chosen among this many newest files, because programs never read
+/// most older files.
 const RECENT: usize = 4;
-/// Size in bytes of the file tail in which bits are flipped, and the maximum number of bytes truncated.
+/// Damage is limited to this many bytes at the end of a file's content.
 const WINDOW: u64 = 1 << 20;
 const MAX_CUT: usize = 4096;
 const MAX_FLIPS: usize = 8;
@@ -47,14 +48,16 @@ pub(crate) struct Damage {
     pub(crate) description: String,
     path: PathBuf,
     length: u64,
-    /// A part of the file, before and after the damage.
+    /// The position in the file of the bytes in `before` and `after`, which hold the original and the damaged
+    /// content.
     offset: u64,
     before: Vec<u8>,
     after: Vec<u8>,
 }
 
 impl Damage {
-    /// Damages one of the files that `is_data` accepts, if one has any content.
+    /// Damages a random file among those that `is_data` accepts. Returns `None` if none of them has any
+    /// content.
     pub(crate) fn inflict(
         kind: FaultKind,
         dir: &Path,

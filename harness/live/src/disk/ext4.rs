@@ -34,7 +34,7 @@ const MAX_OPEN: usize = 128;
 #[derive(Debug)]
 pub(crate) struct Ext4 {
     folder: PathBuf,
-    /// Keeps the loop device while nothing is mounted.
+    /// An open descriptor, so that the kernel does not detach the loop device while the disk is unmounted.
     _device: File,
     /// The path of the device.
     path: PathBuf,
@@ -46,7 +46,7 @@ pub(crate) struct Ext4 {
     earlier_refusals: u64,
     /// Whether the program ran out of space before the last power failure.
     lacked_space: bool,
-    /// The contents before a shutdown, and whether the disk was full.
+    /// During a power failure: the checksums of the files before the failure, and whether the disk was full.
     before: Option<(Contents, bool)>,
 }
 
@@ -81,7 +81,8 @@ impl Ext4 {
         let image = unnamed_file(folder)?;
         image.set_len(SIZE)?;
         let (device, path) = block::attach(&image)?;
-        // Preparing the rest of the file system later would only keep the host's disk busy.
+        // `mount` disables the lazy initialisation of the rest of the file system, which would only keep the
+        // host's disk busy.
         let output = mkfs().args(["-q", "-F", "-m", "0", "-E", "nodiscard"]).arg(&path).output()?;
         if !output.status.success() {
             let reason = String::from_utf8_lossy(&output.stderr);
@@ -127,7 +128,7 @@ impl Ext4 {
         Ok(mount(&self.path, &self.folder, "ext4", MountFlags::NOATIME, Some(c"commit=600,noinit_itable"))?)
     }
 
-    /// Completes a power failure after the new mount. Returns how many bytes of files were lost.
+    /// Completes a power failure, once the disk is mounted again. Returns how many bytes of files were lost.
     pub(super) fn recover(&mut self) -> io::Result<u64> {
         let (before, was_full) = self.before.take().unwrap_or_default();
         if was_full {
@@ -136,7 +137,8 @@ impl Ext4 {
         Ok(lost(&before, &contents(&self.folder, &mut Vec::new())?))
     }
 
-    /// Returns whether the program has run out of space since the last call.
+    /// Fills the disk except for this many blocks; `None` frees the space again. Returns whether the program
+    /// has run out of space since the last call.
     pub(super) fn limit_space(&mut self, blocks: Option<u64>) -> io::Result<bool> {
         let has_lacked_space = self.has_lacked_space()?;
         self.lacked_space = false;
@@ -149,7 +151,8 @@ impl Ext4 {
         Ok(has_lacked_space)
     }
 
-    /// Whether the program has used the last block, or has asked for more than that block.
+    /// Whether the program has run out of space: it has used the last free block, or a larger allocation has
+    /// failed.
     fn has_lacked_space(&self) -> io::Result<bool> {
         Ok(self.lacked_space
             || self.filler.is_some() && (self.free()? < BLOCK || self.refusals() > self.earlier_refusals))
@@ -167,12 +170,12 @@ impl Ext4 {
         Path::new("/sys/fs/ext4").join(self.path.file_name().expect("the path of a device has a name"))
     }
 
-    /// Fills the disk up to the spare blocks and the last one.
+    /// Grows the filler file until only the spare bytes and one more block are free.
     fn fill(&mut self) -> io::Result<()> {
         let filler = self.filler.take().map_or_else(|| unnamed_file(&self.folder), Ok)?;
         let mut length = filler.metadata()?.len();
-        // The file system needs some of the space to describe the file. A request for too much would take
-        // seconds to fail.
+        // Approach the limit in steps, because the filler's metadata needs space too. An allocation that is
+        // too large would take seconds to fail.
         for left in [64 * BLOCK, 8 * BLOCK, BLOCK] {
             let step = self.free()?.saturating_sub(self.spare + left);
             if step > 0 {
@@ -221,8 +224,8 @@ fn unnamed_file(folder: &Path) -> io::Result<File> {
 /// The checksum of each block of each file below a folder.
 type Contents = BTreeMap<PathBuf, Vec<u32>>;
 
-/// Leaves the first files in `open`. Closing a file that was truncated and rewritten makes ext4 write it
-/// back.
+/// Computes the checksums of all files below a folder. Up to [`MAX_OPEN`] files stay open in `open`, because
+/// closing a file that was truncated and rewritten makes ext4 write its unsynced data back.
 fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
     let mut contents = Contents::new();
     let mut folders = vec![folder.to_owned()];

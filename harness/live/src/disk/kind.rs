@@ -1,4 +1,4 @@
-//! What each kind of disk needs of this machine.
+//! Checks which kinds of disk this host supports, and acquires the privileges for them.
 
 use std::io;
 use std::sync::OnceLock;
@@ -13,18 +13,19 @@ use crate::error::Unsupported;
 use crate::net::tun;
 use crate::supervisor::check_slow_disks;
 
-/// The default, or ext4 if only that works here. See [`check_disk`].
+/// The default kind of disk, or ext4 if only ext4 works on this host. See [`check_disk`].
 pub fn best_disk() -> DiskKind {
     [DiskKind::Default, DiskKind::Ext4].into_iter().find(|kind| check_disk(*kind).is_ok()).unwrap_or_default()
 }
 
-/// Checks that such disks work after [`acquire_disk`]. Without privileges, the first call must be
-/// made while this process has a single thread.
+/// Checks that disks of this kind will work after [`acquire_disk`]. Without privileges, the first call must
+/// be made while this process has a single thread.
 pub fn check_disk(kind: DiskKind) -> Result<(), Unsupported> {
     if kind == DiskKind::Ext4 { Ext4::check().map_err(Unsupported::Disks) } else { check_fuse() }
 }
 
-/// Enters a user namespace if that enables such disks. This process must have a single thread.
+/// Enters a user namespace if this process needs one to mount disks of this kind. This process must have a
+/// single thread.
 pub fn acquire_disk(kind: DiskKind) -> io::Result<()> {
     if kind != DiskKind::Ext4 && !may_mount() && check_fuse().is_ok() {
         tun::acquire()?;
@@ -45,7 +46,8 @@ pub fn check_fuse() -> Result<(), Unsupported> {
     static RESULT: OnceLock<Result<(), Unsupported>> = OnceLock::new();
     let check = || {
         try_fuse().map_err(|error| Unsupported::Disks(format!("the disk of a node needs FUSE: {error}")))?;
-        // Only seccomp reveals the calls of `sync` and `syncfs`.
+        // The kernel does not pass `sync` and `syncfs` to a FUSE disk, so the harness needs seccomp to see
+        // these calls.
         check_slow_disks()
     };
     RESULT.get_or_init(check).clone()
@@ -57,7 +59,7 @@ fn try_fuse() -> io::Result<()> {
             "{error}; give this user access to the device, in a container with `--device /dev/fuse`"
         ))
     })?;
-    // The mount ends with the namespace.
+    // This test mount needs no cleanup, because it disappears with its private mount namespace.
     let mount = || {
         let mounted = own_mounts().and_then(|()| rashomon_disk::mount("/proc".as_ref()));
         mounted.map(drop).map_err(|error| io::Error::other(format!("mounting is not allowed: {error}")))

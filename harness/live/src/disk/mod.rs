@@ -34,7 +34,8 @@ use crate::subprocess::Subprocess;
 use ext4::Ext4;
 pub use kind::{acquire_disk, best_disk, check_disk, check_fuse};
 
-/// The variable that gives the server all secrets.
+/// The environment variable that passes the run's secrets to the FUSE server, so that the server can redact
+/// them.
 const SECRETS: &str = "RASHOMON_SECRETS";
 
 /// How long the last descriptor of an ended process may keep the disk busy.
@@ -53,11 +54,12 @@ pub(crate) fn serve(folder: &Path) -> Result<(), NodeError> {
 pub(crate) struct Disk {
     folder: PathBuf,
     file_system: FileSystem,
-    /// The disk is also mounted here, since `setup` and client programs may use `{dir}`.
+    /// The machine of the clients. The disk is mounted there too, because `setup` and client programs may use
+    /// `{dir}`.
     clients: Arc<Machine>,
-    /// The blocks that a fault has left free.
+    /// The number of blocks that a full-disk fault has left free; `None` if no such fault is active.
     space: Option<u64>,
-    /// Whether the program ran out of space before the harness last needed some.
+    /// Whether the program had run out of space before [`Disk::with_space`] briefly lifted the limit.
     has_lacked_space: bool,
 }
 
@@ -68,7 +70,7 @@ pub(crate) enum FileSystem {
 }
 
 impl FileSystem {
-    /// Creates an empty file system for this folder. It must not be called on a machine.
+    /// Creates an empty file system for this folder. Must not be called in the thread of a [`Machine`].
     pub(crate) fn create(
         kind: DiskKind,
         folder: &Path,
@@ -147,8 +149,8 @@ impl Disk {
         Ok(crash)
     }
 
-    /// Fills the disk except for so many blocks; `None` frees it. Returns whether the program has run out of
-    /// space since it was filled.
+    /// Fills the disk except for this many blocks; `None` frees the space again. Returns whether the program
+    /// has run out of space since the disk was filled.
     pub(crate) fn limit_space(&mut self, blocks: Option<u64>) -> io::Result<bool> {
         let has_lacked_space = match &mut self.file_system {
             FileSystem::Fuse(server) => server.control().limit_space(blocks),

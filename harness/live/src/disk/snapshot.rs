@@ -55,7 +55,7 @@ pub(crate) fn extents(file: &File) -> io::Result<Vec<Range<u64>>> {
     }
 }
 
-/// A folder and everything below it, parents first and without extents.
+/// Lists a folder and everything below it, parents first. The `extents` of the entries are left empty.
 fn list(root: &Path) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     let mut open = vec![PathBuf::new()];

@@ -13,7 +13,7 @@ pub(crate) struct Survey {
     pub(crate) outward_link: Option<PathBuf>,
 }
 
-/// The program may still run, so entries that vanish are ignored.
+/// Surveys the data folder `root`. The program may still be running, so entries that vanish are ignored.
 pub(super) fn of(root: &Path) -> io::Result<Survey> {
     let root = root.canonicalize()?;
     let mut survey = Survey::default();

@@ -1,4 +1,4 @@
-//! The clients. Each asks one node and waits for one reply.
+//! The clients of a Maelstrom program. Each call sends one request to one node, and is never retried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ pub(super) struct OpenCalls {
     open: BTreeMap<u64, OpenCall>,
     deadlines: BTreeSet<(Time, u64)>,
     last_msg_id: u64,
-    /// One more than the highest process so far.
+    /// The highest number of a client process so far, plus one. It tells which client names exist.
     processes: u64,
 }
 
@@ -67,7 +67,7 @@ impl OpenCalls {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// The client process of that name, if there ever was one.
+    /// The number of the client process with a name such as `c1`; `None` if no such client has existed.
     pub(super) fn process(&self, name: &str) -> Option<u64> {
         let number: u64 = name.strip_prefix('c')?.parse().ok()?;
         (1..=self.processes).contains(&number).then(|| number - 1)

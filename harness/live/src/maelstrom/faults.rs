@@ -78,7 +78,7 @@ impl FaultActions for MaelstromWorld {
 }
 
 impl MaelstromWorld {
-    /// The node serves again.
+    /// Records that a node serves again after a fault, and how many messages and requests it has missed.
     pub(super) fn returned(&mut self, node: NodeId) {
         let missed = self.missed(node);
         self.faults.node_returned(node, missed);

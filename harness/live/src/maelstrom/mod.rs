@@ -6,7 +6,8 @@
 //! works without privileges. Clients are part of the harness, and their messages pass the switch as well.
 //! Messages of the services do not: no fault affects them.
 //!
-//! One thread does all of this, in [`World::poll`](rashomon_core::World::poll). It never waits for a program.
+//! One thread does all of this, in [`World::poll`](rashomon_core::World::poll). All pipes are non-blocking,
+//! so a slow program cannot hold up that thread.
 
 mod clients;
 mod faults;
@@ -38,7 +39,7 @@ pub struct Shown {
     pub received: bool,
 }
 
-/// A run of a program.
+/// The configuration of a run of a Maelstrom program.
 #[derive(Clone, Debug)]
 pub struct MaelstromConfig {
     /// The program that runs a node, and its arguments.

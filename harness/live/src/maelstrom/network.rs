@@ -62,7 +62,7 @@ pub(super) struct Messages {
     journal: Option<(Journal, JournalWriter)>,
     latency: Latency,
     seed: Seed,
-    /// By time of delivery, and then in the order in which they were sent.
+    /// The pending deliveries, ordered by their time and then by the order in which they were sent.
     deliveries: BTreeMap<(Time, u64), Delivery>,
     sent: u64,
 }
@@ -79,7 +79,8 @@ impl Messages {
         })
     }
 
-    /// Decides the fate of a message, and records it. `kind` is the message's name in the journal.
+    /// Asks the switch whether and when a message is delivered, and records the decision in the journal.
+    /// `kind` is the message's name there.
     pub(super) fn route(
         &mut self,
         now: Time,
@@ -92,7 +93,7 @@ impl Messages {
         fate
     }
 
-    /// Sends a message on its way.
+    /// Schedules the deliveries that the switch has decided on for a message.
     pub(super) fn forward(&mut self, link: Link, fate: &Fate, message: &[u8]) {
         // A network drops a damaged message, because its checksum is wrong.
         for delivery in fate.deliveries.iter().filter(|delivery| delivery.flip.is_none()) {

@@ -1,7 +1,7 @@
 //! A program, which reads messages from its standard input and writes them to its standard output.
 //!
-//! It runs below a supervisor, which ends everything that the program has
-//! started, also when the harness is killed.
+//! The program runs as the child of a supervisor. The supervisor ends all processes that the program has
+//! started, even when the harness is killed.
 
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
@@ -98,12 +98,12 @@ impl Process {
         })
     }
 
-    /// Its standard input.
+    /// The program's standard input, unless the program has closed it.
     pub(super) fn stdin(&self) -> Option<&ChildStdin> {
         self.stdin.as_ref()
     }
 
-    /// Its standard output.
+    /// The program's standard output, unless the program has closed it.
     pub(super) fn stdout(&self) -> Option<&ChildStdout> {
         self.stdout.as_ref()
     }
@@ -145,7 +145,8 @@ impl Process {
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    // Most of a long queue is moved only once.
+                    // Remove the written bytes only when they are more than half of the buffer, so that a
+                    // long queue is not copied again and again.
                     if self.written > self.waiting.len() / 2 {
                         self.waiting.drain(..self.written);
                         self.written = 0;

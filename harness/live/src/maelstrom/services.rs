@@ -120,8 +120,8 @@ impl Services {
         answer.unwrap_or_else(|error| error.to_body())
     }
 
-    /// Answers from any state that the client may see. A request that would change that state sees the latest
-    /// one instead.
+    /// Answers a request to `seq-kv` from a random recent state that is not older than the last state this
+    /// client saw. A request that would change that state is applied to the latest state instead.
     fn answer_sequentially(&mut self, client: &str, request: &ServiceRequest) -> Result<Body, RpcError> {
         let store = &mut self.sequential;
         let seen = self.seen.entry(client.to_owned()).or_default();
@@ -151,7 +151,8 @@ impl Store {
         values.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value)
     }
 
-    /// Answers from a state. A change must be made to the latest one.
+    /// Answers a request from the state with this number. For a request that changes a value, `state` must be
+    /// the latest state.
     fn answer(&mut self, request: &ServiceRequest, state: u64) -> Result<Body, RpcError> {
         let key = request.key();
         let (change, reply) = request.apply(self.at(&key, state))?;

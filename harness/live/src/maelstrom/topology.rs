@@ -1,4 +1,4 @@
-//! The neighbours that a broadcast system gets.
+//! The topologies of the broadcast workload, which tell each node who its neighbours are.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ pub enum Topology {
     Grid,
     /// In a line.
     Line,
-    /// Each with all others.
+    /// Every node is a neighbour of all other nodes.
     Total,
     /// In a tree, each with at most this many children.
     Tree(usize),

@@ -1,4 +1,4 @@
-//! The cluster of programs.
+//! A cluster of programs that speak Maelstrom's protocol.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -66,9 +66,9 @@ pub(super) struct Member {
     setup_request: u64,
     pub(super) starts: u64,
     pub(super) presence: Presence,
-    /// Whether its pipe has no room for more input.
+    /// Whether the pipe to the node's standard input is full.
     blocked: bool,
-    /// How many invalid lines it has written.
+    /// How many invalid lines the node has written.
     invalid: u32,
     /// Whether the node's input queue has overflowed.
     overflowed: bool,
@@ -188,7 +188,7 @@ impl MaelstromWorld {
         self.poller.add(process.end(), token(node, Source::End), Interest::READABLE)
     }
 
-    /// Sends a message of the harness itself.
+    /// Sends `init` or `topology` to a node. These messages bypass the switch, so no fault affects them.
     fn send_setup(&mut self, node: NodeId, body: Value) {
         let Value::Object(body) = body else { unreachable!("a body is an object") };
         let line = message::line(HARNESS, &node.to_string(), &body);
@@ -260,13 +260,14 @@ impl MaelstromWorld {
         {
             self.network.missed(now, origin);
         }
-        // A starting node first learns its own name. Until then it gets only the replies of services.
+        // A node must handle `init` before messages from other nodes and clients, so these are held until it
+        // is ready. Replies of services are not held.
         let later = origin.is_some() && !self.members[&to].lifecycle.is_ready();
         self.write(to, &line, later);
     }
 
-    /// Adds a message to the input of a node, if it has a process. With `later`, the message is held until
-    /// the node is ready.
+    /// Adds a message to the input of a node, if the node has a process. If `later` is true, the message is
+    /// held until the node is ready.
     fn write(&mut self, node: NodeId, line: &[u8], later: bool) {
         let shows = self.config.shows.received;
         let member = self.member(node);
@@ -426,7 +427,8 @@ impl MaelstromWorld {
         }
     }
 
-    /// A process of this node has ended. If it is the current one, the node has crashed.
+    /// Handles the exit of a process. The node has crashed if that was its current process, and not an
+    /// earlier process that a fault killed.
     fn process_ended(&mut self, node: NodeId) {
         let status = self.member(node).process().map(Process::exit_status);
         if let Some(Ok(Some(status))) = status {
@@ -462,7 +464,7 @@ impl MaelstromWorld {
             self.remove_process(node, ProcessState::Killed);
             return Ok(true);
         }
-        // This crash is not an effect of the fault.
+        // The process had ended by itself before the kill, so report a crash.
         self.stays_down(node, &describe(status), |report| Event::Crash { node, report });
         Ok(false)
     }

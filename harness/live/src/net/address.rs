@@ -1,4 +1,5 @@
-//! The addresses of a run: one /24 of the loopback network, or one that only the machines of the run see.
+//! The IP addresses and ports of a run. They are in a /24 subnet of the loopback network, or in a private
+//! subnet that exists only in the run's network namespaces.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
@@ -22,8 +23,9 @@ const TRIES: usize = 32;
 pub(crate) struct Addresses {
     prefix: [u8; 3],
     first_port: u16,
-    /// Bound as long as the run lasts. Another run that draws the same network cannot bind it and draws
-    /// again. Machines with networks of their own need no claim.
+    /// A socket that reserves the subnet for as long as the run lasts. Another run that chooses the same
+    /// subnet cannot bind this address, and chooses again. `None` if the nodes have their own network
+    /// namespaces.
     claim: Option<UdpSocket>,
 }
 
@@ -44,7 +46,7 @@ impl Addresses {
         Err(last)
     }
 
-    /// The addresses of machines that have networks of their own. They are the same in every run.
+    /// The addresses for nodes that have their own network namespaces. They are the same in every run.
     pub(crate) fn of_machines() -> Addresses {
         Addresses { prefix: [10, 77, 0], first_port: PREFERRED_PORT, claim: None }
     }

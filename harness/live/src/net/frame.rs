@@ -4,9 +4,9 @@
 //! "RSHM" | version u8 | from u16 | to u16 | incarnation u32 | run u64 | payload (JSON) | CRC-32C of all before, u32
 //! ```
 //!
-//! All numbers are big-endian. Because of the checksum, a damaged message is a lost one. The run id protects
-//! against datagrams of other runs. The incarnation lets a receiver drop messages from before a restart of
-//! the sender.
+//! All numbers are big-endian. The receiver drops a frame whose checksum is wrong, so damage has the same
+//! effect as loss. The run id protects against datagrams of other runs. The incarnation counts the starts of
+//! the sender, and lets a receiver recognise messages from before a restart.
 
 use rashomon_core::{NodeId, RunId};
 use thiserror::Error;

@@ -92,7 +92,7 @@ impl<'a> Packet<'a> {
         }
     }
 
-    /// The port of the sender, if the packet accepts a connection.
+    /// If the packet accepts a TCP connection, returns the port on which its sender listens.
     pub(super) fn accepting_port(&self) -> Option<u16> {
         match self.content {
             Content::Tcp(Segment { from, control: Control::Syn, ack: Some(_), .. }) => Some(from.port()),

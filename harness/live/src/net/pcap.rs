@@ -146,7 +146,7 @@ impl PacketLog {
         let mut state = self.shared.state();
         let state = &mut *state;
         let before = state.buffered();
-        // A comment, a header and padding take less than this.
+        // An upper bound on the size of the block, including its header, comment and padding.
         let most = packet.len() + MAX_COMMENT + 64;
         state.is_full |= state.length + most as u64 > state.limit;
         if state.is_full || before + most > BUFFER {
@@ -239,7 +239,7 @@ fn encode_header(nodes: u16) -> Result<PcapNgWriter<Vec<u8>>, PcapNgWriteError> 
     Ok(encoder)
 }
 
-/// The fate of a packet that entered the switch at `now`, as a comment: `delivered`, `cut`,
+/// Describes what the switch did to a packet that it received at `now`, for example `delivered`, `cut`, or
 /// `duplicated, delayed 50ms`.
 pub(crate) fn comment(now: Time, fate: &Fate) -> String {
     let mut words: Vec<String> =

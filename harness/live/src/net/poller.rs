@@ -33,7 +33,8 @@ impl Poller {
         self.poll.registry().register(&mut SourceFd(&descriptor), Token(token as usize), interest)
     }
 
-    /// Lets other threads report this token. A poller can have only one waker.
+    /// Creates a waker with which other threads make [`Poller::wait`] return this token. A poller can have
+    /// only one waker.
     pub(crate) fn waker(&self, token: u64) -> io::Result<Arc<Waker>> {
         Waker::new(self.poll.registry(), Token(token as usize)).map(Arc::new)
     }

@@ -28,7 +28,8 @@ impl Presence {
         self.missed.load(SeqCst)
     }
 
-    /// A message arrives. Returns whether the node is available.
+    /// Counts an arriving message as missed if the node is unavailable. Returns whether the node is
+    /// available.
     pub(crate) fn message_arrives(&self) -> bool {
         let absent = self.absent.load(SeqCst);
         self.missed.fetch_add(absent.into(), SeqCst);

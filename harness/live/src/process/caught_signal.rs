@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use rashomon_core::Time;
 
-/// An older report is about a child process whose end the program has survived.
+/// Maximum time between the report of a signal and the exit that it explains. An older report is about a
+/// child process whose end the program has survived.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
 /// A signal that always shows a bug.
@@ -16,8 +17,8 @@ const MAX_AGE: Duration = Duration::from_secs(5);
 pub(crate) struct FatalSignal {
     pub(crate) number: i32,
     pub(crate) name: &'static str,
-    /// How the lines begin with which Go (in two ways), the JVM and Python report it. A panic from which a
-    /// program recovers has no such line.
+    /// The prefixes of the lines in which Go (two forms), the JVM and Python report the signal. A panic from
+    /// which a program recovers prints no such line.
     reports: [&'static str; 4],
 }
 

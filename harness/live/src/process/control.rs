@@ -39,23 +39,23 @@ pub(crate) enum Order {
     Signal { id: u64, signal: i32 },
     /// Set whether the program's syncs fail from now on.
     FailSyncs { id: u64, fail: bool },
-    /// Send [`Report::Sync`] from now on. The host of a program always does.
+    /// Send [`Report::Sync`] from now on. The supervisor of a program needs no such order.
     ReportSyncs { id: u64 },
     /// Use this wall clock, and its rate for timers, from now on.
     Clock {
         /// The number for the acknowledgement.
         id: u64,
-        /// A function of the run's time, so it does not matter when the order arrives.
+        /// The new clock. It is a function of the run's time, so it does not matter when the order arrives.
         wall: WallClock,
     },
 }
 
-/// A probe of the state machine.
+/// The line with which a node reports a probe, a trace event of its state machine.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeLine<R> {
     /// The reading of `CLOCK_MONOTONIC`.
     pub(crate) at: u64,
-    /// The probe, which may have a field `at` of its own.
+    /// The probe. It is nested, because it may have a field `at` of its own.
     pub(crate) record: R,
 }
 
@@ -69,7 +69,8 @@ pub(crate) enum Report {
     Ready,
     /// A sync begins.
     Sync,
-    /// The supervisor cannot control the machine any more, and is about to end the program.
+    /// The supervisor cannot control the program's clock, syncs or clients any more, and is about to end the
+    /// program.
     LostControl,
     /// An order was carried out.
     Done {
@@ -135,7 +136,8 @@ pub struct NodeCounters {
     pub slow_syncs: u64,
     /// Syncs of a program that a fault made fail.
     pub failed_syncs: u64,
-    /// Observed reads of a wrong clock, by an external program: at least one for each setting that it used.
+    /// How often an external program was seen to read a wrong clock. At least the first read after each
+    /// change of the clock is counted.
     pub clock_reads: u64,
 }
 

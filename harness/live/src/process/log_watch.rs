@@ -29,7 +29,7 @@ const REPORTS: [&str; 13] = [
 /// Maximum number of lines in an excerpt.
 const EXCERPT: usize = 8;
 
-/// The lines of one kind in the output of a node.
+/// The lines in the output of a node that match a pattern.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogMatches {
     /// The number of matching lines.
@@ -57,7 +57,7 @@ impl LogMatches {
 pub struct LogFindings {
     /// Lines that match the `fatal-log` of the system file.
     pub fatal: LogMatches,
-    /// That pattern, with the placeholders of the node filled in.
+    /// The `fatal-log` pattern, with the placeholders of the node filled in.
     pub fatal_pattern: Option<String>,
     /// Other lines that report a panic, a data race, a segmentation fault, or a sanitizer's finding.
     pub suspicious: LogMatches,

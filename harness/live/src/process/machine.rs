@@ -26,7 +26,8 @@ pub(crate) enum Isolation {
     PidNamespace,
 }
 
-/// A machine.
+/// The environment of one node or of the clients: a thread whose namespaces and mounts all its jobs and
+/// processes inherit.
 #[derive(Debug)]
 pub(crate) struct Machine {
     isolation: Isolation,

@@ -44,7 +44,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The parameters for starting a node.
 #[derive(Debug)]
 pub(crate) struct StartRequest<'a> {
-    /// The program.
+    /// The harness executable, which runs the node or its supervisor.
     pub(crate) executable: &'a Path,
     /// The system's name.
     pub(crate) system: &'a str,
@@ -56,7 +56,7 @@ pub(crate) struct StartRequest<'a> {
     pub(crate) dir: &'a Path,
     /// The external program that the process supervises, if any.
     pub(crate) program: Option<&'a SupervisedProgram>,
-    /// The node's disk, if it can hold a request.
+    /// The control of the node's FUSE disk, which may be holding a file operation when the process is killed.
     pub(crate) disk: Option<&'a Control>,
     /// Watches the node's output.
     pub(crate) watch: &'a LogWatch,
@@ -97,7 +97,8 @@ impl NodeProcess {
         let events = notices.clone();
         let caught_signal = CaughtSignal::default();
         let signals = caught_signal.clone();
-        // The supervisor prints the command, which may contain the very pattern that is watched for.
+        // Skip the supervisor's own lines. They show the program's command, which may contain a pattern that
+        // is watched for.
         let watch = move |line: &str| {
             if !line.starts_with(SUPERVISOR_PREFIX) {
                 watch.observe(clock.now(), line);
@@ -117,7 +118,7 @@ impl NodeProcess {
             command.args(["node", system, "--config"]).arg(config);
         }
         let exit = notices.clone();
-        // The world may have ended meanwhile.
+        // Sending fails only if the run has ended, and then the notice is not needed.
         let on_exit = move || drop(exit.blocking_send(Notice::Exit(node)));
         let Spawned { mut child, pidfd, watcher } = machine.spawn(command, on_exit)?;
         let (mut stdin, stdout, stderr) = pipes(&mut child);
@@ -166,7 +167,7 @@ impl NodeProcess {
         }
         self.signal(Signal::STOP)?;
         let start = Instant::now();
-        // The kernel reports a stop only to a wait for the process, which would also reap it.
+        // Poll `/proc` instead of calling `wait`, which would also reap the process if it has exited.
         while start.elapsed() < STOP_TIMEOUT {
             match tree::state(self.pid()) {
                 Some('T' | 't') => return Ok(()),
@@ -197,7 +198,8 @@ impl NodeProcess {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(Some(status));
             }
-            // The supervisor must not react to the interruption.
+            // Stop the supervisor first, so that it cannot react when the program's file operations are
+            // interrupted.
             self.signal(Signal::STOP).or_log("stopping a supervisor");
             self.interrupt_held_request().or_log("interrupting a request to a disk");
             return tree::kill_with_supervisor(&mut self.child).map(|_| None);
@@ -211,8 +213,8 @@ impl NodeProcess {
         Ok((status.signal() != Some(Signal::KILL.as_raw())).then_some(status))
     }
 
-    /// Fails the requests that the disk holds or delays for a [frozen](tree::freeze) process, which never
-    /// sees the error.
+    /// Fails the file operations that the FUSE disk holds or delays, so that the process can be killed. The
+    /// process must be [frozen](tree::freeze), so that it never sees the error.
     pub(crate) fn stop_disk(&mut self) -> io::Result<()> {
         if let Some(disk) = self.disk.take()
             && disk.mark_down()?
@@ -222,13 +224,15 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Fails the requests that the disk holds or delays, since their processes could not end otherwise.
+    /// Fails the file operations that the FUSE disk holds or delays. A process cannot exit while it waits for
+    /// such an operation.
     fn interrupt_held_request(&self) -> io::Result<()> {
         let Some(disk) = &self.disk else { return Ok(()) };
         if !disk.mark_down()? {
             return Ok(());
         }
-        // No process may see the error. The first round misses those whose parent has just ended.
+        // Send SIGKILL first, so that no process sees the error. Send it twice, because the first round
+        // misses processes whose parent has just ended.
         let killed = (0..2).try_for_each(|_| tree::signal(self.pid(), Signal::KILL));
         disk.interrupt().and(killed)
     }
@@ -256,7 +260,7 @@ impl NodeProcess {
         }
     }
 
-    /// The fatal signal that its runtime has reported shortly before `now`.
+    /// The fatal signal that the program's language runtime has reported in its log shortly before `now`.
     pub(crate) fn caught_signal(&self, now: Time) -> Option<FatalSignal> {
         self.caught_signal.recent(now)
     }

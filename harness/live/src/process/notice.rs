@@ -13,24 +13,25 @@ use super::control::{ProbeLine, Report};
 /// up.
 pub(crate) type Notices = Sender<Notice>;
 
-/// One report.
+/// A message from a client or a background thread to the world.
 #[derive(Debug)]
 pub(crate) enum Notice {
-    /// The call of this client process ended.
-    /// The last field has the error that its retries have hidden.
+    /// The call of this client process has ended. The last field is an error of an earlier attempt that a
+    /// retry has hidden, if there was one.
     Completion(u64, Outcome, Option<Reason>),
     /// A node wrote a line to its standard output.
     Output {
         /// The node.
         node: NodeId,
-        /// Its incarnation.
+        /// Which start of the node the line comes from, counted from 1.
         incarnation: u32,
         /// The line.
         line: OutputLine,
     },
     /// A process of this node ended.
     Exit(NodeId),
-    /// This incarnation of a node of a program has gained or lost leadership.
+    /// A node of a program has gained (`true`) or lost (`false`) leadership. The number says which start of
+    /// the node this is about.
     Leads(NodeId, u32, bool),
     /// The health check of a node that began at this time has ended.
     Health(NodeId, Time, Result<(), Reason>),
@@ -47,9 +48,9 @@ pub(crate) enum Notice {
 /// A line that a node wrote to its standard output.
 #[derive(Debug)]
 pub(crate) enum OutputLine {
-    /// The state machine reports something, at this reading of `CLOCK_MONOTONIC`.
+    /// A trace event of the state machine, with its time as a reading of `CLOCK_MONOTONIC`.
     Probe(u64, ProbeRecord),
-    /// The driver reports something.
+    /// A control message, such as the report that the node is ready.
     Report(Report),
     /// Neither a probe nor a report. The text is the beginning of the line.
     Invalid(String),

@@ -87,7 +87,8 @@ impl PipeReader {
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
                 frames = if is_backtrace(&text) { frames + 1 } else { 0 };
                 if frames > BACKTRACE {
-                    // Some languages print the innermost call first, and others last.
+                    // Drop lines from the middle of the backtrace, because some languages print the innermost
+                    // call first and others print it last.
                     let middle = last.len() - BACKTRACE / 2;
                     last.remove(middle);
                     "  ...".clone_into(&mut last[middle]);
@@ -136,7 +137,7 @@ impl PipeReader {
                 if has_secrets && !lines.partial.is_empty() {
                     file.write_redacted(&[&lines.partial]);
                 }
-                // The next process appends to the same file.
+                // End an unfinished line, because the node's next process appends to the same file.
                 if file.is_in_line {
                     file.write(b"\n");
                 }
@@ -221,7 +222,7 @@ pub(crate) struct LogFile {
     room: u64,
     full: bool,
     clock: Option<Clock>,
-    /// Whether the last line has a time and no end yet.
+    /// Whether the file ends in the middle of a line, so that the next bytes get no timestamp.
     is_in_line: bool,
 }
 

@@ -13,7 +13,7 @@ use super::wal::{Log, Restored, WalError};
 use super::{NodeError, doing};
 use crate::process::control::{Report, report};
 
-/// A change of the log, with its number.
+/// A change of the log, with a sequence number by which the main thread learns that the change is durable.
 #[derive(Debug)]
 enum Write {
     Append(u64, Vec<u8>),
@@ -124,8 +124,8 @@ fn run(
         let delay = *lock(&shared.delay);
         if let Some(delay) = delay {
             shared.slow_syncs.fetch_add(1, Ordering::Relaxed);
-            // The main thread reports the slow sync. The power may fail before anything else wakes that
-            // thread.
+            // Wake the main thread now, so that it reports the slow sync before a power failure can end the
+            // process.
             waker.wake().expect("the counter of a waker does not overflow");
             thread::sleep(delay.draw(seed.split_number(number)));
         }
@@ -142,8 +142,8 @@ fn run(
                     pending = true;
                 }
                 Write::Checkpoint(number, payloads) => {
-                    // The replaced records need no sync: nothing is released before the checkpoint is
-                    // durable.
+                    // The replaced records need no sync, because the messages that wait for them are not sent
+                    // before the checkpoint is durable.
                     log.checkpoint(&payloads, &mut before_sync)?;
                     shared.records.fetch_add(payloads.len() as u64, Ordering::Relaxed);
                     last = number;

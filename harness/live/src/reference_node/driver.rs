@@ -48,7 +48,8 @@ pub(super) struct Driver {
     timers: Timers<AnyTimer>,
     gate: Gate<VisibleEffect>,
     poller: Poller,
-    /// The disk wakes the loop when records have become durable. Closing the waker would discard a wake.
+    /// With this waker, the disk thread wakes the loop when records have become durable. It is kept here
+    /// because closing it would discard a pending wake-up.
     _disk_waker: Arc<Waker>,
     disk: Disk,
     peers: Peers,

@@ -1,8 +1,8 @@
 //! A node of a reference system as a process: the driver of one state machine.
 //!
-//! One thread owns the state machine, its timers, its sockets and the effects that wait. A second thread
-//! writes the log. An effect that follows a record waits in a [`Gate`](rashomon_core::Gate) until that record
-//! is durable.
+//! One thread owns the state machine, its timers and its sockets. A second thread writes the log. When the
+//! state machine persists a record, its later messages, replies and probes wait in a
+//! [`Gate`](rashomon_core::Gate) until that record is durable. This rule is called persist before send.
 //!
 //! The driver does not trust its input. Datagrams and lines of clients have a maximum size, and invalid ones
 //! are dropped or answered with an error. A problem of its own, such as a full disk, a damaged log or a

@@ -19,7 +19,7 @@ struct Peer {
     node: NodeId,
     address: SocketAddrV4,
     socket: UdpSocket,
-    /// The highest incarnation seen in this peer's messages.
+    /// The highest incarnation (number of starts) seen in this peer's messages.
     incarnation: u32,
 }
 
@@ -125,7 +125,8 @@ impl Peer {
         } else if header.from != self.node || header.to != me {
             counters.misaddressed += 1;
         } else {
-            // A message can outlive the process that sent it, on any network.
+            // A message from before the sender's restart is counted but still accepted, because a real
+            // network can deliver such messages too.
             counters.stale += u64::from(header.incarnation < self.incarnation);
             self.incarnation = header.incarnation.max(self.incarnation);
             return true;

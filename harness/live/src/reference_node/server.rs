@@ -173,7 +173,8 @@ impl Server {
         }
     }
 
-    /// Parses a request and gives it a ticket. Answers an invalid one with an error.
+    /// Parses a request and gives it a ticket, the id by which the state machine answers it. An invalid
+    /// request is answered with an error at once.
     pub(super) fn parse_request(
         &mut self,
         line: RequestLine,
@@ -196,7 +197,8 @@ impl Server {
         }
     }
 
-    /// Answers a ticket. Does nothing if the client has closed the connection or was answered before.
+    /// Sends the reply to the request with this ticket. Does nothing if the client has closed the connection,
+    /// or if the request was answered before.
     pub(super) fn reply(&mut self, ticket: Ticket, reply: &Body) {
         let Some((token, msg_id)) = self.tickets.remove(&ticket) else { return };
         if let Some(connection) = self.connections.get_mut(&token) {

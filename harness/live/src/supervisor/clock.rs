@@ -1,7 +1,8 @@
 //! The wall clock of the machine that a program runs on, as all of its processes see it.
 //!
-//! While the clock is wrong, a thread makes sure that each process shows the same wrong time. Forked
-//! processes inherit it. An executed program starts with the true time, and is found within a moment.
+//! While a fault makes the clock wrong, a thread makes sure that all processes of the program see the same
+//! wrong time. A forked process inherits the wrong clock. After an `exec`, a process sees the true time for a
+//! moment, until the thread finds it and changes its clock again.
 
 use std::fs::File;
 use std::io;
@@ -18,8 +19,8 @@ use rustix::process::{Signal, pidfd_send_signal};
 
 use crate::clock::Clock;
 
-/// How long it may take to change the clocks of all processes, or to stop one. A thread stops only after its
-/// sync.
+/// How long it may take to change the clocks of all processes, or to stop one process. A thread that is in a
+/// sync stops only when the sync ends.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between an `exec` and the first check of all processes. The interval then doubles up to
 /// `LAST_CHECK`.
@@ -65,9 +66,10 @@ impl ProgramClock {
         answered.recv().map_err(|_| ended())?
     }
 
-    /// A process is about to execute a program.
+    /// Notifies the clock thread that a process is about to call `exec`, which resets its clock to the true
+    /// time.
     pub(super) fn process_executes(&self) {
-        // Without the thread, `set` returns an error.
+        // If the thread has ended, the next call of `set` reports that.
         let _ = self.messages.send(Message::Executes);
     }
 
@@ -77,7 +79,8 @@ impl ProgramClock {
         let _ = self.messages.send(Message::Reads);
     }
 
-    /// Counts observed reads of a wrong clock. Only the first after each setting is sure to be counted.
+    /// The number of observed reads of a wrong clock. Only the first read after each change of the clock is
+    /// sure to be counted.
     pub(super) fn reads(&self) -> u64 {
         self.reads.load(Ordering::Relaxed)
     }
@@ -166,7 +169,8 @@ impl Processes {
         }
     }
 
-    /// Stops marking clock reads after the first is observed, because marking slows the program down.
+    /// Stops intercepting clock reads. One observed read shows that the fault took effect, and intercepting
+    /// more would slow the program down.
     fn unmark(&self) {
         let (Ok(vdso), Ok(processes)) = (&self.vdso, tree::descendants(self.root)) else { return };
         for pid in processes {
@@ -182,7 +186,8 @@ fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
         return Ok(None);
     }
     let nanoseconds = |duration: Duration| duration.as_nanos() as i64;
-    // A delay between the two readings makes their difference too small, so the largest is the best.
+    // Find the wall-clock time at which the run started, by reading both clocks. A delay between the two
+    // readings makes the result too small, so take the largest of several results.
     let mut epoch = i64::MIN;
     for _ in 0..5 {
         let now = SystemTime::UNIX_EPOCH.elapsed().map_err(io::Error::other)?;
@@ -232,7 +237,7 @@ fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::R
         }
         std::thread::sleep(Duration::from_micros(100));
     };
-    // If a fault has paused the process in the meantime, a SIGSTOP is pending.
+    // Do not resume a process that a fault has paused in the meantime. Such a process has a pending SIGSTOP.
     if !was_stopped && !has_pending_stop(pid) {
         pidfd_send_signal(&process, Signal::CONT)?;
     }

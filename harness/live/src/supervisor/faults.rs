@@ -65,12 +65,13 @@ impl MachineFaults {
                 Event::Broken(error) => {
                     log!("the program is ended, since its syncs cannot be observed any more: {error}");
                     report(&Report::LostControl);
-                    // This process ends with the program.
+                    // Killing the program also ends this supervisor.
                     let _ = tree::kill(root);
                     return;
                 }
             }
-            // The power may fail before the harness asks.
+            // Report the counters at once, because a power failure may end this process before the harness
+            // asks for them.
             report(&Report::Counters { counters: counters(&for_thread, &observed) });
         })?;
         let mut faults = MachineFaults { root, run: config.clock, wall: WallClock::default(), syncs, clock };

@@ -1,5 +1,8 @@
-//! The seccomp filter of a program. It passes to a FUSE disk the calls that the kernel does not send there,
-//! delays and fails syncs on other disks, and reports when the program calls `exec` or reads a wrong clock.
+//! The seccomp filter that intercepts system calls of a program.
+//!
+//! The filter has three purposes. It tells a FUSE disk about calls that the kernel does not pass to FUSE,
+//! such as `syncfs`. It delays and fails syncs on other disks. And it reports when the program calls `exec`
+//! or reads a wrong clock.
 //!
 //! A trapped call waits until a thread of this process lets it continue. A signal can end that wait with
 //! `EINTR`, which a real disk never returns. So the filter traps only the calls that the plan needs.
@@ -29,12 +32,13 @@ const MOVES_DATA: u32 = (libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT
 /// The name of the thread that answers trapped calls.
 pub const FILTER_THREAD: &str = "filter";
 
-/// What the plan of a run needs to observe or change in its programs.
+/// The groups of system calls that must be intercepted for the faults of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Traps {
-    /// Syncs. A FUSE disk handles those of single files without a trap.
+    /// Whether syncs are intercepted. A FUSE disk sees the syncs of single files itself, so there only `sync`
+    /// and `syncfs` are intercepted.
     pub syncs: bool,
-    /// The wall clock.
+    /// Whether `exec` and reads of a wrong wall clock are intercepted.
     pub clocks: bool,
 }
 
@@ -133,7 +137,7 @@ impl Filter {
 
     /// Returns an error if this machine cannot observe system calls.
     pub(super) fn check() -> io::Result<()> {
-        // The filter ends with the thread.
+        // Install the test filter in a temporary thread, because a filter cannot be removed.
         let install = Builder::new().spawn(|| Observer::install(&Traps::ALL.rules(false)).map(drop))?;
         install.join().unwrap_or_else(|_| Err(io::Error::other("a thread has panicked")))
     }

@@ -79,11 +79,12 @@ pub(crate) struct SupervisedProgram {
     pub(crate) command: CommandLine,
     /// The folder of `{dir}`, as the supervisor sees it.
     pub(crate) dir: PathBuf,
-    /// The root of the node's disk, which is or contains that folder.
+    /// The mount point of the node's disk, which is `dir` or a parent of `dir`.
     pub(crate) disk: PathBuf,
-    /// Whether the node is ready when the program has exited with status 0.
+    /// Whether the program is a one-off job. Its node is ready when the program has exited with status 0.
     pub(crate) runs_once: bool,
-    /// Whether the prepared folder is synced, since the disk's power can fail.
+    /// Whether the data folder is synced after `init` and the configuration files, so that a power failure
+    /// cannot lose them.
     pub(crate) syncs: bool,
     /// Whether the data folder is a FUSE file system.
     pub(crate) is_fuse: bool,
@@ -98,7 +99,8 @@ pub(crate) struct SupervisedProgram {
 const ONLY_ROOT: &str = "this user has no subordinate ids, so `chown` and changing the user fail in a container. If the \
     program needs them, set the role's `user` to the user that it changes to, or see `rashomon doctor`";
 
-/// Whether a program that runs once has succeeded. Its supervisor stays, as the node.
+/// Whether the program is a one-off job that has succeeded. The supervisor then keeps running, so that the
+/// node still counts as up.
 static HAS_COMPLETED: AtomicBool = AtomicBool::new(false);
 
 /// A supervised program that inherits the supervisor's standard input and output.
@@ -128,11 +130,11 @@ pub(crate) fn run_piped(config: Option<&Path>) -> Result<Infallible, NodeError> 
     let mut program = command.command();
     let traps = Traps { syncs: !disks.is_empty(), clocks: false };
     let filter = Filter::new(traps, FuseDisks { roots: disks, has_layers: false });
-    // If the filter breaks, the calls fail.
+    // The filter's events are ignored. If the filter breaks, the command notices that because its syncs fail.
     let child = filter.spawn(&mut program, Seed(0), drop);
     let child = Pid::from_child(&started(child, &program));
-    // The first process of a PID namespace cannot see the harness. It is killed when the harness ends, and
-    // all others with it.
+    // In its own PID namespace, the supervisor cannot see the harness, and need not watch it. The kernel
+    // kills the supervisor when the harness ends, and with it all processes in the namespace.
     if let Some(harness) = harness {
         thread("harness", move || {
             // The descriptor is readable when the harness has ended. A signal may interrupt the wait.
@@ -170,7 +172,8 @@ pub(crate) fn run(config: &Path) -> Result<Infallible, NodeError> {
         set_parent_process_death_signal(Some(Signal::KILL))
             .map_err(|error| doing("asking for a signal when the harness ends")(error.into()))?;
     }
-    // Without privilege, the shared memory of a killed program stays.
+    // Isolate shared memory, so that it disappears when the program is killed. Without privileges this fails,
+    // and the shared memory stays.
     let _ = rashomon_linux::namespace::isolate_shared_memory();
     let (sender, orders) = channel();
     thread("orders", move || {
@@ -295,7 +298,8 @@ fn logged(line: &CommandLine) -> io::Result<Command> {
     let mut command = line.command();
     command.stdin(Stdio::null()).stdout(output()?).stderr(output()?);
     if line.owner().is_some() {
-        // Otherwise the user could not open `/dev/stderr`.
+        // Make the pipe writable for all, or a program that runs as another user could not open
+        // `/dev/stderr`.
         let _ = rustix::fs::fchmod(io::stderr(), rustix::fs::Mode::from_raw_mode(0o622));
     }
     Ok(command)
@@ -331,7 +335,8 @@ fn complete(container: Option<&Entry>) {
     report(&Report::Ready);
 }
 
-/// Ends this process if it has no watcher any more.
+/// Exits if the program was a job that has completed. The watcher thread, which normally ends this process,
+/// is gone by then.
 fn exit_if_completed() {
     if HAS_COMPLETED.load(Ordering::Relaxed) {
         std::process::exit(0);
@@ -375,13 +380,15 @@ fn watch(program: Pid) -> WaitStatus {
 /// Exits with the program's status or signal.
 fn end_like(status: WaitStatus) -> ! {
     if let Some(signal) = status.terminating_signal().and_then(Signal::from_named_raw) {
-        // The standard library handles SIGSEGV and SIGBUS once, and then restores their usual effect.
+        // Send the signal several times. Rust's standard library catches the first SIGSEGV or SIGBUS, and
+        // only then restores the default action.
         for _ in 0..10 {
             // The signal killed the program, so it is a fatal signal.
             let _ = kill_process(getpid(), signal);
             std::thread::park_timeout(Duration::from_millis(1));
         }
-        // The first process of a PID namespace cannot end itself by a signal. Shells use this status as well.
+        // The first process of a PID namespace cannot end itself by a signal. Exit with 128 plus the signal's
+        // number instead, as shells do.
         log!("the program was ended by signal {}", signal.as_raw());
         std::process::exit(128 + signal.as_raw());
     }

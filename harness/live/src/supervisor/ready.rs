@@ -71,8 +71,8 @@ impl Ready {
             Ready::Log(pattern, secrets) => {
                 let regex = Regex::new(pattern).map_err(|error| error.to_string())?;
                 let text = end_of(output).map_err(|error| format!("{}: {error}", output.display()))?;
-                // A missing `start` line has not arrived yet, unless later output has pushed it out of the
-                // kept text.
+                // If the `start` line is missing, it has not been written yet, and all text is from earlier
+                // processes. The exception is a log so long that the line is before the part that was read.
                 let (_, new) =
                     text.rsplit_once(start).unwrap_or(("", if text.len() < MAX_KEPT { "" } else { &text }));
                 // Lines of the supervisor itself do not count.

@@ -13,7 +13,7 @@ use std::thread;
 use rashomon_core::Value;
 use rashomon_system_file::NodeContext;
 
-/// The port of the supervisor.
+/// The port on which the supervisor accepts the connections of clients.
 const PORT: u16 = 19_999;
 /// Maximum line length in bytes. A longer line is split.
 const MAX_LINE: u64 = 16 << 20;
@@ -56,7 +56,8 @@ impl Bridge {
                     continue;
                 }
                 let bridge = Arc::clone(&self);
-                // Without a thread the connection closes, and the outcome of its request is unknown.
+                // If no thread can be started, the connection closes, and the client records an unknown
+                // outcome.
                 let _ = thread::Builder::new().spawn(move || bridge.forward_requests(&Arc::new(stream)));
             }
         };

@@ -1,5 +1,5 @@
-//! The ways to run a node. The rest of the world uses [`NodeBackend`], and does not know which one a node
-//! has.
+//! The two ways to run a node: as a local process, or on an existing host. [`NodeBackend`] hides the
+//! difference from the rest of the world.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +20,19 @@ use crate::process::{NodeProcess, StartRequest};
 use crate::reference_node::{NodeConfig, Peer, VERSION};
 use crate::supervisor::SupervisedProgram;
 
-/// Starts nodes, signals them, and executes commands at them. It can change the state of only one node.
+/// Starts a node, signals it, and executes commands in its environment. Each method gets only the state of
+/// that one node.
 pub(super) trait NodeBackend {
     fn capabilities(&self) -> BackendCapabilities;
 
-    /// Starts the next incarnation of a node whose files are prepared, without waiting until it is ready.
+    /// Starts or restarts a node whose files are prepared, without waiting until the node is ready.
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError>;
 
-    /// Sends a signal to the main process of a program, as the order `id`. Only called for supervised nodes.
+    /// Asks the supervisor to send a signal to the main process of its program. `id` numbers the request.
+    /// Only called for supervised nodes.
     fn signal(&self, state: &mut NodeState, id: u64, signal: i32);
 
-    /// Makes a task execute at the node when it is run.
+    /// Sets which processes a task sees, so that it runs like a command on the node's own host.
     fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task);
 }
 
@@ -67,7 +69,8 @@ impl LiveWorld {
         tracing::info!("{node} starts, incarnation {incarnation}");
         self.copy_after_crash(node).or_log(format_args!("copying the files of {node}"));
         let supervised = self.supervised(node)?;
-        // A container may have volumes on the disks of other nodes.
+        // The world mounts the container, and not the backend, because a container may have volumes on the
+        // disks of other nodes.
         self.mount_container(node).map_err(doing(format!("preparing the container of {node}")))?;
         let backend = self.backend(node);
         let program = self.states[&node].program.clone();
@@ -179,7 +182,8 @@ impl NodeBackend for LocalProcess {
     }
 }
 
-/// A node that is already running. The harness reaches it only through requests and the file's commands.
+/// A node that is already running on another host. The harness reaches it only through requests and the
+/// commands of the system file.
 struct ExistingHost;
 
 impl NodeBackend for ExistingHost {

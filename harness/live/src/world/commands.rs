@@ -15,19 +15,20 @@ use crate::command::task::Processes;
 use crate::command::{Task, ledger};
 use crate::logging::OrLog;
 
-/// The commands that run or wait.
+/// The custom faults and membership changes that are running or waiting to run.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
     faults: Vec<ActiveCommand>,
     /// Why faults could not be healed.
     pub(super) failures: Vec<String>,
-    /// The requested changes of the membership, each with its process. They run one at a time.
+    /// The requested membership changes, each with the client process that waits for its result. They run one
+    /// at a time.
     pub(super) changes: VecDeque<(u64, MembershipChange)>,
     change: Option<Job>,
-    /// The process of the change that has ended last.
+    /// The client process whose membership change has ended last.
     last_change: Option<u64>,
-    /// Whether the `start` of each fault has ever succeeded. A fault has no entry until its `start` has
-    /// succeeded, or has failed undisturbed.
+    /// For each custom fault, whether its `start` command has ever succeeded. A fault has no entry until its
+    /// `start` has succeeded, or has failed without interference from another fault.
     has_succeeded: BTreeMap<FaultKind, bool>,
 }
 
@@ -42,7 +43,7 @@ struct ActiveCommand {
     /// Whether another fault began while `start` ran. That explains a failure of `start`.
     is_interrupted: bool,
     is_ending: bool,
-    /// Its file in the [`ledger`].
+    /// The file in the [`ledger`] that records how to heal this fault, if the node is on an external host.
     entry: Option<PathBuf>,
 }
 
@@ -118,8 +119,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// Marks the `start` commands that still run, before a fault that may break them. A command at one node
-    /// may depend on any other.
+    /// Marks all running `start` commands as interrupted, if the new fault `by` could make them fail. This
+    /// applies to all nodes, because a command at one node may depend on any other node.
     pub(super) fn interrupt_commands(&mut self, by: FaultKind) {
         if by.is_outage() || by.ends_process() || by.is_connection() {
             for command in &mut self.commands.faults {
@@ -128,8 +129,8 @@ impl LiveWorld {
         }
     }
 
-    /// Ends a fault, and waits for its `start`. Its `heal` runs in the background, since it may not succeed
-    /// until other faults end.
+    /// Begins to heal a custom fault, and waits until its `start` commands have ended. Its `heal` commands
+    /// run in the background, because they may not succeed until other faults end.
     pub(super) fn finish_start_commands(&mut self, id: FaultId) {
         self.commands.end(id);
         while self
@@ -160,7 +161,8 @@ impl LiveWorld {
         self.advance_membership();
     }
 
-    /// Returns false when the fault is over.
+    /// Moves a custom fault to its next stage if the current stage has ended. Returns false when the fault is
+    /// over.
     fn advance_fault(&mut self, command: &mut ActiveCommand) -> bool {
         let ActiveCommand { id, node, has_started, is_interrupted, .. } = *command;
         let fault = Arc::clone(&command.fault);
@@ -187,7 +189,8 @@ impl LiveWorld {
             Stage::Active if command.is_ending => {
                 let Some(heal) = &fault.heal else { return false };
                 let task = self.fault_task(&fault, heal, node);
-                // A `start` that has failed may have done a part of its work, or have left nothing to undo.
+                // After a `start` that failed by itself, `heal` runs once in case `start` did part of its
+                // work. It is not retried, because there may be nothing to undo.
                 let run = if has_started || is_interrupted { Task::repeat } else { Task::run };
                 command.stage = Stage::Healing(Job::start(&self.states[&node].machine, move |cancelled| {
                     run(&task, fault.timeout, cancelled).map_err(|error| error.to_string())
@@ -235,7 +238,8 @@ impl LiveWorld {
         !self.commands.changes.is_empty() || self.events.iter().any(is_result)
     }
 
-    /// A node that was asked to leave may exit. It stays down until `join` has succeeded.
+    /// Starts the `join` or `leave` command of the next membership change, or reports its result. A node that
+    /// was asked to leave may exit, and then stays down until `join` has succeeded.
     fn advance_membership(&mut self) {
         let Some((process, change)) = self.commands.changes.front().copied() else { return };
         let node = change.node();
@@ -248,7 +252,7 @@ impl LiveWorld {
                 .and_then(|process| if joins { &process.join } else { &process.leave }.as_ref());
             let mut task = command.map(|command| self.task(context, command));
             if let Some(Task { processes: processes @ Processes::Node(_), .. }) = &mut task {
-                // The command must not end with the node.
+                // Run the command outside the node's PID namespace, so that it survives if the node exits.
                 *processes = Processes::Isolated;
             }
             if !joins {

@@ -83,14 +83,15 @@ impl LiveWorld {
         ]
     }
 
-    /// The files of the tests' container, in the memory of the clients' machine.
+    /// The folders for the container in which the user's tests run. They are in memory, in the mount
+    /// namespace of the clients.
     pub(super) fn test_place(&self) -> Place {
         let stage = self.config.dir.join(format!("nodes/{}/container", NodeId::CLIENTS));
         Place { disk: stage.join("disk"), stage }
     }
 
-    /// Mounts a container like that of this node for the tests. It gets its own copies of the volumes on the
-    /// node's disk, since a power failure must unmount those.
+    /// Mounts a container with this node's image for the user's tests. The container gets its own copies of
+    /// the volumes that are on a node's disk, because a power failure must be able to unmount that disk.
     pub(super) fn mount_test_container(&mut self, node: NodeId) -> io::Result<()> {
         let container =
             self.context(node).and_then(NodeContext::container).expect("`in` has an image").clone();
@@ -118,8 +119,8 @@ impl LiveWorld {
         })
     }
 
-    /// Keeps the files of containers without a disk in memory. In the run's folder, a setuid program or a
-    /// secret would outlive the run.
+    /// Mounts an in-memory file system for each container, in a run whose nodes have no disks. In the run's
+    /// folder, a setuid program or a secret would outlive the run.
     pub(super) fn mount_memory(&self) -> io::Result<()> {
         let containers = self.contexts().filter(|context| context.container().is_some());
         containers
@@ -127,7 +128,8 @@ impl LiveWorld {
             .try_for_each(|(state, disk)| state.machine.run(move || mount_private(&disk)))
     }
 
-    /// Runs an action on the machine of a node, whose stage is mounted and whose disk has space.
+    /// Runs an action on the container folders of a node, in the node's mount namespace. The in-memory stage
+    /// is mounted first, and a full-disk fault is lifted for the duration.
     fn on_stage<T: Send + 'static>(
         &mut self,
         node: NodeId,
@@ -144,10 +146,12 @@ impl LiveWorld {
         }
     }
 
-    /// A detached mount with the files that a node has at `mount`; `None` for a new file system in memory.
+    /// The files that a node sees at `mount`, as a mount that is not attached anywhere yet; `None` for a
+    /// tmpfs.
     fn source(&mut self, node: NodeId, container: &Container, mount: &Mount) -> io::Result<Option<OwnedFd>> {
         let users = self.users(mount);
-        // Any image that mounts a volume may have its first contents.
+        // The initial contents of a shared volume may come from the image of any container that mounts the
+        // volume.
         let contents = [(container, mount)]
             .into_iter()
             .chain(users.iter().map(|user| (user.container, user.mount)))
@@ -177,22 +181,22 @@ impl LiveWorld {
             .unwrap_or_default()
     }
 
-    /// The node whose disk has the files that `node` has at `mount`. `None` if they are in the memory of the
-    /// clients' machine, where no fault affects them.
+    /// The node whose disk stores the files that `node` sees at `mount`. `None` if no single node owns the
+    /// files. They are then kept in memory, where no fault affects them.
     pub(super) fn home(&self, node: NodeId, mount: &Mount) -> Option<NodeId> {
         let users = self.users(mount);
         let mut staying: Vec<NodeId> = users.iter().filter(|user| user.stays).map(|user| user.node).collect();
         staying.dedup();
         match staying[..] {
             _ if users.iter().all(|user| user.mount.is_read_only) => Some(node),
-            // Jobs have ended before the first fault.
+            // One-off jobs do not count as owners, because they have ended before the first fault.
             [only] => Some(only),
             _ => None,
         }
     }
 
-    /// Handles a node that has exited with status 0. For Compose that is a success, and for a server it is a
-    /// crash. Only the user can say which it is.
+    /// Handles a container that has exited with status 0. That is a success for a one-off job, but a crash
+    /// for a server. If the container could be either, [`Self::check_jobs`] asks the user to say which it is.
     pub(super) fn ask_if_job(&mut self, node: NodeId) {
         let Some(context) = self.context(node) else { return };
         let state = &self.states[&node];
@@ -219,7 +223,8 @@ impl LiveWorld {
         Err(self.with_advice(*node, reason))
     }
 
-    /// An error that a change of the system file can fix. It has advice if the user has no such file.
+    /// Creates an error that a change of the system file can fix. If the user gave only a Compose file, the
+    /// error also says how to get a system file.
     pub(super) fn with_advice(&self, node: NodeId, mut reason: String) -> WorldError {
         if let Some(program) = &self.config.program {
             reason = program.with_advice(&reason);
@@ -241,14 +246,14 @@ impl LiveWorld {
         emptied.map_err(doing(format!("emptying the folder of {node}")))
     }
 
-    /// Removes the empty folders on which stages were mounted.
+    /// Removes the empty mount points that containers have left in the run's folder.
     pub(super) fn remove_stages(&self) {
         for stage in self
             .contexts()
             .map(|context| context.place().stage)
             .chain([self.config.dir.join("nodes/shared"), self.test_place().stage])
         {
-            // Most nodes have none.
+            // The folder does not exist for a node without a container.
             let _ = std::fs::remove_dir(stage);
         }
     }

@@ -1,5 +1,5 @@
-//! Brings a program up: its roles in order, the checks of readiness and leadership, and the setup of the
-//! cluster.
+//! Deploys a program: starts its roles in dependency order, checks the readiness and leadership of its nodes,
+//! and runs the `setup` commands.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -29,9 +29,10 @@ use crate::supervisor::ready::{Ready, check_url, host_of, open_ports};
 /// The interval between checks of a node, and the timeout of each check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a healthy container is expected to open a port. Some never do.
+/// How long to wait for a healthy container to open a port. Some containers never open a port.
 const PORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// An earlier health check could get the process id that a program finds in its old lock file.
+/// The delay before the first health check of a container that has no open port yet. An earlier check could
+/// get the process id that is in the program's old lock file, so that the lock would seem to be held.
 const FIRST_HEALTH_CHECK: Duration = Duration::from_secs(1);
 
 /// A client may notice a broken connection this long after its server is back.
@@ -50,7 +51,7 @@ impl LiveWorld {
         })
     }
 
-    /// A command at a node.
+    /// Prepares a command of the system file to run in the environment of a node.
     pub(super) fn task(&self, context: NodeContext<'_>, command: &CommandTemplate) -> Task {
         let mut task = Task::new(context.command(command), &command.place, &self.config.executable);
         self.backend(context.node).execute_at(&self.states[&context.node], self.config.fabric, &mut task);
@@ -67,7 +68,8 @@ impl LiveWorld {
                 let own = own.role();
                 let position = other.position().0;
                 let follows_start = own.after_start.contains(&position);
-                // A container without a health check is soon ready, and cannot be waiting for this node.
+                // For a dependency that is ready as soon as it listens, wait for its readiness and not only
+                // for its start. That takes little time, and the dependency cannot be waiting for this node.
                 let awaits_ready =
                     own.after.contains(&position) || follows_start && other.is_ready_when_listening();
                 awaits_ready && !state.lifecycle.is_ready()
@@ -81,13 +83,15 @@ impl LiveWorld {
             if self.states[&node].lifecycle.is_killed() {
                 self.launch(node)?;
             }
-            // An earlier node may have waited for this start.
+            // Check all nodes again, because a node earlier in the list may have been waiting for this node
+            // to start.
             return self.launch_unblocked();
         }
         Ok(())
     }
 
-    /// The nodes of the roles in this node's `after`, in their `after`, and so on.
+    /// The nodes that must start before this node: those of the roles that it depends on, directly or
+    /// indirectly.
     pub(super) fn starts_after(&self, node: NodeId) -> Vec<NodeId> {
         let Some(own) = self.context(node) else { return Vec::new() };
         let mut earlier = BTreeSet::new();
@@ -103,13 +107,14 @@ impl LiveWorld {
             .collect()
     }
 
-    /// Whether a node will get ready without the end of another fault.
+    /// Whether a node is starting or about to start, so that it will get ready without any further healing.
     pub(super) fn is_coming_back(&self, node: NodeId) -> bool {
         let state = &self.states[&node];
         state.is_starting() || state.lifecycle.restart_at().is_some() || self.returning.contains(&node)
     }
 
-    /// Starts the returning nodes that wait for no other. A node that a fault keeps down holds up none.
+    /// Restarts the nodes whose fault was healed, once none of their dependencies is still starting. A
+    /// dependency that a fault keeps down is not waited for.
     pub(super) fn launch_returning(&mut self) {
         for node in self.returning.clone() {
             if self.starts_after(node).into_iter().any(|other| self.is_coming_back(other)) {
@@ -126,7 +131,8 @@ impl LiveWorld {
         }
     }
 
-    /// The role of a node that this one needs, and that is away or has just returned.
+    /// The role of a dependency of this node that is unavailable or has only just restarted. A report names
+    /// this role as a possible reason for the node's exit.
     pub(super) fn absent_dependency(&self, node: NodeId) -> Option<&str> {
         let called = self.fabric.connections().into_iter().filter(|(link, _)| link.from == node);
         let role = |node| self.context(node).map(|context| context.role().name.as_str());
@@ -142,13 +148,14 @@ impl LiveWorld {
         needed.filter(|other| self.states.contains_key(other)).find(is_away).and_then(role)
     }
 
-    /// The program for the node's next supervisor; `None` for a reference system and for a host.
+    /// The configuration for the node's next supervisor. `None` for a node of a reference system or on an
+    /// external host, which has no supervisor.
     pub(super) fn supervised(&mut self, node: NodeId) -> Result<Option<SupervisedProgram>, WorldError> {
         let Some(context) = self.context(node) else { return Ok(None) };
         let state = &self.states[&node];
         let Some(process) = context.process() else { return Ok(None) };
         if state.startup.incarnation() > 0 && !state.storage.is_prepared() && !process.init.is_empty() {
-            // A fault may have interrupted `init`.
+            // A fault may have interrupted `init`, so `init` starts again from an empty folder.
             self.empty_folder(node)?;
         }
         let Some(context) = self.context(node) else { return Ok(None) };
@@ -185,10 +192,11 @@ impl LiveWorld {
         }))
     }
 
-    /// The readiness of a container whose role has no `ready`.
+    /// The readiness check of a container whose role has no `ready` key.
     ///
-    /// It must also listen on a port, because entrypoints start a private server while they initialise it.
-    /// That passes many health checks, and Docker checks too rarely to notice.
+    /// The container must pass its health check and also listen on a port. Entrypoints often start a
+    /// temporary, private server to initialise their data. That server passes many health checks, which
+    /// Docker runs too rarely to notice.
     fn container_check(&self, context: NodeContext<'_>) -> Option<Check> {
         if context.container().is_none() || context.process()?.runs_once {
             return None;
@@ -198,7 +206,8 @@ impl LiveWorld {
         let start = Instant::now();
         let healthy_since = OnceCell::new();
         Some(Box::new(move |cancelled| {
-            // Asked in this order, a port cannot belong to a later server than the healthy one.
+            // Check the port before the health. In the other order, the temporary server could pass the
+            // health check, and the port could belong to the real server that replaced it.
             let has_port = !open_ports().is_empty();
             match &health {
                 Some(_) if !has_port && start.elapsed() < FIRST_HEALTH_CHECK => Err("it has just started")?,
@@ -294,7 +303,8 @@ impl LiveWorld {
 
     /// Records a leadership claim. If several nodes claim to lead, the latest claim wins.
     pub(super) fn set_leads(&mut self, node: NodeId, leads: bool) {
-        // A log does not say when a node ceases to lead.
+        // A log line shows only that a node became leader, and never that it stepped down. So a new claim
+        // replaces all earlier claims.
         if leads
             && self
                 .context(node)
@@ -314,7 +324,8 @@ impl LiveWorld {
         }
     }
 
-    /// Runs `setup` on the machine of the clients, with the placeholders of the first node that serves them.
+    /// Runs the `setup` commands in the network of the clients. Placeholders get the values of the first node
+    /// that serves clients.
     pub(super) fn run_setup(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         let Some(context) =
             self.contexts().find(|context| context.role().clients && !context.program.setup.is_empty())
@@ -365,7 +376,8 @@ impl LiveWorld {
     }
 }
 
-/// The health check of a node: its `ready` if that asks the program, or else the check of its container.
+/// The health check of a node. This is the role's `ready` condition if that is an HTTP request or a command.
+/// A role without `ready` uses the health check of its container.
 pub(super) fn health_condition(context: NodeContext<'_>) -> Option<NodeCondition> {
     if context.process().is_some_and(|process| process.runs_once) {
         return None;

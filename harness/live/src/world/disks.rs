@@ -34,7 +34,8 @@ impl LiveWorld {
             let clients = Arc::clone(&self.clients_machine);
             let notices = self.notices_sender.clone();
             let on_event = move |event| {
-                // The world may be waiting for a reply that this thread delivers.
+                // This thread must not block on a full channel, because the world may be waiting for a reply
+                // of the disk that this thread delivers.
                 if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::Disk(node, event)) {
                     let notices = notices.clone();
                     std::thread::spawn(move || drop(notices.blocking_send(notice)));
@@ -53,8 +54,8 @@ impl LiveWorld {
         self.states.values().filter_map(|state| state.storage.control()?.process_id().ok()).collect()
     }
 
-    /// The seed of what the node's next power failure loses. It stays the same if a plan drops earlier
-    /// faults.
+    /// The seed that chooses which unsynced data a node loses in a power failure. It depends on the id of the
+    /// fault, so it stays the same when shrinking removes earlier faults.
     fn loss_seed(&self, node: NodeId) -> Seed {
         self.config
             .seed
@@ -63,9 +64,11 @@ impl LiveWorld {
             .split_number(self.latest_fault.0.into())
     }
 
-    /// How many blocks a full disk leaves free. With a few, a program fails in the middle of a larger change.
+    /// Chooses how many blocks a full-disk fault leaves free. A few free blocks make a program fail in the
+    /// middle of a larger change.
     ///
-    /// It may never use them up. So none is left until a full disk has taken effect, which the verdict needs.
+    /// But the program may never use them up, and the verdict needs a fault that took effect. So no block is
+    /// left free until a program has run out of space once in this run.
     pub(super) fn spare_blocks(&self) -> u64 {
         let mut rng = self.config.seed.split("full-disk").split_number(self.latest_fault.0.into()).rng();
         if self.has_lacked_space && rng.random() { 1 << rng.random_range(0..=6) } else { 0 }
@@ -76,7 +79,8 @@ impl LiveWorld {
     pub(super) fn shut_down_ext4(&mut self, node: NodeId) -> Result<(), WorldError> {
         let seed = self.loss_seed(node);
         let state = self.state_mut(node);
-        // A supervisor that still prepares the folder would see the errors.
+        // Skip a FUSE disk. Also skip a node whose supervisor is still preparing the data folder, because the
+        // supervisor would see the errors.
         if state.storage.control().is_some() || state.checks.is_none() {
             return Ok(());
         }
@@ -105,7 +109,8 @@ impl LiveWorld {
         let state = self.state_mut(node);
         let container = state.storage.stage.take();
         let crash = state.submit_to_disk(move |disk| {
-            // Unmounting a container would sync a disk that still works.
+            // Shut the disk down first. Otherwise unmounting the container would sync the data that should be
+            // lost.
             disk.shut_down(seed)?;
             if let Some(container) = container {
                 container.unmount()?;
@@ -135,7 +140,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// Whether clients may read `{dir}`. They would take an unmounted disk for an empty one.
+    /// Whether the clients are programs, which may read a node's data folder. They would mistake an unmounted
+    /// disk for an empty disk.
     pub(super) fn clients_see_disks(&self) -> bool {
         self.config
             .program
@@ -143,7 +149,8 @@ impl LiveWorld {
             .is_some_and(|program| matches!(program.client, ClientProtocol::Command(_)))
     }
 
-    /// A sign that this node keeps data where no power failure can lose it. Removes its crash points.
+    /// Looks for a sign that a node keeps data outside its disk, where no power failure can lose it. As a
+    /// side effect, removes the breakpoints of the node's disk.
     pub fn data_outside_disk(&mut self, node: NodeId) -> std::io::Result<Option<DataOutside>> {
         if let Some(context) = self.context(node).filter(|context| context.container().is_some()) {
             // All other files of a container are on its disk, or in memory that a restart loses.

@@ -1,7 +1,8 @@
 //! Records what each crash did to a node's disk, in `nodes/<id>/crashes/<number>`.
 //!
-//! A copy shows the files before the program starts again, since its recovery changes them. It is written in
-//! the background, from a snapshot. Only ext4 has no snapshots, so there the restart waits for the copy.
+//! A copy of the node's files is taken before the program starts again, because its recovery changes them.
+//! The copy is written in the background from a snapshot. An ext4 disk has no snapshots, so there the restart
+//! waits for the copy.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -89,7 +90,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// Deletes the record of the last kill of a node that is still down, because it was no fault.
+    /// Deletes the record of the last kill of a node that is still down. This is for kills that reset the
+    /// cluster, which are not faults.
     pub(super) fn forget_crash(&mut self, node: NodeId) {
         let evidence = &mut self.state_mut(node).evidence;
         if let Some(folder) = evidence.pending.take() {
@@ -105,7 +107,7 @@ impl LiveWorld {
             return Ok(());
         }
         let state = self.state_mut(node);
-        // One copy at a time bounds the space that snapshots keep.
+        // Wait for the previous copy, so that only one snapshot at a time takes up space.
         state.evidence.await_copy();
         let unmasked = state.dir.join(UNMASKED_COPY);
         let to = unmasked.clone();
@@ -128,7 +130,8 @@ impl LiveWorld {
     }
 }
 
-/// Masks a copy and moves it to its place. Returns that place and the space that the copy uses.
+/// Overwrites the secrets in a copy, and moves the copy to the folder `place`. Returns that folder and the
+/// bytes that the copy uses.
 fn publish(unmasked: &Path, place: PathBuf) -> io::Result<(PathBuf, u64)> {
     let bytes = mask(unmasked)?;
     fs::rename(unmasked, &place)?;

@@ -51,8 +51,8 @@ impl FaultActions for LiveWorld {
         self.returning.retain(|other| *other != node);
         if power_fails && self.config.program.is_some() {
             // A machine without power does not close its connections. Killing a process would close them, so
-            // cut the links first.
-            // With crash points, clients notice the failure at once. Their timeouts would slow the search.
+            // cut the node's links first. In a search for crash points, the links of clients stay up, because
+            // waiting for their timeouts would slow the search.
             let clients = (!self.config.crash_points).then_some(NodeId::CLIENTS);
             let ends = || self.nodes.iter().copied().chain(clients).filter(|end| *end != node);
             let to = ends().map(|from| Link { from, to: node });
@@ -80,7 +80,8 @@ impl FaultActions for LiveWorld {
         } else {
             killed.lost_bytes = wal::lose_unsynced(&log, &mut self.power_failures)
                 .map_err(doing(format!("making the power of {node} fail")))?;
-            // A process that was paused may not have known that its disk is slow.
+            // Lost bytes show that the failure interrupted a sync. If the process was paused, the sync does
+            // not count as slow, because the process may not have received the slow-disk setting.
             if killed.lost_bytes > 0 && !was_paused {
                 self.state_mut(node).syncs.count_interrupted_sync();
             }
@@ -207,7 +208,8 @@ impl FaultActions for LiveWorld {
 
     fn clock_uses(&self, node: NodeId) -> u64 {
         match self.config.program {
-            // A program acknowledges nothing, but its clock reads are observed.
+            // For a program, count the observed reads of the wrong clock. For a reference system, count the
+            // clock changes that the node has acknowledged.
             Some(_) => self.states[&node].syncs.counters().clock_reads,
             None => self.states[&node].orders.clock_uses(),
         }
@@ -220,7 +222,7 @@ fn without_power(node: NodeId) -> FaultId {
 }
 
 impl LiveWorld {
-    /// The node serves again.
+    /// Records that a node serves again after a fault, and how many messages and requests it has missed.
     pub(super) fn returned(&mut self, node: NodeId) {
         let missed = self.missed(node);
         self.faults.node_returned(node, missed);
@@ -247,7 +249,8 @@ impl LiveWorld {
         let mut starting = self.nodes.clone();
         loop {
             starting.retain(|node| self.is_coming_back(*node));
-            // The other nodes may be waiting for a node that the caller has yet to revive.
+            // Return early, so that the interpreter can restart the program that has exited. The other nodes
+            // may need it to get ready.
             if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
                 return not_healed("a program has exited".to_owned());
             }

@@ -15,7 +15,7 @@ use super::progress::Progress;
 use super::{LiveWorld, doing};
 use crate::supervisor::ready::open_ports;
 
-/// Progress extends a timeout to at most this multiple.
+/// While nodes make progress, their start timeout is extended, up to this multiple of the timeout.
 const MAX_EXTENSION: u32 = 5;
 const POLL: Duration = Duration::from_millis(100);
 
@@ -23,13 +23,15 @@ const POLL: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PortExpectation {
     Likely,
-    /// Its image has a port, but it may be a worker that shares the image of a server.
+    /// The container's image exposes a port, but the container may be a worker that shares the image of a
+    /// server.
     Possible,
     Unlikely,
 }
 
 impl PortExpectation {
-    /// `None` if the readiness of the node shows that it has started.
+    /// Returns `None` if there is no need to wait for a port, because the node's readiness already shows that
+    /// it has started.
     fn of(context: NodeContext<'_>) -> Option<PortExpectation> {
         let container = context.container()?;
         if context.role().ready.is_some() || context.process()?.runs_once {
@@ -74,7 +76,8 @@ impl LiveWorld {
     pub(super) fn await_ports(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         let began = self.clock.now();
         let mut progress = Progress::new(began);
-        // The other nodes may be waiting for a needed one, so their time counts from its start.
+        // The last time at which a dependency was still starting. Other nodes may be waiting for that
+        // dependency, so their timeouts count from this time.
         let mut unblocked = began;
         let mut awaited = self.nodes.clone();
         loop {
@@ -86,7 +89,8 @@ impl LiveWorld {
                 }
                 let now = self.clock.now();
                 let is_idle = now.since(progress.latest) >= expectation.idle_timeout();
-                // A worker may be busy forever, so only a node that others need gets all the time.
+                // A worker may stay busy forever without opening a port. So only a node that others depend on
+                // gets a timeout that is extended while it makes progress.
                 let deadline = if context.is_awaited() && expectation == PortExpectation::Likely {
                     unblocked = now;
                     self.start_deadline(node, began, &progress)
@@ -142,7 +146,8 @@ impl LiveWorld {
         self.check_start(interrupted)
     }
 
-    /// Observes the `awaited` nodes and those that are not ready, and extends the deadlines of the latter.
+    /// Samples the progress of the `awaited` nodes and of all starting nodes. Progress extends the deadlines
+    /// of the starting nodes.
     fn observe_start(&mut self, progress: &mut Progress, awaited: &[NodeId]) {
         let observed =
             self.states.values().filter(|state| state.is_starting() || awaited.contains(&state.node));
@@ -156,7 +161,8 @@ impl LiveWorld {
         }
     }
 
-    /// The end of a wait for a node. A default `timeout` counts from the latest progress.
+    /// The deadline for the first start of a node. If the system file sets no `timeout`, the default timeout
+    /// counts from the latest progress.
     pub(super) fn start_deadline(&self, node: NodeId, began: Time, progress: &Progress) -> Time {
         let timeout = self.start_timeout(node);
         if self.context(node).is_some_and(|context| context.role().has_default_timeout) {

@@ -16,16 +16,18 @@ use super::progress::Progress;
 use crate::clients::AnyServer;
 use crate::supervisor::ready::probe;
 
-/// How long a more likely port may lag behind one that answers. A port for metrics often opens first.
+/// Once a port answers, how long to keep waiting for a port that is more likely to be the application's. A
+/// port for metrics often opens first.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The status with which many TLS ports answer plain HTTP.
 const BAD_REQUEST: u16 = 400;
 
-/// The status of each port that was probed, or why it has none.
+/// For each port that was probed, the HTTP status of its reply or the reason why there was no reply.
 type Replies = BTreeMap<u16, JobResult<u16>>;
 
 impl LiveWorld {
-    /// Points the clients of each node to its HTTP port, if the system file leaves that open.
+    /// Finds the HTTP port of each node and directs its clients there, if the system file does not name the
+    /// port.
     pub(super) fn find_http_ports(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         let Some(program) = self.config.program.clone() else { return Ok(()) };
         let ClientProtocol::Adapter(adapter) = &program.client else { return Ok(()) };
@@ -122,7 +124,8 @@ fn is_served(replies: &Replies, port: u16) -> bool {
     matches!(replies.get(&port), Some(Ok(status)) if *status != BAD_REQUEST)
 }
 
-/// The first of these ports that has answered, if possible without rejecting the request.
+/// The first of these ports that has answered. Ports that answered with status 400 come last, because they
+/// may expect TLS.
 fn best_port(ports: &[u16], replies: &Replies) -> Option<u16> {
     let answering = ports.iter().copied().filter(|port| matches!(replies.get(port), Some(Ok(_))));
     answering.min_by_key(|port| !is_served(replies, *port))

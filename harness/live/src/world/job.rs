@@ -21,7 +21,8 @@ pub(super) struct Job<T = String> {
 }
 
 impl<T> Job<T> {
-    /// `work` must end soon after its cancellation flag is set.
+    /// Runs `work` in a new thread in the namespaces of `machine`. `work` must end soon after its
+    /// cancellation flag is set.
     pub(super) fn start(
         machine: &Machine,
         work: impl FnOnce(&AtomicBool) -> JobResult<T> + Send + 'static,

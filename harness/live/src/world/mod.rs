@@ -61,11 +61,11 @@ use redactor::Redactor;
 /// Capacity of the notice channel.
 const MAX_NOTICES: usize = 64 * 1024;
 
-/// Maximum duration of a busy wait. Timers count in milliseconds, which is too coarse for tens of thousands
-/// of ops a second.
+/// Waits up to this long spin instead of sleeping. Timers count in milliseconds, which is too coarse for tens
+/// of thousands of operations per second.
 const BUSY_WAIT: Duration = Duration::from_micros(100);
 
-/// The polling interval for work that sends no notice, such as a command.
+/// The polling interval for background work that does not notify the world when it ends, such as a command.
 const POLL: Duration = Duration::from_millis(5);
 /// How long the nodes may take to report their last counters.
 const LAST_COUNTERS: Duration = Duration::from_millis(300);
@@ -87,7 +87,7 @@ pub struct LiveWorld {
     has_lacked_space: bool,
     events: VecDeque<Event>,
     notices: Receiver<Notice>,
-    /// For the threads that are started later.
+    /// The sending end of `notices`, which is cloned for each new background thread.
     notices_sender: Notices,
     /// Nodes with a process that has exited.
     exited: Vec<NodeId>,
@@ -96,7 +96,7 @@ pub struct LiveWorld {
     unconfirmed_starts: Vec<NodeId>,
     /// The nodes whose first start has not begun.
     unstarted: Vec<NodeId>,
-    /// The nodes that a healed fault has released, and that wait for the roles in their `after`.
+    /// The nodes whose fault was healed, but whose restart waits until their dependencies are ready.
     returning: Vec<NodeId>,
     /// Runs the clients.
     runtime: Arc<Runtime>,
@@ -117,14 +117,15 @@ pub struct LiveWorld {
     port_forwarder: Option<job::Job>,
     suite: suite::Suite,
     name_server: Option<crate::net::names::Server>,
-    /// A node and its role, if it has exited like a job although its role is not known to be one.
+    /// A container that has exited with status 0, and its role, if the system file does not say whether the
+    /// role is a one-off job.
     possible_job: Option<(NodeId, String)>,
     redactor: Option<Redactor>,
     operational: operational::OperationalFaults,
     commands: commands::Commands,
     /// The nodes of a program that claim to lead, the latest last.
     claims: Vec<NodeId>,
-    /// The last leader of a program, and the number of leaders so far.
+    /// The latest leader of a program. `term` counts the leaders so far.
     leader: Option<NodeId>,
     term: u64,
     /// Whether syncs and restarts are reported as events.
@@ -136,11 +137,12 @@ pub struct LiveWorld {
 /// Statistics of the network and the nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
-    /// The messages of each link by fate. `kernel_dropped` counts those that the kernel dropped because a
-    /// buffer was full, on the way to the switch or at the receiver. They do not count as delivered.
+    /// For each link, how many messages were sent, delivered, dropped and so on. `kernel_dropped` counts
+    /// messages that the kernel dropped because a buffer was full, on the way to the switch or at the
+    /// receiver. They do not count as delivered.
     pub links: BTreeMap<Link, LinkCounts>,
-    /// The driver counters of each node, over all incarnations. A process that was killed may have counted a
-    /// little more than it had reported.
+    /// The counters that each node has reported, summed over its restarts. A process that was killed may have
+    /// counted a little more than it had reported.
     pub nodes: BTreeMap<NodeId, NodeCounters>,
     /// How often the process of each node was started.
     pub starts: BTreeMap<NodeId, u64>,
@@ -150,7 +152,7 @@ pub struct Network {
     pub strays: u64,
     /// Requests to Maelstrom's services, and their replies, in a world that has them.
     pub service_messages: Option<u64>,
-    /// The calls around each fault that has hit a message.
+    /// The requests and replies just before and after each fault that has hit a message.
     pub calls: Vec<FaultCalls>,
 }
 
@@ -343,10 +345,11 @@ impl LiveWorld {
         self.states.values().map(|state| (state.node, state.watch.findings())).chain(tests).collect()
     }
 
-    /// Injects or heals a fault. That blocks this thread, so another one runs the open calls in the meantime.
+    /// Runs `change`, which injects or heals a fault. That blocks this thread, so a temporary thread runs the
+    /// open calls of the clients in the meantime.
     ///
-    /// Their completions wait in the channel, in order, and get their times when the interpreter takes them.
-    /// So the recorded interval of an operation always contains the real one.
+    /// The completions of those calls wait in the channel, in order, and get their timestamps when the
+    /// interpreter takes them. So the recorded interval of an operation always contains its real interval.
     fn change_faults<T>(
         &mut self,
         change: impl FnOnce(&mut LiveWorld) -> Result<T, WorldError>,
@@ -367,7 +370,8 @@ impl LiveWorld {
         })
     }
 
-    /// Waits for reports at most until `until`, and handles all pending reports.
+    /// One round of the event loop. Waits for a notice at most until `until`, handles all pending notices,
+    /// and then carries out the restarts, timeouts and fault steps that are due.
     fn pump(&mut self, until: Time) {
         self.launch_returning();
         let until = self
@@ -393,11 +397,11 @@ impl LiveWorld {
     }
 }
 
-/// Waits for the next report no later than `until`. The clients run in the meantime.
+/// Waits for the next notice, at most until `until`. The clients run in the meantime.
 async fn next_notice(notices: &mut Receiver<Notice>, clock: Clock, until: Time) -> Option<Notice> {
     loop {
         if let Ok(notice) = notices.try_recv() {
-            // The clients get their turn even if there are always reports.
+            // Yield, so that the clients make progress even if the channel is never empty.
             yield_now().await;
             return Some(notice);
         }
@@ -445,7 +449,8 @@ impl World for LiveWorld {
             let reason = format!("messages on {link} do not pass the relay");
             return Err(WorldError::Node { node: link.from.max(link.to), reason });
         }
-        // A check that hangs during the fault would delay the first one after it.
+        // Cancel the running health checks. A check that hangs during the fault would delay the first check
+        // after the fault.
         self.states.values_mut().for_each(|state| state.health_check = None);
         self.change_faults(|world| {
             world.latest_fault = id;

@@ -25,7 +25,7 @@ use crate::process::control::Order;
 /// How long a node serves before a rolling restart stops the next one.
 const ROLLING_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long a program may take to stop if its file promises nothing. Docker waits as long.
+/// How long a program may take to stop if its system file sets no `stop-timeout`. This is Docker's default.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The operational faults that are active.
@@ -35,7 +35,7 @@ pub(super) struct OperationalFaults {
     pub(super) impacts: BTreeMap<FaultId, Impact>,
     /// The nodes that wait for their rolling restart.
     waiting: VecDeque<(FaultId, NodeId)>,
-    /// The node that is being restarted, and the deadline of its turn.
+    /// The restart that a rolling restart is carrying out now.
     turn: Option<Turn>,
 }
 
@@ -82,7 +82,7 @@ impl LiveWorld {
                 self.order(node, |id| Order::FailSyncs { id, fail: true });
             }
             FaultKind::KillChild => self.kill_child(id, node)?,
-            // The switch carries these out.
+            // The connection tracker carries out these faults.
             FaultKind::Reset | FaultKind::Stall | FaultKind::Blackhole => {}
             FaultKind::Custom(_) => self.start_command(id, kind, node)?,
             _ => {
@@ -127,7 +127,8 @@ impl LiveWorld {
         if self.faults.keeps_dead(node) { Ok(()) } else { self.start_process(node) }
     }
 
-    /// Whether any work in progress sends no notice and must be polled.
+    /// Whether a fault or command is in progress that does not notify the world, so that the world must poll
+    /// it.
     pub(super) fn needs_polling(&self) -> bool {
         !self.operational.impacts.is_empty()
             || self.commands.is_busy()
@@ -161,8 +162,8 @@ impl LiveWorld {
         self.count(fault, |impact| impact.counts.add(Counter::Stops, 1));
     }
 
-    /// Kills a program that has not stopped in time. A disturbed program gets another signal and a new
-    /// deadline instead.
+    /// Kills a program that has not stopped in time. If the program was still starting or another fault was
+    /// active, it gets another signal and a new deadline instead.
     fn await_stop(&mut self, node: NodeId, now: Time) {
         if self.states[&node].stopping.is_none() {
             return;
@@ -247,8 +248,8 @@ impl LiveWorld {
         }
     }
 
-    /// Kills one process of a node, more likely one with much memory. It is the main process only if that is
-    /// alone.
+    /// Kills a random process of a node; processes that use more memory are more likely. The main process is
+    /// chosen only if it is the only process.
     fn kill_child(&mut self, id: FaultId, node: NodeId) -> Result<(), WorldError> {
         let Some(supervisor) = self.state_mut(node).process().map(|process| process.pid()) else {
             return Ok(());
@@ -301,7 +302,8 @@ impl LiveWorld {
     fn repair_syncs(&mut self, node: NodeId, impact: &mut Impact) -> Result<(), WorldError> {
         let state = &self.states[&node];
         if state.syncs.are_failing() {
-            // The reply follows the events of all syncs so far.
+            // The disk replies only after it has reported all earlier syncs, so the count of failed syncs is
+            // complete afterwards.
             state.storage.notify(|disk| disk.fail_syncs(false));
             self.handle_notices();
         }

@@ -1,4 +1,5 @@
-//! Stops programs at file operations and messages, and repeats their first start.
+//! Holds programs at chosen file operations and messages, so that a fault can hit exactly there. Also repeats
+//! the first start of a cluster.
 
 use std::sync::atomic::AtomicBool;
 
@@ -55,7 +56,8 @@ impl LiveWorld {
             || self.has_first_start_faults(node)
     }
 
-    /// Syncs the disks of the nodes whose first start has no faults.
+    /// Syncs the disks of the nodes whose role allows no faults in its first start, so that a later power
+    /// failure cannot undo that start.
     pub(super) fn sync_first_starts(&mut self) -> Result<(), WorldError> {
         for node in self.nodes.clone() {
             if self.states[&node].storage.has_disk() && !self.has_first_start_faults(node) {
@@ -71,13 +73,14 @@ impl LiveWorld {
         self.events.push_back(Event::Point { node, point: Box::new(point) });
     }
 
-    /// Returns when all nodes are ready, or one has reached a breakpoint.
+    /// Kills all nodes, deletes their data, and starts them again. Returns when all nodes are ready, or when
+    /// a node has reached a breakpoint.
     pub(super) fn start_from_empty_folders(&mut self) -> Result<(), WorldError> {
         for node in self.nodes.clone().into_iter().rev() {
             self.kill_process(node, false)?;
             self.forget_crash(node);
         }
-        // A program may exit when it loses its peers.
+        // Discard the exits that these kills have caused: a program may exit when it loses its peers.
         self.events.retain(|event| !matches!(event, Event::Exit { .. }));
         for node in self.nodes.clone() {
             self.wipe_disk(node)?;
@@ -94,7 +97,8 @@ impl LiveWorld {
         Ok(())
     }
 
-    /// Starts the roles that a crash in the first start has kept waiting.
+    /// Starts the nodes whose first start was delayed because a dependency was crashed during its own first
+    /// start.
     pub(super) fn continue_first_start(&mut self) {
         if let Some(&node) = self.unstarted.first()
             && let Err(error) = self.launch_unblocked()

@@ -128,10 +128,11 @@ impl LiveWorld {
         }
     }
 
-    /// A process of this node has ended. If it is the current one, the node has crashed.
+    /// Handles the exit of a process. The node has crashed if that was its current process.
     pub(super) fn process_exited(&mut self, node: NodeId) {
         let Some(process) = self.state_mut(node).process() else { return };
-        // Otherwise the notice is about an earlier process, which a fault killed.
+        // If the current process is still running, the notice is about an earlier process that a fault
+        // killed.
         if let Ok(Some(status)) = process.exit_status() {
             self.ended_by_itself(node, status);
         }
@@ -142,7 +143,8 @@ impl LiveWorld {
         if let Some(process) = self.state_mut(node).process() {
             process.await_reports();
         }
-        // Restoring a damaged file is not a crash point. The disk's reply follows all of its events.
+        // Tell the disk that the program is down, so that the harness hits no breakpoint when it restores a
+        // damaged file. The disk replies only after it has reported all earlier events.
         self.states[&node].storage.notify(Control::mark_down);
         self.handle_notices();
         let (signal, ending) = self.ending(node, status);
@@ -178,7 +180,8 @@ impl LiveWorld {
         let restarts = self.restarts_after(node, status);
         let timeout = self.restart_timeout;
         let has_faults = self.faults.is_disruptive();
-        // A program that exits without its dependency usually relies on a supervisor.
+        // A program that exits when it loses a dependency usually expects to be restarted, so the report
+        // suggests a `restart` policy.
         let dependency = if !restarts && exit.signal.is_none() { self.absent_dependency(node) } else { None };
         let alone = dependency.map(|role| {
             let policy = if status.success() { "always" } else { "on-failure" };
@@ -272,12 +275,12 @@ impl LiveWorld {
             self.remove_process(node, ProcessState::Killed);
             return Ok(true);
         };
-        // This crash is not an effect of the fault.
+        // The process had ended by itself before the kill, so report a crash.
         self.ended_by_itself(node, status);
         Ok(false)
     }
 
-    /// Handles the pending reports.
+    /// Handles the notices that are in the channel, without waiting.
     pub(super) fn handle_notices(&mut self) {
         while let Ok(notice) = self.notices.try_recv() {
             self.handle_notice(notice);
@@ -418,7 +421,7 @@ impl LiveWorld {
     pub(super) fn end_processes(&mut self) {
         // From now on, no thread waits for room in the channel.
         self.notices.close();
-        // A client or a check may be waiting for a disk.
+        // Release the file operations that disks hold, because a client or a check may be waiting for them.
         self.states.values().for_each(|state| state.storage.notify(Control::disarm));
         self.clients.end_processes();
         self.suite.stop();

@@ -13,14 +13,16 @@ use super::node::NodeState;
 use crate::supervisor::SUPERVISOR_PREFIX;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
-/// A program that only polls for another one uses less than this share of a CPU.
+/// A node is busy if it uses more than this share of a CPU. A program that only polls for a dependency uses
+/// less.
 const BUSY_SHARE: f64 = 0.1;
-/// It also writes fewer bytes than this between two samples.
+/// A node is also busy if it writes more than this many bytes between two samples.
 const BUSY_BYTES: u64 = 16 * 1024;
 /// A crash loop is no progress, so a restarted process counts only after this time.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
-/// The progress of a group of nodes. They share it, since one may be waiting for another.
+/// The progress of a group of starting nodes. The progress of any node counts for all, because one node may
+/// be waiting for another.
 #[derive(Debug)]
 pub(super) struct Progress {
     /// When a node last made progress.
@@ -32,7 +34,7 @@ pub(super) struct Progress {
 /// What one node has done so far.
 #[derive(Debug, Default)]
 struct Activity {
-    /// Its lines, without timestamps and addresses.
+    /// The distinct lines that the node has printed, without timestamps and addresses.
     lines: BTreeSet<String>,
     cpu: Duration,
     written: u64,

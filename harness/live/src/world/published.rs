@@ -1,6 +1,7 @@
 //! Forwards the published ports at 127.0.0.1 of the clients' machine to their nodes.
 //!
-//! Like Docker's proxy, it accepts a connection first, and resets it if the node does not accept it too.
+//! Like Docker's proxy, the forwarder first accepts a connection, and resets it if the node then refuses the
+//! connection.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -19,7 +20,8 @@ use crate::logging::OrLog;
 const POLL: Duration = Duration::from_millis(50);
 
 impl LiveWorld {
-    /// Of several nodes that publish a port, the first one gets it.
+    /// Starts to forward the ports that the nodes publish. If several nodes publish the same port, the first
+    /// node gets it.
     pub(super) fn publish_ports(&mut self) -> io::Result<()> {
         let mut ports = std::collections::BTreeMap::new();
         for context in self.contexts() {
@@ -67,7 +69,7 @@ async fn forward(mut client: TcpStream, node: SocketAddrV4) {
         copy_bidirectional(&mut client, &mut server).await
     };
     if copy.await.is_err() {
-        // A clean end would make a truncated reply look complete.
+        // Reset the connection, because a normal close would make a truncated reply look complete.
         client.set_zero_linger().or_log("resetting a connection");
     }
 }

@@ -1,4 +1,4 @@
-//! Removes the secrets from the rendered files of nodes when a run ends, however it ends.
+//! Removes the secrets from the generated configuration files of nodes when a run ends, however it ends.
 //!
 //! Normally the harness redacts the files. If the harness is killed, a separate process sees its standard
 //! input close and redacts them instead.
@@ -54,7 +54,7 @@ impl Redactor {
 impl Drop for Redactor {
     fn drop(&mut self) {
         self.nodes.iter().for_each(NodeFiles::redact);
-        // The redactor would also end by itself.
+        // An error is harmless, because the redactor also ends when its standard input closes.
         self.process.kill().and_then(|()| self.process.wait()).or_log("ending the redactor");
     }
 }
@@ -72,7 +72,7 @@ pub(crate) fn run() -> Result<(), NodeError> {
     Ok(())
 }
 
-/// The rendered files in the data folder of a node.
+/// The generated configuration files in the data folder of a node.
 #[derive(Debug, Serialize, Deserialize)]
 struct NodeFiles {
     dir: PathBuf,
@@ -81,7 +81,7 @@ struct NodeFiles {
 
 impl NodeFiles {
     fn of(context: NodeContext<'_>) -> NodeFiles {
-        // The files of a container end with its mounts.
+        // The files of a container need no redaction, because they disappear with its mounts.
         let files = if context.container().is_none() { context.role().files() } else { &[] };
         let paths = files.iter().map(|file| context.expand(&file.path).into());
         NodeFiles { dir: context.dir(), paths: paths.collect() }
@@ -98,7 +98,8 @@ impl NodeFiles {
         }
     }
 
-    /// Masks the tokens that a node has logged before a client received them.
+    /// Masks login tokens in the node's logs. The harness learns a token only when a client receives it, and
+    /// the node may have logged the token before that.
     fn mask_logs(&self) -> io::Result<()> {
         for entry in fs::read_dir(self.dir.with_file_name(""))? {
             let path = entry?.path();

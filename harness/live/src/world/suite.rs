@@ -23,10 +23,11 @@ type TestResult = Result<(), TestFailure>;
 
 #[derive(Debug, Default)]
 pub(super) struct Suite {
-    /// The command that runs. Its assertions are read until the sender is dropped.
+    /// The running command, and its job. The assertions that the command reports through an SDK are read
+    /// until the sender is dropped.
     running: Option<(TestCommand, Job<TestResult>, Sender<()>)>,
     pub(super) starts: u32,
-    /// The assertions of all commands.
+    /// Collects the assertions that the commands report through an Antithesis SDK.
     pub(super) watch: LogWatch,
 }
 
@@ -46,7 +47,7 @@ impl LiveWorld {
         let program = self.config.program.clone().expect("only programs have tests");
         let suite = program.tests.as_ref().expect("the caller has found the command");
         let template = suite.command(command).expect("the caller has found the command");
-        // An upgrade of the nodes does not change the tests.
+        // Use the original program, because a rolling upgrade of the nodes does not change the tests.
         let context =
             |node| NodeContext { program: &program, addresses: &self.ips, run: &self.config.dir, node };
         let context = (self.nodes.iter().copied().map(context))

@@ -23,7 +23,7 @@ impl LiveWorld {
             let links = traffic.as_ref()?.links.iter().filter(|(link, _)| !link.is_of_clients());
             Some(links.map(|(_, counts)| count(counts)).sum())
         };
-        // The supervisor of a program belongs to the harness.
+        // For a program, leave out its supervisor, which belongs to the harness.
         let processes = |pid| if is_program { tree::descendants(pid).unwrap_or_default() } else { vec![pid] };
         let nodes: Vec<Vec<i32>> = self.pids().into_values().map(processes).collect();
         let of_nodes = |read: fn(i32) -> Option<u64>| {

@@ -1,4 +1,4 @@
-//! What nodes write through the crates `tracing` and `log`.
+//! Captures the log output that nodes write through the crates `tracing` and `log`.
 
 mod recorder;
 mod subscriber;

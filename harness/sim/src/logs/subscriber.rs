@@ -22,8 +22,8 @@ pub fn with_node_log<T>(write: fn(String), node: impl FnOnce() -> T) -> T {
 }
 
 pub(super) fn dispatch(write: impl Fn(String) + Send + Sync + 'static) -> Dispatch {
-    // With a single subscriber, `tracing` disables a callsite that is first reached by a thread without a
-    // subscriber.
+    // Register a second, unused subscriber. With only one subscriber, `tracing` disables a log statement if a
+    // thread without a subscriber reaches it first.
     static SECOND: OnceLock<Dispatch> = OnceLock::new();
     SECOND.get_or_init(|| {
         if log::set_logger(&LogBridge).is_ok() {

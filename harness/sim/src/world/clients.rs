@@ -1,7 +1,8 @@
 //! The clients. Each open call is an [`Attempts`] with at most one request in progress.
 //!
-//! The outcome rules are the core's. A dead process refuses a request at once. A request in progress when its
-//! process dies, or not answered in time, has an unknown outcome, and a late answer is ignored.
+//! [`Attempts`] decides the outcome of a call, by the same rules as in the live world. A dead process refuses
+//! a request at once. A request has an unknown outcome if its process dies or does not answer in time. A late
+//! answer is ignored.
 //!
 //! The switch can deliver a request twice, as if a proxy had repeated it. Such a proxy forwards the first
 //! success, or an indeterminate error. It forwards a refusal only if every copy was refused. Otherwise the
@@ -19,7 +20,8 @@ use super::{Scheduled, SimWorld};
 use crate::machine::{ClientRequest, Input};
 use crate::trace;
 
-/// Marks the ticket of a request's second copy. The rest of the ticket is the number of the attempt.
+/// The bit that marks the second copy of a duplicated request in its ticket, the id by which the node
+/// replies. The other bits are the number of the attempt.
 const SECOND_COPY: u64 = 1 << 63;
 
 /// A call that has not ended.
@@ -28,7 +30,8 @@ struct OpenCall {
     /// The request, parsed once for all attempts.
     request: Result<AnyValue, RpcError>,
     current: Option<CurrentAttempt>,
-    /// The number of the latest pause.
+    /// Identifies the latest pause between two attempts, so that the timeouts of earlier attempts and pauses
+    /// are ignored.
     pause: u64,
 }
 
@@ -186,8 +189,8 @@ impl SimWorld {
         }
     }
 
-    /// A node answers a ticket. The answer is ignored if the client has given up, or has the answer to
-    /// another copy.
+    /// Handles a node's reply to the request with this ticket. The reply is ignored if the client has given
+    /// up, or already has the reply to another copy of the request.
     pub(super) fn reply(
         &mut self,
         node: NodeId,

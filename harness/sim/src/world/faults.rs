@@ -101,7 +101,7 @@ impl FaultActions for SimWorld {
         self.machine(node).counters.slow_syncs
     }
 
-    /// Every step gets the time from the wall clock.
+    /// Counts every step of the node, because each step reads the wall clock.
     fn clock_uses(&self, node: NodeId) -> u64 {
         self.machine(node).counters.steps
     }

@@ -38,7 +38,8 @@ pub struct Network {
     pub nodes: BTreeMap<NodeId, NodeCounters>,
 }
 
-/// An event in the queue. A number after a node is the incarnation that the event concerns.
+/// An event in the queue. A number after a node says which start of that node the event belongs to, so that
+/// events for a process that has ended are ignored.
 enum Scheduled {
     /// A message arrives at a node.
     Message(NodeId, Envelope),
@@ -56,7 +57,7 @@ enum Scheduled {
     ClientTimeout(u64, u64),
 }
 
-/// The seeds of the world's random draws, one for each purpose.
+/// The seeds of the world's random choices, one for each purpose.
 #[derive(Clone, Copy, Debug)]
 struct Seeds {
     message: Seed,
@@ -85,13 +86,14 @@ pub struct SimWorld {
     stale_duplicates: Option<StaleDuplicates>,
     clients: Clients,
     faults: FaultRecord,
-    /// A record of each kind that was synced so far, if syncs are reported.
+    /// One example of each kind of record that was synced so far; its position numbers the kind in
+    /// [`Event::Sync`]. `None` if syncs are not reported.
     record_kinds: Option<Vec<AnyValue>>,
     /// Whether restarts are reported as events.
     reports_restarts: bool,
     tracer: Tracer,
     logs: LogRecorder,
-    /// A reused buffer, empty between steps.
+    /// A reused buffer for the effects of one step. It is empty between steps.
     effects: Vec<AnyEffect>,
     /// A reused buffer for arrival times.
     arrivals: Vec<Time>,

@@ -27,7 +27,8 @@ pub(super) fn fate_names(config: &Config, link: Link, fate: &Fate) -> Vec<String
 const MAX_MESSAGE: usize = 8 * 1024 - 64;
 
 impl SimWorld {
-    /// Sends a message. Returns an error if no network could carry it.
+    /// Sends a message between nodes. Returns an error if the receiver is invalid, or if the message is too
+    /// large or does not survive its encoding.
     pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: AnyValue) -> Result<(), String> {
         if from == to || to.0 == 0 || usize::from(to.0) > self.machines.len() {
             return Err(format!("the node sends to {to}, which is not another node of the cluster"));
@@ -96,7 +97,8 @@ impl SimWorld {
         });
     }
 
-    /// Decides the fate of a message, and puts the times at which its copies arrive into `arrivals`.
+    /// Decides whether a message is lost, delayed or duplicated, and puts the arrival time of each copy into
+    /// `arrivals`.
     ///
     /// `latency` returns the latency of a copy, given the message's sequence number and the copy's index.
     pub(super) fn route(

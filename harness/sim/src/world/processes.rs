@@ -8,7 +8,7 @@ use crate::machine::{Input, ProcessState};
 use crate::panics;
 
 impl SimWorld {
-    /// Starts a process, which serves a while later.
+    /// Starts a process, which begins to serve after a random startup delay.
     pub(super) fn launch(&mut self, node: NodeId) {
         let machine = self.machine_mut(node);
         machine.incarnation += 1;
@@ -19,7 +19,7 @@ impl SimWorld {
         self.queue.push(self.now + duration, Scheduled::Boot(node, incarnation));
     }
 
-    /// The seed of a node's current incarnation.
+    /// Derives a seed that is different for each node and for each of its restarts.
     pub(super) fn incarnation_seed(&self, seed: Seed, node: NodeId) -> Seed {
         seed.split_number(node.0.into()).split_number(self.machine(node).incarnation.into())
     }
@@ -103,7 +103,8 @@ impl SimWorld {
         let paused = machine.paused;
         let durable = machine.syncing;
         if paused {
-            // On resume, a timer may begin the next sync before the process gets this result.
+            // Keep the current count of durable records with the input. When the process resumes, a timer may
+            // begin the next sync before this input is handled.
             machine.keep(Input::Synced(durable));
         }
         let at = self.now;

@@ -1,4 +1,5 @@
-//! One input of a state machine, and its effects.
+//! Passes inputs to the state machines of nodes, and carries out their effects: writes, messages, replies and
+//! timers.
 
 use std::time::Duration;
 

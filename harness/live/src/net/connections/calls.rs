@@ -1,4 +1,5 @@
-//! Keeps the calls around each fault, for the sequence diagrams of a report.
+//! Records the requests and replies just before and after each fault of a connection, for the sequence
+//! diagrams of a report.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use rashomon_core::{
 
 /// The number of recent messages of all nodes that are kept.
 const RECENT: usize = 256;
-/// How many messages of the caller are kept before a fault, and after each of its events.
+/// How many messages from or to the calling node are kept before a fault, and after each event of that fault.
 const CONTEXT: usize = 6;
 /// Maximum number of faults whose calls are kept.
 const MAX_FAULTS: usize = 2000;
@@ -44,7 +45,7 @@ impl Message {
 struct Excerpt {
     calls: FaultCalls,
     hit: Message,
-    /// How many more messages it takes.
+    /// How many more messages will be added to this excerpt.
     room: usize,
 }
 

@@ -1,4 +1,7 @@
-//! Finds where the messages of a connection begin, and sorts them into a bounded number of classes.
+//! Finds where the messages in a TCP stream begin, and groups the messages into a bounded number of classes.
+//!
+//! A class is a kind of message that a fault can wait for, such as the reply to `COMMIT` from one role to
+//! another.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,25 +22,28 @@ pub(super) const MAX_SIMILAR_NAMES: usize = 16;
 const MAX_PORTS: usize = 8;
 /// Maximum number of prepared statements that are known for one connection.
 const MAX_STATEMENTS: usize = 64;
-/// A login may go on for this many writes without a reply.
+/// After a login prompt, up to this many requests in a row may contain credentials, and so are not named
+/// after their content.
 const LOGIN_WRITES: u8 = 4;
 /// Writes that follow each other within this time are one message.
 const SAME_MESSAGE: Duration = Duration::from_millis(2);
 /// Data that follows the head of an HTTP message within this time is the body of that message.
 const HTTP_BODY_DELAY: Duration = Duration::from_millis(100);
-/// A segment of this size is full, so its message goes on.
+/// A TCP segment of at least this size is taken to be full, so its message continues in the next segment.
 const FULL: usize = rashomon_linux::tun::MTU as usize - 100;
 
 /// The recent messages of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
-    /// The end that sent last, and until when more of its data belongs to the same message.
+    /// The end of the connection that sent last, and the time until which its further data counts as the same
+    /// message.
     last: Option<(usize, Time)>,
     /// Whether the last segment of each end was in the middle of a write.
     is_unfinished: [bool; 2],
-    /// The request that has no reply yet.
+    /// The name of the request that has no reply yet.
     request: Option<Arc<str>>,
-    /// Rises when one end sends twice in a row, and falls when the ends take turns.
+    /// A score that tells streaming from a request-reply protocol. It rises when one end sends twice in a
+    /// row, and falls when the ends take turns.
     disorder: u8,
     /// The number of messages so far, up to 255.
     messages: u8,
@@ -45,7 +51,7 @@ pub(super) struct Exchange {
     prompted: u8,
     /// The name of each prepared statement, by the checksum of its id.
     statements: BTreeMap<u32, Arc<str>>,
-    /// Whether the last message was no reply, so that the caller may be waiting for more.
+    /// Whether the last message was a request or a push, so that the caller may be waiting for more data.
     pub(super) is_awaited: bool,
 }
 
@@ -55,7 +61,8 @@ impl Exchange {
         self.disorder < 8
     }
 
-    /// The role of the message that new data begins. `None` if it continues one.
+    /// If the segment begins a new message, returns whether the message is a request, a reply or a push.
+    /// Returns `None` if the segment continues a message.
     pub(super) fn begin(&mut self, now: Time, side: usize, segment: &Segment<'_>) -> Option<MessageRole> {
         let is_unfinished = segment.control == Control::None || segment.data.len() >= FULL;
         let own = self.last.filter(|(last, _)| *last == side);
@@ -78,16 +85,18 @@ impl Exchange {
     }
 }
 
-/// A port of a role. All ports beyond the limit share `None`.
+/// The role of a listening node, and its port. The port is `None` for all ports beyond [`MAX_PORTS`].
 type Port = (Arc<str>, Option<u16>);
-/// The role of the caller, the port, and the name and role of the message.
+/// Identifies a class: the role of the calling node, the port that it calls, the name of the message, and
+/// whether the message is a request, a reply or a push.
 type Key = (Arc<str>, Port, Arc<str>, MessageRole);
 
-/// The classes of a run.
+/// The classes of messages that a run has seen so far.
 #[derive(Debug)]
 pub(super) struct Classes {
     roles: BTreeMap<NodeId, Arc<str>>,
-    /// Clients have names of their own, which use up no room of the nodes.
+    /// The message names of each port. The flag marks connections from clients, whose names are listed
+    /// separately so that they do not count against the limit for messages between nodes.
     names: FxHashMap<(Port, bool), Vec<Arc<str>>>,
     counts: FxHashMap<Key, (Arc<MessagePoint>, u64)>,
 }
@@ -106,7 +115,8 @@ impl Classes {
         seen.map(|(point, count)| (MessagePoint::clone(point), *count)).collect()
     }
 
-    /// Counts a message on a connection to this port. A name that `is_wanted` is exempt from the limits.
+    /// Counts a message on a connection to this port, and returns its class. `is_wanted` says whether a
+    /// breakpoint waits for a name; such a name is exempt from the limits on names.
     pub(super) fn add(
         &mut self,
         (link, port): (Link, u16),
@@ -154,7 +164,8 @@ impl Classes {
     }
 }
 
-/// The name of a message among the names of its port. It is less specific if there are too many.
+/// Names a message, and adds the name to the `names` of its port. If the port has too many names already, the
+/// message gets a less specific name: its first word, or its size.
 fn admit(names: &mut Vec<Arc<str>>, data: &[u8], is_wanted: impl Fn(&str) -> bool) -> Arc<str> {
     let find = |name: &str| names.iter().find(|known| ***known == *name).cloned();
     let mut name = naming::name(data);
@@ -164,7 +175,8 @@ fn admit(names: &mut Vec<Arc<str>>, data: &[u8], is_wanted: impl Fn(&str) -> boo
     if let Some(mut masked) = secrets::exist().then(|| data.to_vec())
         && secrets::mask(&mut masked)
     {
-        // The secret may have been the word that marks a login, so what follows it is left out too.
+        // Name the message only by the bytes before the secret. Masking may have hidden the keyword that
+        // marks a login, and credentials could follow that keyword.
         let length = data.iter().zip(&masked).take_while(|(plain, masked)| plain == masked).count();
         name = naming::name(&data[..length]);
     }

@@ -1,4 +1,4 @@
-//! The state of one TCP connection, and the segments that the switch sends in the name of its ends.
+//! The state of one TCP connection, and the segments that the harness forges on behalf of its two ends.
 
 use std::net::SocketAddrV4;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use super::classes::Exchange;
 use super::{CALLER, LISTENER, Outgoing, Route};
 use crate::net::packet::{Control, Segment};
 
-/// For how long a blackhole acknowledges the first data of each end.
+/// For how long a blackhole still acknowledges the data of an end, counted from the first data that it drops.
 const LAST_MESSAGE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Open,
-    /// Its packets wait in the queue of this fault, or in that of a breakpoint.
+    /// The packets wait in the queue of this fault. `None` means that a breakpoint holds them.
     Held(Option<FaultId>),
     Reset,
     Blackholed(FaultId),
@@ -27,26 +27,27 @@ pub(super) enum State {
 pub(super) struct End {
     pub(super) node: NodeId,
     address: SocketAddrV4,
-    /// The sequence number after all segments of this end that have passed.
+    /// The next sequence number that the other end expects, judging by the segments that were forwarded.
     next: u32,
     window: u16,
     pub(super) is_closed: bool,
     pub(super) has_lost_power: bool,
-    /// When it first sent data into a blackhole.
+    /// When this end first sent data that a blackhole dropped.
     first_lost: Option<Time>,
-    /// Whether it has sent more after that.
+    /// Whether this end has sent more data after the blackhole stopped acknowledging. TCP keeps
+    /// retransmitting such data.
     is_repeating: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    /// The caller and the listener.
+    /// The end that opened the connection (the caller), and the end that accepted it (the listener).
     pub(super) ends: [End; 2],
     /// The sequence number of the caller's SYN.
     pub(super) initial: u32,
     pub(super) is_accepted: bool,
     pub(super) state: State,
-    /// When a segment last passed, or the connection fell silent.
+    /// When a segment was last forwarded, or when a fault broke the connection.
     pub(super) used: Time,
     pub(super) exchange: Exchange,
 }
@@ -125,20 +126,25 @@ impl Connection {
         }
     }
 
-    /// A reset for an end. A kernel takes it only with the next sequence number, and answers a higher one
-    /// with an acknowledgement. `expected` is the number from such an answer.
+    /// Forges a TCP reset that is sent to the end `side`. A kernel accepts a reset only with exactly the next
+    /// sequence number, and answers a higher number with an acknowledgement. `expected` is the number from
+    /// such an acknowledgement.
     pub(super) fn reset(&self, side: usize, expected: Option<u32>) -> Outgoing {
         let route = if self.ends[side].has_lost_power { Route::Local } else { Route::Forward };
         Outgoing { route, ..self.forge(side, Control::Reset, expected, None) }
     }
 
-    /// A bare acknowledgement for an end; by default, of all its data that has passed.
+    /// Forges an acknowledgement without data that is sent to the end `side`. If `ack` is `None`, it covers
+    /// all data of that end that was forwarded.
     pub(super) fn acknowledge(&self, side: usize, ack: Option<u32>) -> Outgoing {
         self.forge(side, Control::None, None, ack.or(Some(self.ends[side].next)))
     }
 
-    /// Takes a segment into a blackhole. TCP sends keepalive probes only while all its data is acknowledged,
-    /// so the first message of each end still gets an acknowledgement, as from a proxy that then fails.
+    /// Drops a segment of a blackholed connection, and returns an acknowledgement for its sender if one is
+    /// due.
+    ///
+    /// TCP sends keepalive probes only while all its data is acknowledged. So the first message of each end
+    /// is still acknowledged, as if a proxy had accepted the message and then failed.
     pub(super) fn swallow(&mut self, now: Time, segment: &Segment<'_>) -> Option<Outgoing> {
         let side = self.side(segment);
         if segment.data.is_empty() {

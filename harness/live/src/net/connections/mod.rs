@@ -1,4 +1,4 @@
-//! Tracks the TCP connections of the `tun` fabric, and breaks single ones.
+//! Tracks the TCP connections of the `tun` fabric, and injects faults into individual connections.
 //!
 //! Every packet passes the [`Tracker`] before the switch. A fault begins by holding one message and all that
 //! follows on its connection. A `stall` later releases that queue, and the other faults drop it.
@@ -6,7 +6,8 @@
 //! # Invariants
 //!
 //! - The tracker has no clock, socket or thread.
-//! - It changes no packet, and its own packets have no data. So what arrives is a prefix of what was sent.
+//! - The tracker changes no packet, and the packets that it creates have no data. So the bytes that arrive on
+//!   a connection are always a prefix of the bytes that were sent.
 //! - Its memory is bounded. The packets of a connection that it has evicted pass untouched.
 //! - No fault hits a connection of the clients.
 
@@ -33,14 +34,14 @@ use calls::{CallLog, Message};
 use classes::Classes;
 use connection::{Connection, State};
 
-/// The positions of the ends of a connection.
+/// The indices of the two ends of a connection. The caller is the end that opened the connection.
 const CALLER: usize = 0;
 const LISTENER: usize = 1;
 /// Maximum number of connections. Closed ones are evicted first, and then those that were idle for longest.
 const MAX_CONNECTIONS: usize = 50_000;
 /// Maximum size of the queue of one connection in bytes. TCP repeats the packets that do not fit.
 const MAX_QUEUE: usize = 1 << 20;
-/// How long the kill of a power failure may take.
+/// How long a node's process may keep running after its power has failed, until the kill takes effect.
 const DYING: Duration = Duration::from_millis(200);
 
 /// The two addresses of a connection, in ascending order.
@@ -49,15 +50,16 @@ type Key = [SocketAddrV4; 2];
 /// Where a packet goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// To the switch.
+    /// The packet goes to the switch, which applies the faults of its link.
     Forward,
-    /// Only into the journal.
+    /// The packet is recorded in the journal, and dropped.
     Drop,
-    /// Straight to its receiver, although a power failure has cut the link.
+    /// The packet bypasses the switch, so it reaches its receiver even though a power failure has cut the
+    /// link.
     Local,
 }
 
-/// A packet that the tracker has held or made.
+/// A packet that the tracker releases from a queue, or has forged.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) link: Link,
@@ -80,17 +82,20 @@ pub(crate) struct Tracker {
     connections: FxHashMap<Key, Connection>,
     classes: Classes,
     log: CallLog,
-    /// The points of the breakpoints with their nodes. Each skip counts down.
+    /// The classes of messages that breakpoints wait for, each with the nodes that it applies to. The `skip`
+    /// of a class counts down with every matching message.
     armed: Vec<(MessagePoint, Vec<NodeId>)>,
-    /// The faults without a point, which wait for any message of their nodes.
+    /// The faults that name no class of message, and wait for the next suitable message of their nodes.
     waiting: BTreeMap<FaultId, (FaultKind, Vec<NodeId>)>,
     /// The active faults that have hit a connection.
     hits: BTreeSet<FaultId>,
-    /// The queue of each stall. That of a breakpoint has no fault yet.
+    /// The held packets of each stall. The key is `None` for packets that a breakpoint holds and no fault has
+    /// claimed yet.
     queues: BTreeMap<Option<FaultId>, Queue>,
-    /// The breakpoint that was reached, for the caller to take.
+    /// The node and the message that have just reached a breakpoint. The forwarding thread takes this value
+    /// and notifies the world.
     pub(crate) reached: Option<(NodeId, MessagePoint)>,
-    /// The packets for the caller to send, in order.
+    /// The packets that the forwarding thread must send next, in order.
     pub(crate) outbox: Vec<Outgoing>,
 }
 
@@ -110,7 +115,7 @@ impl Tracker {
         }
     }
 
-    /// Decides where a packet goes. `None` if the tracker has taken it.
+    /// Decides where a packet goes. Returns `None` if the tracker holds the packet in a queue.
     pub(crate) fn route(&mut self, now: Time, link: Link, packet: &[u8]) -> Option<Route> {
         let Some(segment) = &Segment::of(packet) else { return Some(Route::Forward) };
         let key = [segment.from.min(segment.to), segment.from.max(segment.to)];
@@ -146,13 +151,15 @@ impl Tracker {
             }
             State::Blackholed(_) => self.outbox.extend(connection.swallow(now, segment)),
             State::Forgotten if !connection.ends[side].has_lost_power => return Some(Route::Forward),
-            // A kernel that does not know a connection answers it with a reset that acknowledges nothing.
+            // After its reboot, the node answers packets of the forgotten connection with a reset that has no
+            // acknowledgement. A real machine does the same, so this reset is forwarded.
             State::Forgotten if is_reset && segment.ack.is_none() => {
                 connection.pass(now, segment);
                 return Some(Route::Forward);
             }
             State::Reset | State::Forgotten if is_reset => {}
-            // The process may still run for a moment, and must not notice anything.
+            // The process may run for a moment after the power failure. It gets no reset yet, because it must
+            // not react to the failure.
             State::Forgotten if segment.control != Control::Fin && now < connection.used + DYING => {}
             State::Reset | State::Forgotten => self.outbox.push(connection.reset(side, segment.ack)),
         }
@@ -221,7 +228,7 @@ impl Tracker {
         }
     }
 
-    /// Gives the message at the breakpoint to a fault.
+    /// Makes the message that a breakpoint holds the target of the fault `id`.
     pub(crate) fn claim(&mut self, id: FaultId) {
         let Some(queue) = self.queues.remove(&None) else { return };
         if let Some(connection) =
@@ -232,8 +239,8 @@ impl Tracker {
         self.queues.insert(Some(id), queue);
     }
 
-    /// Applies a fault to the message that it has claimed. Without one, a fault of connections waits for the
-    /// next message of these nodes.
+    /// Applies a fault to the message that it has claimed. A reset, stall or blackhole that has claimed no
+    /// message waits for the next message of these nodes.
     pub(crate) fn inject(&mut self, now: Time, id: FaultId, kind: FaultKind, nodes: &[NodeId]) {
         let Some(Queue { message, .. }) = self.queues.get(&Some(id)) else {
             if kind.is_connection() {
@@ -249,7 +256,8 @@ impl Tracker {
         match kind {
             FaultKind::Stall => {}
             FaultKind::Blackhole => self.end_hold(now, Some(id), State::Blackholed(id)),
-            // After a kill, the sender's kernel would otherwise repeat the message.
+            // A kill also resets the connection. Otherwise the sender's kernel would retransmit the held
+            // message.
             _ => self.end_hold(now, Some(id), State::Reset),
         }
     }
@@ -261,11 +269,12 @@ impl Tracker {
         self.hits.remove(&id)
     }
 
-    /// Empties a queue, and gives its connection the next state.
+    /// Stops holding the packets of a fault or breakpoint, and moves their connection to the state `next`.
+    /// The packets are forwarded if that state is `Open`, and dropped otherwise.
     fn end_hold(&mut self, now: Time, id: Option<FaultId>, next: State) {
         let Some(Queue { key, message, packets, .. }) = self.queues.remove(&id) else { return };
         let mut route = Route::Drop;
-        // A power failure may have come first.
+        // The connection is no longer held if a power failure has broken it in the meantime.
         if let Some(connection) = self.connections.get_mut(&key).filter(|own| own.state == State::Held(id)) {
             connection.enter(next);
             connection.used = now;
@@ -279,7 +288,8 @@ impl Tracker {
                     }
                 }
                 State::Blackholed(_) => {
-                    // A reply also acknowledges its request, and that part still arrives.
+                    // A dropped reply also carried the TCP acknowledgement of its request. Send that
+                    // acknowledgement alone, so that the request is not retransmitted.
                     self.outbox.extend([CALLER, LISTENER].map(|side| connection.acknowledge(side, None)));
                     self.outbox.extend(segments.filter_map(|segment| connection.swallow(now, &segment)));
                 }
@@ -299,7 +309,8 @@ impl Tracker {
             let Some(end) = connection.ends.iter_mut().find(|end| end.node == node) else { continue };
             end.has_lost_power = true;
             end.is_closed = true;
-            // The request of a held reply has arrived, so its sender does not repeat it.
+            // If a reply is held, its request has arrived. Acknowledge the request, so that the surviving
+            // node does not retransmit it.
             if let State::Held(_) = connection.state {
                 let survivor = if connection.ends[CALLER].node == node { LISTENER } else { CALLER };
                 self.outbox.push(Outgoing { route: Route::Local, ..connection.acknowledge(survivor, None) });
@@ -317,8 +328,9 @@ impl Tracker {
         self.classes.seen()
     }
 
-    /// The silent connections. Those on which a caller waits come first, and then the latest.
-    /// `is_open` says whether a node has a socket with this local and remote port.
+    /// The connections that a fault has broken, and that one end still keeps open. Connections on which a
+    /// caller waits come first, and then the most recently broken. `is_open` says whether a node has a socket
+    /// with this local and remote port.
     pub(crate) fn silent(&self, mut is_open: impl FnMut(NodeId, [u16; 2]) -> bool) -> Vec<SilentConnection> {
         let mut silent: Vec<_> =
             self.connections.values().filter_map(|own| own.silence(&mut is_open)).collect();
@@ -328,18 +340,20 @@ impl Tracker {
         silent
     }
 
-    /// The calls around each fault.
+    /// The requests and replies just before and after each fault that has hit a message.
     pub(crate) fn calls(&self) -> Vec<FaultCalls> {
         self.log.excerpts()
     }
 }
 
-/// The end of a connection between nodes that is one of `nodes`; the caller if both are.
+/// The node of the connection `call` that is among `nodes`, or the caller if both are. `None` for a
+/// connection of the clients, which no fault may hit.
 fn end_among(call: Link, nodes: &[NodeId]) -> Option<NodeId> {
     [call.from, call.to].into_iter().find(|end| nodes.contains(end) && !call.is_of_clients())
 }
 
-/// Counts a message at each point that it matches. If one stops it, disarms all and returns the node.
+/// Counts a message against each breakpoint that it matches. If a breakpoint has no more messages to skip,
+/// removes all breakpoints and returns the node that has reached it.
 fn count_down(
     armed: &mut Vec<(MessagePoint, Vec<NodeId>)>,
     call: Link,

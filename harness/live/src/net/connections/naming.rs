@@ -1,9 +1,9 @@
 //! Gives a message a name that is the same for all messages of its kind, without knowing its protocol.
 //!
-//! Names appear in results. So a name ends where a login begins, and binary messages contribute no text
-//! except SQL and JSON.
+//! Names appear in the results of a run, so they must not contain credentials. A name therefore ends at the
+//! first word that suggests a login, and binary messages contribute no text except SQL and JSON.
 
-/// How much of a message is read.
+/// How many bytes at the start of a message are used for its name.
 const PREFIX: usize = 96;
 const MAX_WORDS: usize = 4;
 /// The length of the header before an SQL statement in the common protocols.
@@ -22,7 +22,7 @@ const SQL_VERBS: [&str; 12] = [
     "notify",
     "savepoint",
 ];
-/// A credential may follow a word that contains one of the first, or equals one of the second.
+/// A credential may follow a word that contains one of `LOGIN_PARTS`, or that equals one of `LOGIN_WORDS`.
 const LOGIN_PARTS: [&str; 14] = [
     "auth", "pass", "pwd", "login", "logon", "signin", "token", "secret", "cred", "identif", "apikey",
     "_key", "-key", "session",
@@ -53,13 +53,14 @@ pub(super) fn name(data: &[u8]) -> String {
     if !name.is_empty() {
         return name;
     }
-    // PostgreSQL has a letter for the type.
+    // A PostgreSQL message begins with a letter that gives its type.
     if let [tag, 0, 0, ..] = start
         && tag.is_ascii_alphabetic()
     {
         return format!("type {}", char::from(*tag));
     }
-    // Types of messages are small numbers. Lengths and counters soon become larger.
+    // In an unknown binary protocol, the first small bytes probably give the type of the message. Lengths and
+    // counters soon become larger.
     let mut tags = start.iter().take(16).filter(|byte| (1..32).contains(*byte) && !b"\r\n".contains(byte));
     match (tags.next(), tags.next()) {
         (Some(first), Some(second)) => format!("0x{first:02x}{second:02x}"),
@@ -93,7 +94,8 @@ fn is_login_call(data: &[u8]) -> bool {
     tokens(&data[..data.len().min(PREFIX * 8)]).any(is_verb)
 }
 
-/// The prepared statement that a message of PostgreSQL defines (`P`) or executes (`B`), with that type.
+/// For a PostgreSQL message that defines (`P`) or executes (`B`) a prepared statement, returns that letter
+/// and the name of the statement.
 pub(super) fn statement(data: &[u8]) -> Option<(u8, &[u8])> {
     let [tag @ (b'P' | b'B'), 0, _, _, _, fields @ ..] = data else { return None };
     Some((*tag, fields.split(|byte| *byte == 0).nth(usize::from(*tag == b'B'))?))
@@ -103,7 +105,7 @@ fn is_text(byte: u8) -> bool {
     byte.is_ascii_graphic() || byte.is_ascii_whitespace()
 }
 
-/// The statement in a binary message. The name of a prepared statement may come before it.
+/// Finds an SQL statement in a binary message. The name of a prepared statement may come before the SQL text.
 fn sql(start: &[u8]) -> Option<&[u8]> {
     let fields = start.get(SQL_HEADER..)?.split(|byte| !is_text(*byte)).take(3);
     fields.map(<[u8]>::trim_ascii_start).find(|field| {
@@ -130,7 +132,7 @@ fn words(text: &[u8], is_cut: bool) -> String {
         if is_cut && after.is_empty() || after.starts_with(b"@") || word == "HTTP" && count > 0 {
             break;
         }
-        // A segment may have several messages of one kind.
+        // Stop when the first word repeats, because a segment may contain several messages of the same kind.
         if !word.is_empty()
             && name.strip_prefix(word).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
         {
@@ -158,7 +160,7 @@ fn words(text: &[u8], is_cut: bool) -> String {
 
 /// Whether a token is a word, and not a number, an id or a constant.
 fn is_word(token: &str) -> bool {
-    // The version of a function is part of its name.
+    // A version suffix such as `_v2` is part of a word, although it has a digit.
     let token = match token.as_bytes() {
         [name @ .., b'_', b'v', b'0'..=b'9'] => &token[..name.len()],
         _ => token,
@@ -171,7 +173,8 @@ fn is_word(token: &str) -> bool {
         && !["true", "false", "null", "none"].iter().any(|constant| constant.eq_ignore_ascii_case(token))
 }
 
-/// This runs for every word of every message, so it neither allocates nor prepares a search.
+/// Whether a credential may follow this word. This function runs for every word of every message, so it
+/// avoids allocations and the setup cost of a substring search.
 fn is_login(word: &str) -> bool {
     let has = |part: &str| {
         let word = word.as_bytes();

@@ -15,8 +15,8 @@ const BATCH: usize = 16;
 
 /// Opens connections from the clients to the nodes.
 ///
-/// A socket belongs to the network in which it was created, and can be used from any thread. So the machine
-/// of the clients creates the sockets, if it has a network of its own.
+/// A socket belongs to the network namespace in which it was created, but any thread can use it. So if the
+/// clients have their own namespace, the thread in that namespace creates their sockets.
 #[derive(Clone, Debug)]
 pub(crate) struct Connector(Option<Arc<Sockets>>);
 

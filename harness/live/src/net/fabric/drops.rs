@@ -13,11 +13,11 @@ use crate::net::address::Addresses;
 /// each kill. Drops just before a process ends by itself may be missing.
 #[derive(Debug, Default)]
 pub(super) struct KernelDrops {
-    /// At sockets of receivers that have ended.
+    /// Drops at the sockets of receiving processes that have ended.
     past: BTreeMap<Link, u64>,
-    /// At sockets of current receivers, when the counts were last read.
+    /// Drops at the sockets of the current receiving processes, when the counts were last read.
     receivers: BTreeMap<Link, u64>,
-    /// At sockets of the relay.
+    /// Drops at the sockets of the relay.
     relays: BTreeMap<Link, u64>,
 }
 
@@ -35,7 +35,7 @@ impl KernelDrops {
         }
     }
 
-    /// The process of the receiver has ended.
+    /// Keeps the count of a receiver whose process has ended, because its next socket counts from zero.
     pub(super) fn receiver_ended(&mut self, link: Link) {
         *self.past.entry(link).or_default() += self.receivers.remove(&link).unwrap_or(0);
     }
@@ -52,7 +52,7 @@ impl KernelDrops {
     }
 }
 
-/// The last column of each line of `/proc/net/udp`, by local address.
+/// Parses `/proc/net/udp`, and returns the number of drops (the last column) for each local address.
 fn parse(text: &str) -> BTreeMap<SocketAddrV4, u64> {
     text.lines()
         .skip(1)

@@ -35,10 +35,11 @@ pub(crate) trait Ports: Debug + Send + 'static {
     /// The name of a message in the journal.
     fn kind(message: &[u8]) -> String;
 
-    /// Whether a message needs an answer or an action of the receiver's process.
+    /// Whether the receiver's process must handle this message, as opposed to its kernel alone. Only such
+    /// messages count as missed while a node is down.
     fn needs_process(message: &[u8]) -> bool;
 
-    /// The port of the sender, if it accepts a connection with this message.
+    /// If the message accepts a TCP connection, returns the port on which its sender listens.
     fn accepts(_message: &[u8]) -> Option<u16> {
         None
     }
@@ -51,7 +52,7 @@ pub(crate) enum Received {
     Message(Link, usize),
     /// A message that is not between two endpoints of the run. It is dropped and counted.
     Stray,
-    /// Nothing.
+    /// No message is waiting at the port.
     Nothing,
 }
 
@@ -128,11 +129,13 @@ impl<P: Ports> Forwarder<P> {
         Ok(())
     }
 
-    /// Asks the tracker of connections about a packet. Also returns the packets that go before it.
+    /// Asks the connection tracker where a packet goes. Also returns the packets that the tracker wants to
+    /// send before this packet.
     fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Vec<Outgoing>) {
         let Some(mut tracker) = self.shared.tracker() else { return (Some(Route::Forward), Vec::new()) };
         let route = tracker.route(now, link, packet);
-        // The lock is still held, so that no notice follows the removal of its breakpoint.
+        // Notify the world while the tracker is locked, so that no notice is sent after its breakpoint was
+        // removed. If the channel is full, release the message.
         if let Some((node, point)) = tracker.reached.take()
             && self.shared.notices.try_send(Notice::Message(node, Box::new(point))).is_err()
         {
@@ -152,7 +155,7 @@ impl<P: Ports> Forwarder<P> {
         let fate = match route {
             Route::Forward => self.shared.switch().route(now, link, message.len()),
             Route::Drop => self.shared.switch().discard(link, message.len()),
-            // If this fails, the socket sends again and gets another reset.
+            // An error is harmless: the node's socket retransmits, and then gets another reset.
             Route::Local => {
                 let _ = self.ports.send(link, message);
                 return;
@@ -167,7 +170,8 @@ impl<P: Ports> Forwarder<P> {
         } else if link.to == NodeId::CLIENTS && P::needs_process(message) {
             self.shared.replies.fetch_add(1, Ordering::Relaxed);
         }
-        // A node without power is cut off, so nothing is delivered to it.
+        // The links of a node without power are cut, so its messages never reach `deliver`. Count them as
+        // missed here.
         if let Some(presence) = self.shared.presence.get(&link.to)
             && fate.applied.cut
             && P::needs_process(message)
@@ -213,7 +217,7 @@ impl<P: Ports> Forwarder<P> {
         }
     }
 
-    /// A message that the switch let through did not reach its receiver.
+    /// Records that a message did not reach its receiver although the switch let it through.
     fn refused(&self, link: Link, sequence: u64) {
         self.shared.switch().kernel_dropped(link);
         let now = self.clock.now();

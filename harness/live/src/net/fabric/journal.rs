@@ -1,4 +1,4 @@
-//! The message journal: the fate of each message.
+//! The message journal, a file that records whether and when each message was forwarded.
 //!
 //! It consists of JSON lines in gzip, so `zcat` reads it. The first line names the format. Then there is one
 //! line for each message, with the decision of the switch, and one for each copy whose receiver was not
@@ -48,7 +48,7 @@ pub(crate) struct JournalPlan {
     pub(crate) cap: u64,
 }
 
-/// The contents of a journal.
+/// How many lines a closed journal has, and whether it is complete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JournalSummary {
     /// Lines written, without the first and the last.
@@ -59,7 +59,7 @@ pub struct JournalSummary {
     pub error: Option<String>,
 }
 
-/// One line.
+/// One line of the journal.
 #[derive(Debug, Serialize)]
 pub(crate) struct Entry {
     time: Time,
@@ -104,7 +104,8 @@ pub(crate) struct JournalWriter {
 }
 
 impl JournalWriter {
-    /// Writes an entry, unless the journal is full or behind. Never waits.
+    /// Queues an entry for writing, without blocking. The entry is left out and counted if the file or the
+    /// queue is full.
     pub(crate) fn write(&self, entry: impl FnOnce() -> Entry) {
         if self.full.load(Ordering::Relaxed) || self.queue.try_send(entry()).is_err() {
             self.left_out.fetch_add(1, Ordering::Relaxed);

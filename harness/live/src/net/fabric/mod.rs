@@ -1,4 +1,5 @@
-//! The network of a run: it carries every message, and one [`Switch`] decides the fate of each message.
+//! The network backend of a run, called its fabric. It carries every message, and one [`Switch`] decides
+//! whether and when each message is delivered.
 //!
 //! There are two fabrics. The loopback [`Relay`] needs no privileges, and carries the messages between nodes
 //! of reference systems. With [`Tun`], every node has a network of its own, so it carries everything that any
@@ -104,7 +105,7 @@ pub(crate) struct Settings {
     pub(crate) presence: Arc<BTreeMap<NodeId, Presence>>,
     /// The seed for the addresses, if they must differ from those of other runs.
     pub(crate) addresses: Seed,
-    /// The seed for the fate of messages.
+    /// The seed for the random decisions of the switch, such as which messages are lost.
     pub(crate) decisions: Seed,
     /// The run's clock.
     pub(crate) clock: Clock,
@@ -114,9 +115,10 @@ pub(crate) struct Settings {
     pub(crate) packets: Option<PathBuf>,
     /// Tracks TCP connections, if a fault may need that.
     pub(crate) tracker: Option<Tracker>,
-    /// Receives the messages that reach a breakpoint.
+    /// The channel on which the world is notified when a message reaches a breakpoint.
     pub(crate) notices: Notices,
-    /// How often TCP repeats a packet of a node, if not as usual. Only the `tun` fabric can set that.
+    /// How often the nodes' TCP retransmits a packet before it gives up; `None` for the kernel's default.
+    /// Only the `tun` fabric can set this.
     pub(crate) tcp_retries: Option<u16>,
 }
 
@@ -149,7 +151,7 @@ impl Settings {
 /// Traffic statistics of the network.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Traffic {
-    /// The messages of each link by fate.
+    /// For each link, how many messages were sent, delivered, dropped and so on.
     pub(crate) links: BTreeMap<Link, LinkCounts>,
     /// The kernel's counters for each machine that has a network of its own.
     pub(crate) machines: BTreeMap<NodeId, MachineCounters>,
@@ -157,7 +159,7 @@ pub(crate) struct Traffic {
     pub(crate) strays: u64,
 }
 
-/// Starts the machine of an endpoint.
+/// Starts the thread that owns the namespaces of a node or of the clients.
 pub(crate) fn machine(kind: FabricKind, name: String) -> io::Result<Machine> {
     let isolation = match kind {
         FabricKind::Loopback => Isolation::None,
@@ -203,7 +205,7 @@ pub(crate) fn connect(
         }
         FabricKind::Tun => {
             let endpoints = machines.iter().map(|(node, machine)| (*node, machine));
-            // The machines build their networks at the same time.
+            // Submit all jobs before waiting for any, so that the network namespaces are set up in parallel.
             let uplinks = endpoints
                 .chain([(NodeId::CLIENTS, &**clients)])
                 .map(|(node, machine)| Ok((node, tun::connect(machine, addresses.ip(node))?)))
@@ -262,7 +264,7 @@ impl Fabric {
         &self.connector
     }
 
-    /// Activates a rule.
+    /// Makes the switch apply a fault's rule, such as a cut or a delay, to these links.
     pub(crate) fn install(&self, id: FaultId, links: &[Link], rule: LinkRule) {
         self.shared.switch().install(id, links, rule);
     }
@@ -272,7 +274,8 @@ impl Fabric {
         self.shared.switch().remove(id)
     }
 
-    /// Uses the tracker of connections, and sends the packets that result. Without one, returns the default.
+    /// Runs `action` on the connection tracker, and has the resulting packets sent. Returns `T::default()` if
+    /// this run does not track connections.
     pub(crate) fn track<T: Default>(&self, action: impl FnOnce(&mut Tracker) -> T) -> T {
         let Some(mut tracker) = self.shared.tracker() else { return T::default() };
         let result = action(&mut tracker);
@@ -282,7 +285,7 @@ impl Fabric {
         result
     }
 
-    /// The connections that faults have silenced, and that a process still keeps open.
+    /// The connections that faults have broken without notice, and that a process still keeps open.
     pub(crate) fn silent_connections(&self) -> Vec<SilentConnection> {
         let mut tables = BTreeMap::new();
         let is_open = |node, ports| {
@@ -298,7 +301,7 @@ impl Fabric {
         connections.iter().flat_map(|(link, ports)| ports.iter().map(|port| (*link, *port))).collect()
     }
 
-    /// Whether no rule is active.
+    /// Whether no fault affects any link.
     pub(crate) fn is_clear(&self) -> bool {
         self.shared.switch().is_clear()
     }
@@ -320,7 +323,7 @@ impl Fabric {
         Ok(())
     }
 
-    /// The process of a node has ended.
+    /// Keeps the kernel's drop counts for the sockets of a node whose process has ended.
     pub(crate) fn process_ended(&mut self, node: NodeId) {
         for link in self.links.iter().filter(|link| link.to == node) {
             self.drops.receiver_ended(*link);

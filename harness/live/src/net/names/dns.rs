@@ -27,7 +27,8 @@ pub(crate) struct Server {
 pub(super) fn bind(address: Ipv4Addr) -> io::Result<UdpSocket> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::INET, SocketType::DGRAM, flags, None)?;
-    // The program may be a DNS server that listens on all addresses.
+    // Allow sharing the port, because the program under test may be a DNS server that listens on all
+    // addresses.
     sockopt::set_socket_reuseaddr(&socket, true)?;
     rustix::net::bind(&socket, &SocketAddrV4::new(address, 53))?;
     Ok(socket.into())
@@ -73,8 +74,8 @@ fn answer(names: &Names, query: &[u8], rotation: &mut usize) -> Option<Vec<u8>> 
     reply.set_flags(
         PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_DESIRED | PacketFlag::RECURSION_AVAILABLE,
     );
-    // A known name without records of the type, such as AAAA, is a success. An error would hide its
-    // addresses.
+    // A query for a known name succeeds even if there is no record of the requested type, such as AAAA. An
+    // error would make the resolver ignore the name's IPv4 addresses too.
     if host.is_none() && addresses.is_empty() {
         *reply.rcode_mut() = RCODE::NameError;
     }

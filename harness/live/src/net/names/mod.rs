@@ -64,8 +64,9 @@ impl Names {
         text
     }
 
-    /// Gives the calling machine its host name and these names, and returns its socket for DNS. `scratch` is
-    /// any folder, which stays unchanged.
+    /// Sets the host name, `/etc/hosts` and `/etc/resolv.conf` in the namespaces of the calling thread, and
+    /// returns a socket for the DNS server there. `scratch` is any folder; it serves as a temporary mount
+    /// point, and stays unchanged.
     pub(crate) fn install(&self, host_name: Option<&str>, scratch: &Path) -> io::Result<UdpSocket> {
         if let Some(name) = host_name {
             namespace::set_host_name(name)?;

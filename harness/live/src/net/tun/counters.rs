@@ -8,7 +8,8 @@ use procfs_core::FromRead;
 use procfs_core::net::InterfaceDeviceStatus;
 use rashomon_linux::doing;
 
-/// Open counter files. Every thread that reads them sees the namespace in which they were opened.
+/// The open files of `/proc/net` for one network namespace. They show the namespace in which they were
+/// opened, whichever thread reads them.
 #[derive(Debug)]
 pub(crate) struct KernelCounters {
     dev: File,

@@ -29,7 +29,7 @@ pub use access::{Access, acquire, check, try_out};
 pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
 
-/// The network of one machine, as the harness holds it.
+/// The harness's end of one network namespace: its TUN device, address and counters.
 #[derive(Debug)]
 pub(crate) struct Uplink {
     address: Ipv4Addr,
@@ -41,10 +41,11 @@ pub(crate) struct Uplink {
 pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pending<Uplink>> {
     machine.submit(move || {
         namespace::enter_machine().map_err(doing("creating a network namespace"))?;
-        // A container covers these settings with a read-only mount. Elsewhere there is no such mount.
+        // If the harness runs in a container, a read-only mount covers `/proc/sys`. Elsewhere there is no
+        // such mount, so the error is ignored.
         let _ = rustix::mount::unmount("/proc/sys", rustix::mount::UnmountFlags::DETACH);
-        // Otherwise the kernel sends IPv6 packets as soon as the device is up. It may lack IPv6, and then
-        // there is no file.
+        // Disable IPv6, or the kernel would send IPv6 packets as soon as the device is up. The file is
+        // missing if the kernel has no IPv6.
         std::fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1").or_log("disabling IPv6");
         // As in Docker, a program can still bind `::1`.
         std::fs::write("/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0").or_log("enabling the address ::1");
@@ -58,7 +59,8 @@ pub(crate) fn connect(machine: &Machine, address: Ipv4Addr) -> io::Result<Pendin
     })
 }
 
-/// Sets how often TCP repeats a packet, on a machine that is [connected](connect).
+/// Sets how often TCP retransmits a packet before it gives up. The machine must be [connected](connect), so
+/// that the setting applies only to its own namespace.
 pub(crate) fn set_retries(machine: &Machine, retries: u16) -> io::Result<()> {
     machine.run(move || std::fs::write("/proc/sys/net/ipv4/tcp_retries2", retries.to_string()))
 }

@@ -1,9 +1,9 @@
-//! One message of an SDK: an object with a single field.
+//! Parses one message of an Antithesis SDK, which is a JSON object with a single field.
 
 use rashomon_adapters::{beginning, secrets};
 use rashomon_core::{Assertion, AssertionKind, AssertionStatus, Map, ProbeRecord, Value};
 
-/// The field of an assertion.
+/// The name of the field that marks a message as an assertion.
 pub(super) const ASSERTION: &str = "antithesis_assert";
 /// Maximum number of fields in an event.
 const MAX_FIELDS: usize = 16;
@@ -43,7 +43,8 @@ fn assertion(body: &Value) -> Option<Assertion> {
         _ => return None,
     };
     let status = match (kind, body["condition"].as_bool()?) {
-        // The condition of a declaration means nothing.
+        // Without `hit`, the message only declares that the assertion exists, and its condition means
+        // nothing.
         _ if !body["hit"].as_bool()? => AssertionStatus::NotReached,
         (Unreachable, _) | (Always | AlwaysOrUnreachable, false) => AssertionStatus::Violated,
         (Sometimes, false) => AssertionStatus::NeverTrue,

@@ -28,7 +28,7 @@ use crate::container::enter::Entry;
 use message::Message;
 use tail::Tail;
 
-/// The variable that names the file.
+/// The environment variable that tells an SDK which file to write to.
 pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 
 /// Maximum number of assertions per node. Violations have a separate limit.
@@ -40,10 +40,11 @@ const MAX_NAMES: usize = 64;
 const MAX_EVENTS: u32 = 500;
 const WINDOW: Duration = Duration::from_millis(100);
 
-/// The name of the file in the folder of a node. Some SDKs empty it when they start, so each incarnation has
-/// its own.
+/// The path of the file to which the SDK of a node writes. Some SDKs empty the file when they start, so each
+/// start of the node gets a new file.
 pub(crate) fn path(node: &Path, incarnation: u32, command: &CommandLine) -> PathBuf {
-    // A file that a container can change must not outlive the run.
+    // For a container, the file is kept in memory, because a file that a container can change must not
+    // outlive the run.
     command.container.as_ref().map_or(node, Entry::stage).join(format!("sdk-{incarnation}.tmp"))
 }
 
@@ -59,7 +60,7 @@ pub(crate) struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// Reads the output until the sender is dropped.
+    /// Starts a thread that reads the SDK's file. The thread ends after the returned sender is dropped.
     pub(crate) fn follow(
         self,
         machine: &Machine,
@@ -75,7 +76,8 @@ impl Output<'_> {
         let (tail, running) = machine.run(move || Tail::create(path, &command, findings))?;
         let reader = PipeReader::watched(tail, &self.dir.join("sdk.jsonl"), None, move |line| {
             for notice in watch.sdk(|findings| findings.observe(clock.now(), node, line)) {
-                // An event makes its source the target of a fault, which tests cannot be.
+                // Pass on only the assertions of the user's tests, and not their events. An event can trigger
+                // a fault at its source, and the tests are not a node.
                 if node != NodeId::CLIENTS || matches!(notice, Notice::Assertion(..)) {
                     // If the world has ended, the findings still record the violation.
                     let _ = notices.blocking_send(notice);
@@ -108,9 +110,9 @@ pub struct SdkFindings {
     pub malformed: u64,
     /// Number of events and assertions dropped because of a limit.
     pub dropped: u64,
-    /// Whether output that could not be read may have had a violation.
+    /// Whether some output was skipped or unreadable, so that a violation may have been missed.
     pub is_incomplete: bool,
-    /// The last window in which each name had an event.
+    /// For each event name, the start of the last rate-limit window that had such an event.
     names: BTreeMap<String, Time>,
     /// When the current window began.
     window_start: Time,

@@ -14,7 +14,7 @@ use crate::command::line::CommandLine;
 use crate::logging::OrLog;
 use crate::process::log_watch::LogWatch;
 
-/// How often the file is polled, and how often while it is empty. Most programs have no SDK.
+/// How often the file is polled. An empty file is polled less often, because most programs use no SDK.
 const POLL: Duration = Duration::from_millis(1);
 const IDLE_POLL: Duration = Duration::from_millis(25);
 /// Maximum number of unread bytes. A larger backlog is skipped, so that a program can neither fill the disk
@@ -36,8 +36,8 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// Creates the file for a command, on its machine. Reading ends at the end of the file, once the sender
-    /// is dropped.
+    /// Creates the file for a command. Must run in the mount namespace of that command. Once the returned
+    /// sender is dropped, reading stops at the end of the file.
     pub(crate) fn create(
         path: PathBuf,
         command: &CommandLine,
@@ -46,7 +46,8 @@ impl Tail {
         let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         fchown(&file, command.account.as_ref().map(|account| account.uid), None)?;
         if command.container.is_some() {
-            // Its entrypoint may change the user. No other user can reach the stage.
+            // Make the file writable for all, because the container's entrypoint may switch to another user.
+            // Other users of the host cannot reach the file.
             file.set_permissions(Permissions::from_mode(0o666))?;
         }
         let (sender, running) = channel();
@@ -84,7 +85,8 @@ impl Read for Tail {
             self.position += count as u64;
             self.free_space();
             if count > 0 || self.has_ended {
-                // A process that keeps writing after the file was emptied leaves a hole.
+                // A process that keeps writing after the file was emptied leaves a gap of zero bytes. Turn
+                // them into empty lines, which are ignored.
                 buffer[..count].iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b'\n');
                 return Ok(count);
             }
@@ -100,7 +102,7 @@ impl Drop for Tail {
         if self.file.metadata().is_ok_and(|file| file.nlink() == 0) {
             self.watch.sdk(|findings| findings.is_incomplete = true);
         }
-        // The stage of a container is not visible in this thread.
+        // The file of a container is in another mount namespace, so this thread can only empty it.
         std::fs::remove_file(&self.path)
             .or_else(|_| self.file.set_len(0))
             .or_log("removing the output of an SDK");

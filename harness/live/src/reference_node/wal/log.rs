@@ -171,7 +171,7 @@ impl Log {
         delete_before(&self.dir, next)
     }
 
-    /// Continues in a new segment.
+    /// Creates the segment `number` with this content, and makes it the segment that records are appended to.
     fn continue_in(&mut self, number: u64, content: &[u8], before: &mut dyn FnMut()) -> Result<(), WalError> {
         create(&self.dir, &self.folder, number, content, before)?;
         let path = segment::path(&self.dir, number);
@@ -241,8 +241,8 @@ fn restore(dir: &Path, folder: &File, synced: SyncedEnd) -> Result<(u64, Restore
         let role = segment::read_header(&bytes, number);
         let whole = role.as_ref().is_ok_and(|_| first_damage(&bytes).is_none());
         if number > synced.segment && (dropping || !whole) {
-            // A segment is synced before it gets its name, so only a power failure can have damaged it. No
-            // visible effect depends on its records.
+            // A segment is synced before it is renamed to its final name, so only a power failure can have
+            // damaged it. Dropping it is safe, because the node has sent nothing that depends on its records.
             dropping = true;
             restored.dropped += bytes.len() as u64;
             std::fs::remove_file(&path).map_err(at(&path))?;

@@ -1,7 +1,7 @@
 //! How much of a log is durable, and what a power failure does to the rest.
 //!
-//! A node records beside its log how much is synced. `power-off` kills the node, and then removes or tears
-//! the rest. This needs no privileges.
+//! A node records in a file next to its log how much of the log is synced. The fault `power-off` kills the
+//! node, and then removes or damages the unsynced part. This needs no privileges.
 
 use std::fs::{File, OpenOptions};
 use std::io;

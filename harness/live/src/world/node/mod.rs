@@ -33,9 +33,9 @@ use throttle::Throttle;
 pub(super) struct NodeState {
     /// The node.
     pub(super) node: NodeId,
-    /// Its folder.
+    /// The node's folder within the folder of the run.
     pub(super) dir: PathBuf,
-    /// Spawns its processes.
+    /// Owns the node's namespaces, and spawns its processes.
     pub(super) machine: Machine,
     /// The variant of the program that the node runs.
     pub(super) program: Option<Arc<Program>>,
@@ -46,7 +46,7 @@ pub(super) struct NodeState {
     pub(super) watch: LogWatch,
     /// Checks whether the node is ready, and whether it leads.
     pub(super) checks: Option<Job>,
-    /// The latest health check, with the pause after it.
+    /// The job that runs the latest health check, and then waits until the next check is due.
     pub(super) health_check: Option<Job<()>>,
     pub(super) startup: Startup,
     pub(super) membership: Membership,
@@ -58,7 +58,7 @@ pub(super) struct NodeState {
 }
 
 impl NodeState {
-    /// A machine on which no process was ever started.
+    /// A node whose process was never started.
     pub(super) fn new(
         node: NodeId,
         dir: PathBuf,
@@ -86,7 +86,8 @@ impl NodeState {
         }
     }
 
-    /// Whether this incarnation still runs. The output of a process may arrive after its end.
+    /// Whether the process from this start of the node is still running. The output of a process may arrive
+    /// after its end.
     pub(super) fn is_current(&self, incarnation: u32) -> bool {
         self.startup.incarnation() == incarnation && !self.lifecycle.is_down()
     }

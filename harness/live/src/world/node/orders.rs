@@ -1,4 +1,5 @@
-//! The numbered orders to a node's process, and the wall clock that they set.
+//! Tracks which control messages (orders) a node's process has acknowledged, and the wall clock that these
+//! orders have set.
 
 use rashomon_core::{Skew, Time, WallClock};
 
@@ -6,7 +7,7 @@ use crate::process::control::ClockState;
 
 #[derive(Debug, Default)]
 pub(crate) struct Orders {
-    /// The last order that the configuration of the process includes.
+    /// The number of the last order whose setting is included in the configuration file of the process.
     configured: u64,
     sent: u64,
     acknowledged: u64,

@@ -14,13 +14,13 @@ use crate::process::machine::Pending;
 
 #[derive(Debug, Default)]
 pub(crate) struct Storage {
-    /// Only the thread of the node's machine locks it.
+    /// The node's own disk, if it has one. Only the thread of the node's machine locks the mutex.
     disk: Option<Arc<Mutex<Disk>>>,
     control: Option<Control>,
     is_prepared: bool,
     damage: Vec<Damage>,
     is_beyond_repair: bool,
-    /// The id of the image that the writable layer belongs to.
+    /// The id of the image that the container's writable layer belongs to. A new image needs a new layer.
     pub(crate) image: Option<String>,
     /// Where the node's container is mounted now.
     pub(crate) stage: Option<Place>,
@@ -38,7 +38,8 @@ impl Storage {
         self.control.as_ref()
     }
 
-    /// Reports the progress of the program to a FUSE disk. A failed disk is reported at the end of the run.
+    /// Sends a control request to the node's FUSE disk, if it has one. An error is only logged here, because
+    /// a failed disk is reported at the end of the run.
     pub(crate) fn notify<T>(&self, send: impl FnOnce(&Control) -> io::Result<T>) {
         self.control().map(send).transpose().or_log("sending a request to a disk");
     }
@@ -56,7 +57,7 @@ impl Storage {
         self.damage.clear();
     }
 
-    /// Whether the folder is initialised.
+    /// Whether the `init` commands and the configuration files have prepared the data folder.
     pub(crate) fn is_prepared(&self) -> bool {
         self.is_prepared
     }

@@ -11,15 +11,15 @@ pub(crate) struct Syncs {
     slow_syncs_before: u64,
     /// The number of failed syncs when the fault began; `None` if no such fault is active.
     failed_before: Option<u64>,
-    /// The counters of earlier incarnations, and those of a FUSE disk.
+    /// The counters of the node's earlier processes, plus the syncs that its FUSE disk has reported.
     past: NodeCounters,
     latest: NodeCounters,
-    /// Whether that disk has failed a sync of the current process.
+    /// Whether the FUSE disk has failed a sync of the current process.
     has_disk_failure: bool,
 }
 
 impl Syncs {
-    /// The counters of all incarnations.
+    /// The counters of the node, summed over its restarts.
     pub(crate) fn counters(&self) -> NodeCounters {
         let mut all = self.past;
         all += self.latest;

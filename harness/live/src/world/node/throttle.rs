@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::Time;
 
-/// How long a slow node runs at a time.
+/// How long a slow node runs before it is stopped again.
 const SLICE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
@@ -41,7 +41,8 @@ impl Throttle {
         self.phase.is_some()
     }
 
-    /// Begins the next phase if it is due, and returns whether the processes are stopped in it.
+    /// Switches between running and stopped when that is due. Returns `Some(true)` if the processes must stop
+    /// now, `Some(false)` if they must continue, and `None` if nothing changes.
     pub(crate) fn advance(&mut self, now: Time) -> Option<bool> {
         let (was_stopped, _) = self.phase.filter(|(_, until)| *until <= now || self.factor == 1)?;
         let stops = !was_stopped && self.factor > 1;
