@@ -166,7 +166,7 @@ pub(crate) fn probe(address: &str, host: &str, timeout: Duration) -> io::Result<
     status(connect(address)?, None, host, "/", timeout)
 }
 
-/// Runs [`http_status`] to completion. Checks run in plain threads, so each request gets a runtime of its own.
+/// Runs [`http_status`] to completion. Checks run in plain threads, so each request gets its own runtime.
 fn status(
     stream: TcpStream,
     tls: Option<&Tls>,
