@@ -25,7 +25,7 @@ impl Topology {
             let low = one.min(other);
             let high = one.max(other);
             match self {
-                Topology::Grid => high == low + side || high == low + 1 && high % side != 0,
+                Topology::Grid => high == low + side || high == low + 1 && !high.is_multiple_of(side),
                 Topology::Line => high == low + 1,
                 Topology::Total => high != low,
                 Topology::Tree(children) => high > 0 && (high - 1) / children == low,
