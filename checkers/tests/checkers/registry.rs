@@ -8,7 +8,7 @@ use rashomon_checkers::{Budget, by_name};
 use rashomon_core::{History, Validity};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/checkers.md");
-const HISTORIES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guide/histories.md");
+const HISTORIES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/history-formats.md");
 
 #[test]
 fn a_verdict_has_the_name_of_the_registry_and_an_empty_history_is_not_valid() {

@@ -90,7 +90,7 @@ keys! {
             [30s, or longer for a [first start](images.md#the-first-start) that makes progress]";
         "leader": Either(&[Text, Table(&CONDITION)]), "the condition that shows that a node is the leader, \
             in the same forms as `ready`. If it holds for several nodes, the newest leader counts. Without \
-            this key, the leader is [inferred](../guide/explore.md#the-leader)";
+            this key, the leader is [inferred](search.md#the-leader)";
     }
 
     /// The keys of a role whose nodes the harness starts.
@@ -124,7 +124,7 @@ keys! {
         "faults": Flag, "`false` exempts these nodes from built-in faults, unless a plan names them. A \
             partition keeps such nodes connected to each other, but may cut other nodes off from them [true]";
         "first-start-faults": Flag, "whether the program must survive crashes during its [first \
-            start](../guide/faults.md#the-first-start). With `false`, that start has no crash points, and \
+            start](program-faults.md#the-first-start). With `false`, that start has no crash points, and \
             the disk is synced before the first fault [false with an image, otherwise true]";
         "survives-wipes": Number, "how many of the role's nodes may lose their whole disk in one run, by \
             the fault `wipe`. With fewer `--nodes`, the number shrinks in proportion [a minority, or 1 of 2 \
