@@ -41,7 +41,8 @@ impl Register {
                 failures are checked too: error 22 is a violation if the register held `from` throughout \
                 the operation.\n\n\
                 A register that was never written has the value `null`. A read of such a register returns \
-                `null`, and a `cas` with `from: null` succeeds.",
+                `null`, and a `cas` with `from: null` expects that value. Such a `cas` may still fail \
+                with error 22, because many systems do not treat a missing value as `null`.",
         ops: &["read", "write", "cas"],
         requests: &[
             RequestExample {

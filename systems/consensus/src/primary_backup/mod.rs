@@ -109,7 +109,7 @@
 //!   reports in each ping whether it is complete. Only a complete backup is promoted, and an incomplete one
 //!   may be replaced.
 //! - In the laboratory servers persist nothing, and a restart counts as a death. Here they persist their
-//!   state, and keep their role after a restart.
+//!   state, and keep their role if they restart before the view service replaces them.
 //! - Reads are not numbered or persisted as commands are. The backup only confirms that it is still in the
 //!   view.
 //!

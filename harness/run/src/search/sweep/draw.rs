@@ -1,5 +1,5 @@
 //! The random plan of a seed: values for all fields that the flags and the plan file leave unset.
-//! `docs/reference/seeds.md` describes the distribution.
+//! `docs/reference/seeds.md` says which values vary, and why.
 
 use std::fmt::Write as _;
 use std::time::Duration;
