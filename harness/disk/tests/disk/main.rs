@@ -50,21 +50,27 @@ fn run_tests() -> ExitCode {
         cache::a_write_that_never_leaves_the_kernel_is_not_read_later,
         cache::what_a_process_has_read_and_synced_survives,
     ];
-    let has_ext4 = ext4::check().inspect_err(|error| eprintln!("SKIPPED the comparison with ext4: {error}"));
     let with_ext4 = tests![ext4::a_sync_keeps_what_it_keeps_on_ext4];
-    let possible = acquire().inspect_err(|error| eprintln!("SKIPPED the mounted disk: {error}"));
-    let is_ignored = possible.is_err() && std::env::var_os("RASHOMON_NO_SKIPS").is_none();
-    let trial = |(name, test): (&str, fn()), is_ignored| {
-        // Each test has a thread, for its mount namespace.
-        let run = move || std::thread::spawn(test).join().map_err(|_| "it panicked".into());
-        Trial::test(name, run).with_ignored_flag(is_ignored)
-    };
-    let mut trials = Vec::from(tests.map(|test| trial(test, is_ignored)));
-    trials.extend(with_ext4.map(|test| trial(test, is_ignored || has_ext4.is_err())));
+    let has_ext4 = ext4::check().map_err(|error| format!("it needs loop devices and mkfs.ext4: {error}"));
+    let can_mount = acquire().map_err(|error| format!("it needs to mount a FUSE file system: {error}"));
+    let can_compare = can_mount.clone().and(has_ext4);
+    let mut trials = Vec::from(tests.map(|test| trial(test, can_mount.clone())));
+    trials.extend(with_ext4.map(|test| trial(test, can_compare.clone())));
     let mut arguments = Arguments::from_args();
     // A new process briefly inherits the open files of other tests, with their locks.
     arguments.test_threads = Some(1);
     libtest_mimic::run(&arguments, trials).exit_code()
+}
+
+/// A test whose requirement is not met is ignored, or fails if `RASHOMON_NO_SKIPS` is set.
+fn trial((name, test): (&str, fn()), requirement: Result<(), String>) -> Trial {
+    if let Err(reason) = requirement {
+        eprintln!("SKIPPED {name}: {reason}");
+        let may_skip = std::env::var_os("RASHOMON_NO_SKIPS").is_none();
+        return Trial::test(name, || Err(reason.into())).with_ignored_flag(may_skip);
+    }
+    // Each test has a thread, for its mount namespace.
+    Trial::test(name, move || std::thread::spawn(test).join().map_err(|_| "it panicked".into()))
 }
 
 /// Gets the permission to mount.
