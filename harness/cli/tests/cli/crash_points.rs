@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome, list};
-use crate::support::{command, run};
+use crate::support::{command, machine, run};
 
 const TEST: &str = "test store.toml --plan plan.json";
 
@@ -16,12 +16,11 @@ fn folder(overrides: &str, nemesis: &Value) -> TempDir {
 
 fn test(folder: &TempDir, flags: &str) -> Option<Outcome> {
     let outcome = store::run(&mut command(folder, &format!("{TEST} {flags}")));
-    let doctor: Vec<Value> = run(folder, "doctor --json").json();
-    if doctor.iter().find(|row| row["check"] == "disks of programs").unwrap()["status"] == "ok" {
-        return Some(outcome);
+    if machine::skips_without(machine::DISKS) {
+        outcome.ended.exits(254).logs("crash points are not possible");
+        return None;
     }
-    outcome.ended.exits(254).logs("crash points are not possible");
-    None
+    Some(outcome)
 }
 
 fn kill_at(operation: &str, during: &str) -> Value {

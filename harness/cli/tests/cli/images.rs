@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome};
-use crate::support::{command, example, run, wait};
+use crate::support::{command, example, machine, wait};
 
 const ENGINE: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
@@ -93,13 +93,11 @@ fn test_file(folder: &TempDir, file: &str, script: &[Value]) -> Option<Outcome> 
     let plan = json!({"version": 1, "time-limit": "2s", "seed": 1, "disk": "default", "nemesis": {"script": script}});
     fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
     let outcome = store::run(&mut with_engine(folder, &format!("test {file} --plan plan.json")));
-    let doctor: Vec<Value> = run(folder, "doctor --json").json();
-    let has = |check| doctor.iter().any(|row| row["check"] == check && row["status"] == "ok");
-    if has("tun fabric") && (script.is_empty() || has("disks of programs")) {
-        return Some(outcome);
+    if machine::skips_without(machine::TUN) || !script.is_empty() && machine::skips_without(machine::DISKS) {
+        outcome.ended.exits(254);
+        return None;
     }
-    outcome.ended.exits(254);
-    None
+    Some(outcome)
 }
 
 fn power_failures() -> [Value; 3] {

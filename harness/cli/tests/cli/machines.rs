@@ -5,7 +5,7 @@ use std::fs::{read_to_string, write};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::run;
+use crate::support::{machine, run};
 
 /// A client that needs no node: it keeps each register in a file.
 const CLIENT: &str = r#"field() { rest=${line#*\"$1\":}; echo "${rest%%[,\}]*}"; }
@@ -34,8 +34,7 @@ fn system(role: &str) -> TempDir {
 #[test]
 fn a_program_gets_the_tun_fabric_if_doctor_says_that_it_works() {
     let folder = system(NODE);
-    let doctor: Vec<Value> = run(&folder, "doctor --json").json();
-    let works = doctor.iter().any(|row| row["check"] == "tun fabric" && row["status"] == "ok");
+    let works = machine::check(machine::TUN).is_ok();
     let ended = run(&folder, &format!("{TEST} --nemesis none"));
     assert!(!ended.stdout.contains("not possible"), "no fault was wanted: {}", ended.stdout);
     ended.logs(if works { "fabric tun" } else { "fabric loopback" });

@@ -20,7 +20,7 @@ fn shell(arguments: &str, script: &str) -> Ended {
 fn a_script_shows_a_stale_read_and_the_report_says_what_the_bug_is() {
     let folder = tempfile::tempdir().unwrap();
     // The new leader may be elected just when the old one resigns.
-    store::retry(&command(&folder, &format!("{RAFT} --bug local-read")), "--must-find", STALE_READ)
+    store::run_until_found(&mut command(&folder, &format!("{RAFT} --bug local-read")), STALE_READ)
         .ended
         .exits(1)
         .prints("> read x @target\nok 1 (n")

@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome};
-use crate::support::{command, run};
+use crate::support::{command, machine, run};
 
 const TRIALS: &str =
     r#"{"version": 1, "seed": 1, "nemesis": {"kinds": ["kill"], "adaptive": true, "at-least": "1s"}}"#;
@@ -31,10 +30,10 @@ fn folder(lines: &str, load: &str, verify: &str) -> TempDir {
 }
 
 fn test(folder: &TempDir) -> Option<Outcome> {
-    let doctor: Vec<Value> = run(folder, "doctor --json").json();
-    let has_tun = doctor.iter().any(|row| row["check"] == "tun fabric" && row["status"] == "ok");
-    assert!(has_tun || std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "it needs the tun fabric");
-    has_tun.then(|| store::run(&mut command(folder, "test store.toml --plan plan.json")))
+    if machine::skips_without(machine::TUN) {
+        return None;
+    }
+    Some(store::run(&mut command(folder, "test store.toml --plan plan.json")))
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Runs the binary for tests. Arguments are separated by spaces.
 
+pub(crate) mod machine;
 pub(crate) mod store;
 
 use std::io::Write;
@@ -8,14 +9,14 @@ use std::process::{Child, Command, Stdio};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_rashomon");
 
-/// An example, which `cargo test` builds as well.
+/// The path of an example program. `cargo test` builds the examples together with the tests.
 pub(crate) fn example(name: &str) -> PathBuf {
     let program = Path::new(BINARY).with_file_name("examples").join(name);
     assert!(program.is_file(), "cargo build -p rashomon --example {name}");
     program
 }
 
-/// The command, with three pipes.
+/// A command that runs the binary in `folder`, with pipes as its standard input, output and error.
 pub(crate) fn command(folder: &(impl AsRef<Path> + ?Sized), arguments: &str) -> Command {
     command_of(Path::new(BINARY), folder.as_ref(), arguments)
 }
@@ -41,9 +42,13 @@ pub(crate) fn run(folder: impl AsRef<Path>, arguments: &str) -> Ended {
     feed(folder, arguments, "")
 }
 
-/// Runs it with this standard input.
+/// Runs the binary with this standard input.
 pub(crate) fn feed(folder: impl AsRef<Path>, arguments: &str, input: &str) -> Ended {
-    let mut child = command(&folder, arguments).spawn().unwrap();
+    feed_command(&mut command(&folder, arguments), input)
+}
+
+fn feed_command(command: &mut Command, input: &str) -> Ended {
+    let mut child = command.spawn().unwrap();
     // A program that refuses its arguments does not read its input.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     wait(child)
@@ -78,14 +83,14 @@ impl Ended {
         self
     }
 
-    /// Standard output has this text.
+    /// Asserts that standard output has this text.
     #[track_caller]
     pub(crate) fn prints(self, text: &str) -> Ended {
         assert!(self.stdout.contains(text), "no `{text}` in the output: {}", self.screen());
         self
     }
 
-    /// Standard error has this text.
+    /// Asserts that standard error has this text.
     #[track_caller]
     pub(crate) fn logs(self, text: &str) -> Ended {
         assert!(self.stderr.contains(text), "no `{text}` in standard error: {}", self.stderr);

@@ -1,17 +1,16 @@
 //! Runs the harness against the program in `programs/store`.
 
-use std::fs;
+use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::{env, fs, io, thread};
 
-use serde_json::Value;
+use rashomon_core::Cause;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Its arguments are a flag for `retry`, the standard input, and the command. It keeps only the runs of the
-/// last attempt.
-const SCRIPT: &str = r#". "$0"; flag=$1 input=$2; shift 2
-attempt() { [ "$ATTEMPT" = 1 ] || rm -rf runs; printf %s "$input" | "$@"; }
-retry $flag attempt "$@""#;
+/// How many times a command may run. The last attempt counts, whatever its outcome.
+const MAX_ATTEMPTS: u32 = 3;
 
 /// A folder with `plan.json`, and with a `store.toml` that overrides the file of the correct store.
 pub(crate) fn folder(overrides: &str, plan: &str) -> TempDir {
@@ -31,20 +30,61 @@ pub(crate) struct Outcome {
     pub(crate) verdicts: Vec<Value>,
 }
 
-/// Runs a command in its folder. `.ci/retry.sh` repeats it if the machine was starved.
-pub(crate) fn run(command: &mut Command) -> Outcome {
-    retry(command, "", "")
+impl Outcome {
+    /// Whether the verdict is unknown because the harness measured that the machine was too busy.
+    fn was_starved(&self) -> bool {
+        let mut problems = self.verdicts.iter().flat_map(|verdict| list(&verdict["problems"]));
+        self.ended.code == Some(2) && problems.any(|problem| problem["cause"] == json!(Cause::Starved))
+    }
 }
 
-/// Like [`run`], with a flag for `.ci/retry.sh` and with standard input.
-pub(crate) fn retry(command: &Command, flag: &str, input: &str) -> Outcome {
-    let folder = command.get_current_dir().unwrap();
-    let mut shell = Command::new("sh");
-    shell.args(["-c", SCRIPT, concat!(env!("CARGO_MANIFEST_DIR"), "/../../.ci/retry.sh"), flag, input]);
-    shell.arg(command.get_program()).args(command.get_args()).current_dir(folder);
-    shell.envs(command.get_envs().map(|(name, value)| (name, value.unwrap())));
-    shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    Outcome { ended: super::wait(shell.spawn().unwrap()), verdicts: verdicts(&folder.join("runs")) }
+/// Runs a command in its folder. A run on a starved machine says nothing about the harness, so it is
+/// repeated.
+pub(crate) fn run(command: &mut Command) -> Outcome {
+    repeat_while(command, "", "starved", Outcome::was_starved)
+}
+
+/// Runs a command with this standard input, and repeats it if its verdict is valid or unknown. This is for a
+/// seeded bug that shows only if real processes win a race.
+pub(crate) fn run_until_found(command: &mut Command, input: &str) -> Outcome {
+    repeat_while(command, input, "missed", |outcome| matches!(outcome.ended.code, Some(0 | 2)))
+}
+
+/// Repeats a command while `should_repeat` holds, but never after a panic. Only the runs of the last attempt
+/// stay in the folder.
+fn repeat_while(
+    command: &mut Command,
+    input: &str,
+    reason: &str,
+    should_repeat: fn(&Outcome) -> bool,
+) -> Outcome {
+    let runs = command.get_current_dir().unwrap().join("runs");
+    let mut attempt = 1;
+    loop {
+        let ended = super::feed_command(command, input);
+        let outcome = Outcome { ended, verdicts: verdicts(&runs) };
+        let has_panicked = outcome.ended.screen().contains("panicked");
+        if attempt == MAX_ATTEMPTS || has_panicked || !should_repeat(&outcome) {
+            return outcome;
+        }
+        report_retry(command, reason, attempt);
+        fs::remove_dir_all(&runs).unwrap();
+        attempt += 1;
+    }
+}
+
+/// Reports a retry on standard error, and in the file `$CI_RETRIES`, which the summary of CI shows.
+fn report_retry(command: &Command, reason: &str, attempt: u32) {
+    let thread = thread::current();
+    let test = thread.name().unwrap_or(env!("CARGO_CRATE_NAME"));
+    let arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
+    let line = format!("RETRY {test}: {reason} in attempt {attempt}: rashomon {}\n", arguments.join(" "));
+    // `cargo test` would hide the output of `eprintln!` when the test passes.
+    io::stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = env::var_os("CI_RETRIES") {
+        let mut file = fs::File::options().append(true).create(true).open(path).unwrap();
+        file.write_all(line.as_bytes()).unwrap();
+    }
 }
 
 fn verdicts(runs: &Path) -> Vec<Value> {

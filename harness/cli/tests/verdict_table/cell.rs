@@ -1,13 +1,11 @@
 //! One cell of the table: its files, its command, and the check of its verdict.
 
-use std::sync::LazyLock;
-
 use rashomon_core::{DiskKind, FaultKind};
 use serde_json::{Value, json};
 
 use crate::rows::{Law, Row};
-use crate::support;
 use crate::support::store::{self, Outcome, list};
+use crate::support::{self, machine};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Column {
@@ -48,8 +46,8 @@ impl Cell {
         }
     }
 
-    /// The trigger comes last, so that the other fault cannot repair the store but may be a reason to
-    /// tolerate its failure.
+    /// The faults in their order. The trigger comes last, so that the other fault cannot repair the store.
+    /// The cell then also shows whether the harness wrongly tolerates the flaw because of the other fault.
     fn faults(&self) -> impl Iterator<Item = FaultKind> {
         let added = if let Column::Fault(kind) = self.column { Some(kind) } else { None };
         added.into_iter().chain(self.row.trigger())
@@ -57,11 +55,6 @@ impl Cell {
 
     /// Checks that this machine can inject the faults. The error says why not.
     pub(crate) fn check_machine(&self) -> Result<(), String> {
-        static TUN: LazyLock<Result<(), String>> = LazyLock::new(|| {
-            let doctor = support::run(tempfile::tempdir().unwrap(), "doctor").stdout;
-            let line = doctor.lines().find(|line| line.starts_with("tun fabric")).unwrap();
-            if line.split_whitespace().nth(2) == Some("ok") { Ok(()) } else { Err(line.to_owned()) }
-        });
         self.faults().try_for_each(|kind| match kind {
             FaultKind::PowerOff | FaultKind::FullDisk => {
                 rashomon_live::check_disk(self.disk().unwrap_or_else(rashomon_live::best_disk))
@@ -71,7 +64,7 @@ impl Cell {
                 rashomon_live::check_slow_disks().map_err(|error| error.to_string())
             }
             FaultKind::Clock => rashomon_live::check_clocks().map_err(|error| error.to_string()),
-            _ if kind.is_link() => TUN.clone(),
+            _ if kind.is_link() => machine::check(machine::TUN),
             _ => Ok(()),
         })
     }
@@ -124,7 +117,7 @@ impl Cell {
         let mut plan =
             json!({"version": 1, "workload": self.workload, "concurrency": 6, "disk": self.disk()});
         if self.column == Column::Default {
-            // Some seeds would draw a much longer run.
+            // Some seeds would choose a much longer run.
             plan["time-limit"] = json!("30s");
             return plan;
         }
