@@ -186,13 +186,8 @@ fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
         return Ok(None);
     }
     let nanoseconds = |duration: Duration| duration.as_nanos() as i64;
-    // Find the wall-clock time at which the run started, by reading both clocks. A delay between the two
-    // readings makes the result too small, so take the largest of several results.
-    let mut epoch = i64::MIN;
-    for _ in 0..5 {
-        let now = SystemTime::UNIX_EPOCH.elapsed().map_err(io::Error::other)?;
-        epoch = epoch.max(nanoseconds(now) - run.now().0 as i64);
-    }
+    let wall_clock = || SystemTime::UNIX_EPOCH.elapsed().map(nanoseconds).map_err(io::Error::other);
+    let epoch = start_of_run(wall_clock, || run.now().0 as i64)?;
     let (since, gained) = wall.since();
     let drift = (i64::from(wall.rate()) - i64::from(TRUE_RATE)) * (1 << 32) / i64::from(TRUE_RATE);
     let mut parameters =
@@ -212,6 +207,20 @@ fn parameters(wall: &WallClock, run: Clock) -> io::Result<Option<Parameters>> {
         }
     }
     Ok(Some(parameters))
+}
+
+/// The time of the true wall clock at which the run began. All times are in nanoseconds.
+///
+/// The two clocks cannot be read at the same instant. If the thread is preempted between the readings, their
+/// difference is too small, and a drift would begin too early. So the largest of several differences is used.
+fn start_of_run(wall_clock: impl Fn() -> io::Result<i64>, run_clock: impl Fn() -> i64) -> io::Result<i64> {
+    const READINGS: usize = 5;
+    let mut start = i64::MIN;
+    for _ in 0..READINGS {
+        let now = wall_clock()?;
+        start = start.max(now - run_clock());
+    }
+    Ok(start)
 }
 
 /// Runs `act` while every thread of these processes is stopped. Processes that were already stopped stay
@@ -254,6 +263,7 @@ fn has_pending_stop(pid: i32) -> bool {
 
 #[cfg(all(test, target_arch = "x86_64"))]
 mod tests {
+    use std::cell::Cell;
     use std::io::{BufRead, BufReader, Write};
     use std::process::{Child, ChildStdout, Command, Stdio};
 
@@ -340,6 +350,21 @@ mod tests {
             let after = wall.error(run.now());
             // Rounding costs less than a microsecond.
             least <= before.max(after) + 1_000 && most >= before.min(after) - 1_000
+        }
+    }
+
+    #[test]
+    fn preemption_between_the_readings_of_two_clocks_does_not_shift_the_start_of_the_run() {
+        const START: i64 = 1_000_000_000;
+        const DELAY: i64 = 3_000_000;
+        for preempted_after in 1..=10 {
+            let readings = Cell::new(0);
+            let run_clock = || {
+                readings.set(readings.get() + 1);
+                if readings.get() > preempted_after { DELAY } else { 0 }
+            };
+            let start = start_of_run(|| Ok(START + run_clock()), run_clock).unwrap();
+            assert_eq!(start, START, "preempted after reading {preempted_after}");
         }
     }
 
