@@ -19,8 +19,8 @@ use serde_json::json;
 
 use crate::cases::cases;
 
-/// How many changes of one kind are tried at similar places of one history, with `RASHOMON_EFFORT=10`.
-const SAMPLES: u32 = 24;
+/// How many changes of one kind are tried at similar places of one history. `RASHOMON_EFFORT` multiplies it.
+const SAMPLES: u32 = 3;
 /// How many values of other replies are tried in one place.
 const MAX_BORROWED: usize = 6;
 
@@ -206,7 +206,7 @@ fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> Stri
 
 /// Evenly spaced changes, with the first and the last.
 fn sample<'c, 'h>(changes: &'c [Change<'h>]) -> Vec<&'c Change<'h>> {
-    let count = changes.len().min(cases(SAMPLES).div_ceil(10) as usize);
+    let count = changes.len().min(cases(SAMPLES) as usize);
     (0..count).map(|step| &changes[step * (changes.len() - 1) / (count - 1).max(1)]).collect()
 }
 

@@ -152,6 +152,19 @@ fn a_watch_is_announced_once_and_in_time() {
     );
 }
 
+/// An event names only a path. If the path changes twice, an answer between the changes may seem to announce
+/// the second change too early. That answer is correct, because the first change has triggered the watch.
+#[test]
+fn an_event_belongs_to_the_first_change_after_its_watch() {
+    let watch = create(1, "/a", 7, "persistent", 5) + &get(2, "/a", 5, Some((7, 0, 5)));
+    let changes = watch + &set(1, "/a", 8, 1, 7) + &set(1, "/a", 9, 2, 9);
+    let announced_at = |zxid| changes.clone() + &op(2, "sync", "", zxid, ",\"events\":[\"/a\"]");
+    assert_invalid(ZNODES, &announced_at(6), &[("invented-event", &[2, 3, 8, 9])]);
+    for zxid in [7, 8, 9] {
+        assert_valid(ZNODES, &announced_at(zxid));
+    }
+}
+
 #[test]
 fn a_watch_is_announced_when_its_node_ends_with_a_session() {
     let watch = get(2, "/e", 5, Some((7, 0, 5))).replace("\"modified\"", "\"owner\":1,\"modified\"");

@@ -12,17 +12,25 @@ fn writes<'h>(change: &Change<'h>) -> impl Iterator<Item = (Pair<'h>, &'h Value)
     ["connect", "create", "set", "delete"].into_iter().flat_map(|f| change.others(f))
 }
 
-/// Whether the read has the same result at the old and the new zxid: no write in between changes its path or
-/// a watched path.
+/// Whether a read has the same result and the same watch events at the old and the new zxid.
+///
+/// No write between the two zxids may change the path that is read, or trigger a watch. A watch is triggered
+/// only once, so a second change of a watched path makes no difference to the answer.
 fn is_same_view(change: &Change<'_>) -> bool {
-    let [one, two] = [change.old(), &change.new].map(number);
-    let between = one.min(two) + 1..=one.max(two);
-    let mut crossed = writes(change).filter(|(_, answer)| between.contains(&number(&answer["zxid"])));
-    let (asked, path) = (&change.invoke.value, |write: &Pair<'_>| write.invoke.value["path"].clone());
-    let is_watched = |path: &Value| super::items(&asked["client"]["watches"]).contains(path);
-    crossed.all(|(write, _)| {
-        path(&write).is_null() || path(&write) != asked["path"] && !is_watched(&path(&write))
-    })
+    let [old, new] = [change.old(), &change.new].map(number);
+    let earlier = old.min(new);
+    let later = old.max(new);
+    let is_written = |path: &Value, after: u64, until: u64| {
+        writes(change).any(|(write, answer)| {
+            write.invoke.value.get("path") == Some(path)
+                && (after + 1..=until).contains(&number(&answer["zxid"]))
+        })
+    };
+    let request = &change.invoke.value;
+    let last_seen = number(&request["client"]["zxid"]);
+    let triggers_watch = |path| is_written(path, earlier, later) && !is_written(path, last_seen, earlier);
+    let watches = super::items(&request["client"]["watches"]);
+    !is_written(&request["path"], earlier, later) && !watches.iter().any(triggers_watch)
 }
 
 /// Whether no read shows the value of the changed write.
