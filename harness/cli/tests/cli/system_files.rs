@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rashomon_run::plan::{plan_schema, system_file_schema};
-use rashomon_run::registry::read_program;
+use rashomon_run::registry::{Extensions, extend, read_program};
 use serde_json::{Value, json};
 
 use crate::book::root;
@@ -32,6 +32,8 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn every_shipped_file_is_valid() {
+    // Some files name a built-in system file as their `base`.
+    extend(Extensions::default().files(rashomon_systems::FILES)).unwrap();
     rashomon_system_file::secrets::define("PASSWORD", "planted-password");
     let (validate, mut count) = (validator(system_file_schema()), 0);
     let folders =
@@ -48,16 +50,9 @@ fn every_shipped_file_is_valid() {
             }
             count += 1;
             validate(&file).unwrap_or_else(|error| panic!("{name}: {error}"));
-            // The parser needs the scripts of a page, an engine for images, the model of the test store, and
-            // the built-in programs. Other tests provide those, and parse these files.
-            let needs = [
-                "image = ",
-                "compose = ",
-                "test-store",
-                "base = \"postgres\"",
-                "base = \"etcd\"",
-                "base = \"nats",
-            ];
+            // The parser would need the scripts of a page, an engine for images, or the model of the test
+            // store. The tests that run these files provide those, and so parse the files.
+            let needs = ["image = ", "compose = ", "test-store"];
             if is_toml && needs.iter().all(|need| !text.contains(need)) {
                 let variants = file["variants"].as_object().into_iter().flatten();
                 let variants = variants.map(|(variant, _)| format!("{name}:{variant}"));
