@@ -1,10 +1,12 @@
 //! Roles with images, and Compose projects. A script stands in for Docker; `.ci/run images` uses the real
 //! one. On a machine without the tun fabric or FUSE, the tests check that such a plan is refused.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -34,17 +36,30 @@ client.http.read = { get = "/{key}", value = "/value" }
 client.http.write = { put = "/{key}/{value}", expect = { "/done" = true } }
 "#;
 
+/// The programs in the image: the store and a few tools.
+fn programs() -> impl Iterator<Item = PathBuf> {
+    let tools = ["sh", "cat", "mv", "rm", "mkdir", "sleep"].map(|name| Path::new("/bin").join(name));
+    tools.into_iter().chain([example("test-store")])
+}
+
+/// The paths of the shared libraries that the programs need.
+static LIBRARIES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
+    let mut libraries = BTreeSet::new();
+    for program in programs() {
+        let output = String::from_utf8(Command::new("ldd").arg(program).output().unwrap().stdout).unwrap();
+        libraries.extend(output.split_whitespace().filter(|word| word.starts_with('/')).map(str::to_owned));
+    }
+    libraries
+});
+
 /// A folder with the engine, an image of the store and a few tools, and a system file with these lines.
 fn folder(lines: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let mut archive = tar::Builder::new(File::create(folder.path().join("image.tar")).unwrap());
-    let tools = ["sh", "cat", "mv", "rm", "mkdir", "sleep"].map(|name| Path::new("/bin").join(name));
-    for program in tools.into_iter().chain([example("test-store")]) {
-        let libraries =
-            String::from_utf8(Command::new("ldd").arg(&program).output().unwrap().stdout).unwrap();
-        for library in libraries.split_whitespace().filter(|word| word.starts_with('/')) {
-            archive.append_path_with_name(library, &library[1..]).unwrap();
-        }
+    for library in LIBRARIES.iter() {
+        archive.append_path_with_name(library, &library[1..]).unwrap();
+    }
+    for program in programs() {
         archive.append_path_with_name(&program, Path::new("bin").join(program.file_name().unwrap())).unwrap();
     }
     for (path, text) in [
