@@ -1,7 +1,6 @@
 //! Recorded timelines of small programs whose flaws are known.
 //!
-//! Each file in `timelines` is one line of a run's `recovery.jsonl`. To turn a wrong verdict into a test:
-//! `sed -n 3p runs/latest/recovery.jsonl | gzip >checkers/tests/timelines/NAME.json.gz`.
+//! `tests/timelines/README.md` explains how to record a timeline.
 
 use std::fs::File;
 use std::path::Path;
@@ -51,6 +50,19 @@ fn broken_programs_do_not() {
     assert_eq!(judged("stale-replica"), "missed: acknowledged work at n2");
     // A worker hangs, and only its health check shows that.
     assert_eq!(judged("stuck-worker"), "missed: health check of n3");
+}
+
+#[test]
+fn a_slow_recovery_is_a_violation_only_after_the_timeout() {
+    // The timeout is 4 s.
+    assert_eq!(judged("store-then-recovers-in-2s"), "recovered after 2 s");
+    assert_eq!(judged("store-then-recovers-in-7s"), "missed: `write`");
+}
+
+#[test]
+fn a_lasting_share_of_new_errors_is_a_violation() {
+    // After its restart, the store answers every third request with status 500.
+    assert_eq!(judged("store-then-broken-pool"), "missed: requests");
 }
 
 #[test]

@@ -1,6 +1,8 @@
-//! The cause of a verdict is on the screen. `verdict_table` checks the verdicts under all faults.
+//! Live runs of `programs/store`: the harness gathers each kind of evidence, and prints the reason for its
+//! verdict.
 //!
-//! The program is `programs/store`.
+//! `verdict_table` checks the verdicts under all faults. The rules of recovery are tested on recorded
+//! timelines, in `checkers/tests/checkers/recovery.rs`.
 
 use std::process::Command;
 
@@ -78,12 +80,12 @@ impl Run {
         self.exits(1)
     }
 
-    /// It has this liveness violation.
-    fn stalls(self, anomaly: &str) -> Run {
+    /// Asserts that the run has this liveness violation.
+    fn violates_liveness(self, anomaly: &str) -> Run {
         self.violates("liveness").shows(anomaly)
     }
 
-    /// The screen has these words, wherever its lines break.
+    /// Asserts that the output has these words, wherever its lines break.
     fn shows(self, text: &str) -> Run {
         assert!(
             self.screen.split_whitespace().collect::<Vec<_>>().join(" ").contains(text),
@@ -140,7 +142,7 @@ fn a_reply_that_was_cut_short_is_not() {
 fn every_key_must_be_readable_at_the_end() {
     let run = Test { script: RESTART_AT_END, ..store("then-unreadable-keys") }
         .run()
-        .stalls("unreadable")
+        .violates_liveness("unreadable")
         .shows("checksum mismatch");
     let commonest = &run.verdict["errors"][0];
     assert_eq!((&commonest["nodes"], &commonest["ops"]), (&json!(["n1"]), &json!(["read"])));
@@ -151,29 +153,34 @@ fn other_nodes_do_not_hide_one_that_is_broken() {
     for flaw in ["then-unreadable-keys", "then-unavailable"] {
         cluster(flaw).run().violates("liveness").shows("the end of the log of n3");
     }
-    cluster("then-read-only").run().stalls("slow-recovery").shows("read only");
+    cluster("then-read-only").run().violates_liveness("slow-recovery").shows("read only");
 }
 
 #[test]
-fn a_lasting_share_of_errors_is_a_violation_only_if_it_is_new() {
-    store("then-broken-pool").run().stalls("slow-recovery").shows("connection closed");
+fn errors_that_were_as_frequent_before_the_fault_are_no_violation() {
     store("broken-pool").run().exits(0);
 }
 
 #[test]
 fn the_retries_of_a_client_hide_no_errors() {
-    store("then-overloaded").run().stalls("slow-recovery").shows("status 503: overloaded");
+    store("then-overloaded").run().violates_liveness("slow-recovery").shows("status 503: overloaded");
 }
 
 #[test]
 fn a_run_without_faults_must_end_as_well_as_it_began() {
-    Test { script: "", ..store("decays") }.run().stalls("slow-recovery").shows("out of connections");
+    Test { script: "", ..store("decays") }
+        .run()
+        .violates_liveness("slow-recovery")
+        .shows("out of connections");
 }
 
 #[test]
 fn a_node_must_pass_its_own_health_check_again() {
     let node = "ready = 'http://{ip}:8000/health'";
-    Test { node, ..store("then-unhealthy") }.run().stalls("slow-recovery").shows("its own health check");
+    Test { node, ..store("then-unhealthy") }
+        .run()
+        .violates_liveness("slow-recovery")
+        .shows("its own health check");
     Test { node, ..store("correct") }.run().exits(0);
 }
 
@@ -184,7 +191,7 @@ fn lasting_429s_are_neither_valid_nor_invalid() {
 
 #[test]
 fn a_deadlock_is_a_violation() {
-    store("then-deadlock").run().stalls("slow-recovery").shows("timed out");
+    store("then-deadlock").run().violates_liveness("slow-recovery").shows("timed out");
 }
 
 #[test]
@@ -198,7 +205,8 @@ fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
     Test { node, ..store("then-exits") }.run().exits(0).notes("exits");
     let run = Test { node, ..store("then-cannot-start") }.run();
-    if run.verdict["class"] == "crash" { run.exits(1) } else { run.stalls("not-ready") }.notes("exits");
+    if run.verdict["class"] == "crash" { run.exits(1) } else { run.violates_liveness("not-ready") }
+        .notes("exits");
 }
 
 #[test]

@@ -37,7 +37,7 @@ impl Cell {
         format!("{}/{column}/{}/{}", self.row.name, self.workload, self.command)
     }
 
-    /// Whether the law of the row says anything about this column.
+    /// Whether the row has an expected verdict for this column.
     pub(crate) fn is_applicable(&self) -> bool {
         match self.column {
             Column::None => true,

@@ -37,7 +37,6 @@ const SHORT: &[&str] = &[
     "dead/clock/read-write/explore",
     "dead/bit-flip/custom/test",
     "never-ready/none/read-write/test",
-    "slow-recovery/none/read-write/explore",
     "read-only/none/custom/test",
     "read-only/pause/read-write/test",
     "hangs-on-damage/none/read-write/test",
