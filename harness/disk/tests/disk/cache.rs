@@ -9,6 +9,7 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
+use rashomon_linux::tree;
 use rustix::process::Signal;
 
 use crate::{Disk, with_mapping};
@@ -26,6 +27,12 @@ fn interrupt_write(disk: &Disk, offset: u64, length: usize) {
     disk.kill(program);
 }
 
+fn wait_until(condition: impl Fn() -> bool) {
+    while !condition() {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
 pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
     let disk = Disk::new();
     let file = disk.open("file");
@@ -41,12 +48,16 @@ pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
         writer.stderr.take().unwrap().read_exact(&mut [0]).unwrap();
         file.write_all_at(&[0], 0).unwrap();
         assert_eq!(page[0], 0);
+        let writer_id = writer.id().cast_signed();
+        let is_blocked_or_dead = || tree::state(writer_id) != Some('R');
         signal(Signal::STOP);
-        std::thread::sleep(Duration::from_millis(100));
+        wait_until(|| tree::is_stopped(server.as_raw_pid()));
+        // The end of its input wakes the writer, which runs until its write waits for the stopped server.
         drop(writer.stdin.take());
-        std::thread::sleep(Duration::from_millis(300));
+        wait_until(is_blocked_or_dead);
+        // The signal wakes the writer again, and the kernel withdraws the request.
         writer.kill().unwrap();
-        std::thread::sleep(Duration::from_millis(100));
+        wait_until(is_blocked_or_dead);
         signal(Signal::CONT);
         writer.wait().unwrap();
     };

@@ -63,7 +63,8 @@ fn apply(root: &Path, steps: &str) {
             "grow" => open(0).set_len(20_480),
             "append" => write_pages(open(libc::O_APPEND), 1),
             "overwrite" => {
-                // ext4 records a change only if it alters the time of the file.
+                // ext4 records a change only if it alters the time of the file. That time advances with
+                // the tick of the kernel, which takes at most 10 ms.
                 std::thread::sleep(std::time::Duration::from_millis(11));
                 write_pages(open(0), 2)
             }
