@@ -138,11 +138,14 @@ impl Harmless {
     }
 
     fn matches(&self, change: &Change<'_>) -> bool {
+        self.matches_edit_and_place(change) && (self.condition)(change)
+    }
+
+    fn matches_edit_and_place(&self, change: &Change<'_>) -> bool {
         let place = [&change.invoke.f].into_iter().chain(&change.path);
         self.edits.contains(&change.edit)
             && self.pattern.split('/').count() == 1 + change.path.len()
             && self.pattern.split('/').zip(place).all(|(wanted, segment)| wanted == "*" || wanted == segment)
-            && (self.condition)(change)
     }
 }
 
@@ -181,6 +184,11 @@ fn problems(checker: &str, histories: &[History], harmless: &[Harmless]) -> Stri
             }
             // The sample may lack the few changes of a narrow entry.
             for change in &changes {
+                // Conditions search the whole history, so they run only if an unused entry may match.
+                let mut entries = harmless.iter().zip(&needed);
+                if !entries.any(|(entry, count)| *count == 0 && entry.matches_edit_and_place(change)) {
+                    continue;
+                }
                 if let Some(entry) = entry_for(change).filter(|entry| needed[*entry] == 0) {
                     needed[entry] += usize::from(is_valid(change));
                 }
