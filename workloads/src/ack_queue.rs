@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Phase, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -68,7 +68,7 @@ fn ack(op: &Op) -> Option<Invocation> {
 }
 
 fn final_receive(key: &String) -> Invocation {
-    Invocation::new("receive", key, "final")
+    Invocation::new("receive", key, Phase::Final)
 }
 
 impl Generator<Invocation> for AckQueue {

@@ -3,7 +3,7 @@
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Value};
+use rashomon_core::{Op, Phase, Value};
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 use crate::{Backlog, Field};
@@ -11,7 +11,7 @@ use crate::{Backlog, Field};
 /// The workloads `g-counter` and `pn-counter`: one counter, whose sum every node returns once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
 ///
-/// The final reads are invoked with the value `"final"`. Other reads may miss any add.
+/// The final reads are invoked with [`Phase::Final`]. Other reads may miss any add.
 #[derive(Debug)]
 pub struct EventualCounter {
     /// The smallest number that is added.
@@ -97,7 +97,7 @@ impl Workload for EventualCounter {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        vec![invocation("read", "final")]
+        vec![invocation("read", Phase::Final)]
     }
 }
 

@@ -3,7 +3,7 @@
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Value};
+use rashomon_core::{Op, Phase, Value};
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type, list};
 use crate::{Backlog, Field};
@@ -11,7 +11,7 @@ use crate::{Backlog, Field};
 /// The workloads `g-set` and `broadcast`: one set, which every node shows completely once the faults are
 /// healed and the system had time to settle. Both have the messages of Maelstrom, which has no keys.
 ///
-/// The final reads are invoked with the value `"final"`, and only they must show every acknowledged element.
+/// The final reads are invoked with [`Phase::Final`], and only they must show every acknowledged element.
 /// The set grows during the whole run, so reads become rarer over time. That keeps the size of the history
 /// proportional to the number of adds.
 #[derive(Debug)]
@@ -112,7 +112,7 @@ impl Workload for EventualSet {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        vec![invocation("read", "final".into())]
+        vec![invocation("read", Phase::Final.into())]
     }
 }
 

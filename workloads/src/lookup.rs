@@ -3,14 +3,14 @@
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Op, Value};
+use rashomon_core::{Op, Phase, Value};
 use serde_json::json;
 
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workload `lookup`: clients ask every node for the owners of the same keys.
 ///
-/// The final lookups are invoked with the value `"final"`, and only they must name the right owner.
+/// The final lookups are invoked with [`Phase::Final`], and only they must name the right owner.
 #[derive(Debug)]
 pub struct Lookup;
 
@@ -72,7 +72,7 @@ impl Workload for Lookup {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        (0..KEYS).map(|key| Invocation::new("lookup", key.to_string(), "final")).collect()
+        (0..KEYS).map(|key| Invocation::new("lookup", key.to_string(), Phase::Final)).collect()
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Phase, Value};
 
 use crate::Field;
 use crate::Set;
@@ -15,7 +15,7 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
 /// acknowledged.
 ///
-/// So sets stay small, and are often empty. The final reads are invoked with the value `"final"`, and only
+/// So sets stay small, and are often empty. The final reads are invoked with [`Phase::Final`], and only
 /// they must show what was acknowledged.
 #[derive(Debug)]
 pub struct RemovalSet {
@@ -123,7 +123,7 @@ impl Workload for RemovalSet {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), "final")).collect()
+        self.keys.all().iter().map(|key| Invocation::new("read", key.as_str(), Phase::Final)).collect()
     }
 
     fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {

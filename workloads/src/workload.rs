@@ -122,7 +122,7 @@ pub trait Workload: Generator<Invocation> {
     }
 
     /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
-    /// while, the last time with the value `"final"`.
+    /// while, the last time with `Phase::Final`.
     fn is_behind(&self, _completion: &Op) -> bool {
         false
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{History, Kind, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Value, Verdict};
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
@@ -15,7 +15,7 @@ use crate::undecided::Undecided;
 ///
 /// Each key is one record. `create` takes its value and returns its id. `fetch` returns the value, `"done"`
 /// for a finished job without a value, `{"pending": TEXT}` or `{"missing": TEXT}`. A *final* fetch is invoked
-/// with the value `"final"`, when the system has had time to catch up. Other fetches may be behind.
+/// with [`Phase::Final`], when the system has had time to catch up. Other fetches may be behind.
 ///
 /// - *lost record*: missing in a final fetch;
 /// - *duplicate id*: two creates returned the same id;
@@ -91,7 +91,7 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     for (state, name, found) in
         [(MISSING, "lost-record", "did not find it"), (PENDING, "unfinished-job", "found it unfinished")]
     {
-        let is_late = |fetch: &Pair<'_>| fetch.invoke.value == "final" && has(fetch, state);
+        let is_late = |fetch: &Pair<'_>| fetch.invoke.phase() == Phase::Final && has(fetch, state);
         let Some(at) = fetches.iter().position(is_late) else { continue };
         // If an earlier fetch saw the record in a better state, cite the two fetches around the change. They
         // show when it happened.

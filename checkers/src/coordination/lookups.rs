@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Value, Verdict};
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, wrong};
@@ -15,7 +15,7 @@ use crate::undecided::Undecided;
 /// after its position. The `ok` value has the `position` of the key, its `owner`, and `asked`, the node that
 /// answered. Each node is a pair of name and position. It may have `hops`, which are counted.
 ///
-/// A *final* lookup is invoked with the value `"final"`: after all faults, and when the ring has had time to
+/// A *final* lookup is invoked with [`Phase::Final`]: after all faults, and when the ring has had time to
 /// settle. Other lookups may name any node, since the ring may be changing.
 ///
 /// - *wrong owner*: a final lookup skips a node that is closer to the key and that answers final lookups;
@@ -67,7 +67,7 @@ impl<'h> Answer<'h> {
     }
 
     fn is_final(&self) -> bool {
-        self.pair.invoke.value == "final"
+        self.pair.invoke.phase() == Phase::Final
     }
 
     fn key(&self) -> &'h str {
@@ -103,7 +103,7 @@ impl Decide for LookupAgreement {
         let finals: Vec<&Answer<'_>> = answers.iter().filter(|answer| answer.is_final()).collect();
         let asked: BTreeSet<&str> = history
             .pairs()
-            .filter(|pair| pair.invoke.value == "final")
+            .filter(|pair| pair.invoke.phase() == Phase::Final)
             .filter_map(|pair| pair.invoke.node.as_deref())
             .collect();
         let members: BTreeMap<&str, &Answer<'_>> =

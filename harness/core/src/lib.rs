@@ -85,7 +85,7 @@ pub use links::Links;
 pub use machine::{DataOutside, DiskKind, FabricKind};
 pub use membership::MembershipChange;
 pub use names::NodeNames;
-pub use op::{Kind, Op};
+pub use op::{Kind, Op, Phase};
 pub use parse_error::ParseError;
 pub use plain::plain;
 pub use point::{

@@ -32,6 +32,39 @@ impl fmt::Display for Kind {
     }
 }
 
+/// The phase of a run in which a read is invoked.
+///
+/// An eventually consistent system may return stale data while faults are active, so its checkers demand
+/// complete results only from final reads. A read needs no argument, so a history stores the phase as the
+/// value of the invocation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// The workload is still running.
+    Main,
+    /// All faults are healed, and the system has had time to converge.
+    Final,
+}
+
+impl Phase {
+    /// The value of a final read's invocation in a history file.
+    const FINAL_VALUE: &str = "final";
+
+    /// The phase of an invocation with this value.
+    #[inline]
+    pub fn of(value: &Value) -> Phase {
+        if value.as_str() == Some(Phase::FINAL_VALUE) { Phase::Final } else { Phase::Main }
+    }
+}
+
+impl From<Phase> for Value {
+    fn from(phase: Phase) -> Value {
+        match phase {
+            Phase::Main => Value::Null,
+            Phase::Final => Phase::FINAL_VALUE.into(),
+        }
+    }
+}
+
 /// One event of a history: the invocation or the completion of an operation.
 ///
 /// The fields have Jepsen's names and meaning. A completion has the process, `f` and key of its invocation.
@@ -73,6 +106,12 @@ impl Op {
     /// An empty op that allocates nothing, for use as a parse buffer.
     pub fn blank() -> Op {
         Op::new(Process::Nemesis, Kind::Invoke, "", Value::Null)
+    }
+
+    /// The phase of a read. Call this on the invocation, since the value of a completion is the result.
+    #[inline]
+    pub fn phase(&self) -> Phase {
+        Phase::of(&self.value)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Detects the format of a file by its start, and the checker for a history by its operations.
 
-use rashomon_core::{History, HistoryError, Kind, Op, Process, Value};
+use rashomon_core::{History, HistoryError, Kind, Op, Phase, Process, Value};
 
 use super::format::Format;
 use super::{Unsupported, dbcop, is_cobra, jepsen, plume};
@@ -145,7 +145,7 @@ fn special_checker(operations: &Operations<'_>) -> Option<&'static str> {
         Some("total-queue")
     } else if only(&["add", "read"]) && any("add") && operations.have_results("read", Value::is_i64) {
         // With final reads, other reads may miss adds. With negative adds, the counter goes both ways.
-        let has_final = operations.invoked.iter().any(|op| op.f == "read" && op.value == "final");
+        let has_final = operations.invoked.iter().any(|op| op.f == "read" && op.phase() == Phase::Final);
         let is_negative = |op: &&Op| op.f == "add" && op.value.as_i64().is_some_and(i64::is_negative);
         Some(match (has_final, operations.invoked.iter().any(is_negative)) {
             (false, _) => "counter",

@@ -7,7 +7,7 @@
 mod sums;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Value, Verdict};
 use serde_json::json;
 
 use crate::Budget;
@@ -63,7 +63,7 @@ impl Decide for Counter {
 /// Checks an eventually consistent counter, as Maelstrom's `g-counter` and `pn-counter` do.
 ///
 /// Operations: `add` with a whole number, which is not negative if the counter only grows; `read`, whose `ok`
-/// value is the sum. A *final* read is invoked with the value `"final"`, after all adds have ended and
+/// value is the sum. A *final* read is invoked with [`Phase::Final`], after all adds have ended and
 /// messages have had time to arrive. (Maelstrom marks it with `:final? true`, which becomes that value.) Keys
 /// are separate counters.
 ///
@@ -108,7 +108,7 @@ impl Decide for EventualCounter {
             }
             adds += counter.adds.len();
             reads += counter.reads.len();
-            let is_final = |read: &Pair<'_>| read.invoke.value == "final";
+            let is_final = |read: &Pair<'_>| read.invoke.phase() == Phase::Final;
             let has_final = counter.reads.iter().any(|(read, _)| is_final(read));
             let sums = if has_final { Some(counter.sums(budget)?) } else { None };
             let quiet_from = counter.adds.iter().map(|(add, _)| completed(add)).max().unwrap_or(0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Anomaly, Kind, Value};
+use rashomon_core::{Anomaly, Kind, Phase, Value};
 
 use crate::anomalies::{anomaly, completed, wrong};
 use crate::describe::returned;
@@ -88,7 +88,7 @@ impl<'h> Queue<'h> {
     /// visible again when the final receives begin.
     pub(super) fn add_with_acks(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let element = |delivery: &'h Value| delivery.get("value").unwrap_or(delivery);
-        let is_final = pair.invoke.f == "receive" && pair.invoke.value == "final";
+        let is_final = pair.invoke.f == "receive" && pair.invoke.phase() == Phase::Final;
         self.is_draining |= is_final;
         match (pair.invoke.f.as_str(), pair.outcome(), returned(&pair).map(element)) {
             ("enqueue", ..) => return self.add(pair, values),

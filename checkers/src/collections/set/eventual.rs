@@ -1,7 +1,7 @@
 //! Eventually consistent sets.
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Anomaly, History, Kind, Verdict};
+use rashomon_core::{Anomaly, History, Kind, Phase, Verdict};
 
 use super::{Element, State, elements};
 use crate::Budget;
@@ -13,7 +13,7 @@ use crate::undecided::Undecided;
 /// Checks a set that reaches every node in the end, as Maelstrom's `g-set` and `broadcast` do.
 ///
 /// Operations: those of [`Set`](super::Set), and `remove` in an `or-set`, an *observed-remove set* (Shapiro
-/// et al. 2011). A *final* read is invoked with the value `"final"`: after all faults, and when the system
+/// et al. 2011). A *final* read is invoked with [`Phase::Final`]: after all faults, and when the system
 /// has had time to spread its elements. Other reads may miss any element, since it may not have spread yet.
 ///
 /// - *lost element*: acknowledged, never removed, and missing from a final read that began later;
@@ -108,7 +108,7 @@ impl Decide for EventualSet {
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
         let (elements, reads) = elements(history, self.add, self.has_remove, budget)?;
         let is_final = |pair: &Pair<'_>| {
-            pair.invoke.f == "read" && pair.invoke.value == "final" && pair.outcome() == Kind::Ok
+            pair.invoke.f == "read" && pair.invoke.phase() == Phase::Final && pair.outcome() == Kind::Ok
         };
         let final_reads = history.pairs().filter(is_final).count();
         let mut anomalies = Anomalies::within(budget);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Anomaly, History, Kind, Map, Value, Verdict};
+use rashomon_core::{Anomaly, History, Kind, Map, Phase, Value, Verdict};
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, Visibility, anomaly, by_key, completed, wrong};
@@ -197,7 +197,7 @@ fn elements<'h>(
     })?;
     let count = sets.iter().map(|(reads, _)| reads.len()).sum();
     let elements = sets.into_iter().flat_map(|(reads, elements)| {
-        let is_final = |place: &u32| reads[*place as usize].invoke.value == "final";
+        let is_final = |place: &u32| reads[*place as usize].invoke.phase() == Phase::Final;
         let finals: Vec<u32> = (0..reads.len() as u32).filter(is_final).collect();
         let changes = elements.values().flat_map(|mentions| mentions.adds.iter().chain(&mentions.removals));
         let quiet_from = changes.map(completed).max().unwrap_or(0);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Kind, Op, Process, Value};
+use rashomon_core::{Kind, Op, Phase, Process, Value};
 
 use super::Entry;
 use super::op::text_of;
@@ -64,7 +64,7 @@ pub(super) fn interpret(entries: &mut [Entry], format: Format, notes: &mut Vec<S
     let mut echoes: BTreeMap<Process, Value> = BTreeMap::new();
     for Entry { op, is_final, is_verbatim, .. } in clients {
         match (op.kind, op.f.as_str()) {
-            (Kind::Invoke, "read") if *is_final && op.value.is_null() => op.value = "final".into(),
+            (Kind::Invoke, "read") if *is_final && op.value.is_null() => op.value = Phase::Final.into(),
             (Kind::Invoke, "echo") => drop(echoes.insert(op.process, op.value.clone())),
             // Maelstrom records the whole body of the reply.
             (Kind::Ok, "echo") if !*is_verbatim && echoes.get(&op.process) != Some(&op.value) => {

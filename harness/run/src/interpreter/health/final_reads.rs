@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Time};
+use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Phase, Time};
 
 use super::{after, evidence, of_operation, report_rate_limit};
 use crate::interpreter::record::failure::timeout_key;
@@ -177,10 +177,10 @@ fn advance(
 ) -> bool {
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
-    if is_ok && run.workload().is_behind(&op) && open.invocation.value != "final" {
+    if is_ok && run.workload().is_behind(&op) && Phase::of(&open.invocation.value) != Phase::Final {
         let is_late = now >= *reader.behind.get_or_insert(now) + run.catch_up_time();
         if is_late {
-            reader.left[0].value = "final".into();
+            reader.left[0].value = Phase::Final.into();
         }
         reader.last_ok = now;
         reader.failed = None;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, Outcome, Time, Value};
+use rashomon_core::{Fallback, Kind, NodeId, Outcome, Phase, Time, Value};
 use rashomon_results::{Note, NoteKind, counted};
 
 use super::evidence;
@@ -138,7 +138,11 @@ fn unserved(
     // Keep this read out of the history, where a checker would mistake it for a final read. A read with an
     // effect, such as a dequeue, must be recorded, so it becomes an ordinary operation.
     let is_unrecorded = run.workload().request(read).read_only;
-    let value = if !is_unrecorded && read.value == "final" { Value::Null } else { read.value.clone() };
+    let value = if !is_unrecorded && Phase::of(&read.value) == Phase::Final {
+        Value::Null
+    } else {
+        read.value.clone()
+    };
     run.with_load(Load { is_unrecorded, ..Load::default() }, |run| {
         nodes.iter().try_for_each(|&node| {
             let thread = run.new_client(node);

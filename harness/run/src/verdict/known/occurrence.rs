@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, NodePhase, Op, Time, Value};
+use rashomon_core::{Anomaly, FaultKind, History, Kind, NodeId, NodePhase, Op, Phase, Time, Value};
 use rashomon_results::{VERIFY_FAILED, failed_test};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
@@ -220,7 +220,7 @@ fn span(checker: &str, anomaly: &Anomaly, history: &History) -> Option<(Time, Ti
         .iter()
         .filter(|op| op.kind == Kind::Ok && op.key == wrong.key && (is_register || op.f == wrong.f));
     let began_after = |op: &Op, end: &Op| history.partner_of(op).is_some_and(|call| call.index > end.index);
-    let (right, wrong) = if checker == "records" || invoked.value == "final" && wrong.key.is_none() {
+    let (right, wrong) = if checker == "records" || invoked.phase() == Phase::Final && wrong.key.is_none() {
         // Do not narrow the span. In an eventually consistent set, only the final read must show an element.
         // An anomaly of the checker `records` already names both ends of its span.
         (witness, wrong)
