@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
-use rashomon_core::rpc::Body;
+use rashomon_core::rpc::{Body, ErrorCode};
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
@@ -61,8 +61,8 @@ impl Client {
 /// How many nodes there are of each kind that are not sequential.
 const NODES: u8 = 4;
 
-/// The suffix of the error text which says that a session has expired.
-const EXPIRED: &str = "(14)";
+/// The error with which a server reports that a session has expired.
+const EXPIRED: ErrorCode = ErrorCode::Abort;
 
 pub(crate) fn invocation(f: &'static str, value: Value) -> Invocation {
     Invocation { f: f.into(), key: None, value, node: None }
@@ -190,7 +190,7 @@ impl Generator<Invocation> for Znodes {
         match op.kind {
             Kind::Invoke => client.asked = op.value.clone(),
             Kind::Info => client.is_over = true,
-            Kind::Fail => client.is_over |= op.error.as_ref().is_some_and(|error| error.ends_with(EXPIRED)),
+            Kind::Fail => client.is_over |= op.error_code() == Some(EXPIRED),
             Kind::Ok => {
                 let number = |name: &str| op.value[name].as_u64().unwrap_or_default();
                 (client.zxid, client.connection) = (number("zxid"), number("connection"));

@@ -1,4 +1,7 @@
-//! Distinguishes the backtrace in a program's output from its messages.
+//! Distinguishes a program's messages from the other lines of its log: backtraces and notes of the harness.
+
+/// Marks the lines that the harness itself writes into the log of a node.
+pub const HARNESS_LOG_PREFIX: &str = "[rashomon] ";
 
 /// Whether a line belongs to a backtrace. Most runtimes indent those lines, but Go does not.
 pub fn is_backtrace(line: &str) -> bool {

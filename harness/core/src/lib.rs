@@ -64,7 +64,7 @@ pub use rand;
 pub use serde_json::{Map, Value};
 
 pub use assertion::{Assertion, AssertionKind, AssertionStatus};
-pub use backtrace::is_backtrace;
+pub use backtrace::{HARNESS_LOG_PREFIX, is_backtrace};
 pub use client::{Fallback, Outcome, Reason, ReasonKind};
 pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
@@ -98,14 +98,14 @@ pub use role::{Role, RoleInfo, Roles, Serves, Wipes};
 pub use scenario::{CustomScenario, Recovery, Scenario, ScenarioStep};
 pub use seed::{Rng, Seed};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
-pub use suggestion::unknown;
+pub use suggestion::{closest_name, unknown, unknown_of};
 pub use system::{
     BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, RuledOut, RulesOut, Setup, System,
     SystemInfo, Tolerance, Tolerates, Unit,
 };
 pub use time::{DurationRange, Time};
 pub use timers::Timers;
-pub use trace::{Trace, TraceEvent};
+pub use trace::{AnswerKind, EndCause, Trace, TraceEvent};
 pub use verdict::{Anomaly, Cause, Class, Problem, Validity, Verdict};
 pub use world::{
     Breakpoints, Call, Connections, Diagnostics, Event, Inspection, Instrumentation, Supervision, SyncBegins,

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use crate::rpc::ErrorCode;
 use crate::{Process, Time};
 
 /// The type of an [`Op`]: an invocation or an outcome.
@@ -113,6 +114,15 @@ impl Op {
     pub fn phase(&self) -> Phase {
         Phase::of(&self.value)
     }
+
+    /// The code of the error that a node has replied with, if the operation ended with such an error.
+    ///
+    /// A history has no field for the code. It follows the text of the error in parentheses, as
+    /// [`RpcError`](crate::rpc::RpcError) writes it.
+    pub fn error_code(&self) -> Option<ErrorCode> {
+        let (_, code) = self.error.as_ref()?.strip_suffix(')')?.rsplit_once('(')?;
+        code.parse::<u32>().ok().map(ErrorCode::from)
+    }
 }
 
 /// Keys are strings; other tools also write them as numbers.
@@ -122,4 +132,18 @@ fn key<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::
         Some(Value::String(text)) => Some(text),
         Some(other) => Some(other.to_string()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::RpcError;
+
+    #[test]
+    fn an_error_code_can_be_read_back_from_a_history() {
+        let code = |error: String| Op { error: Some(error), ..Op::blank() }.error_code();
+        let error = RpcError::new(ErrorCode::Abort, "any words (22)");
+        assert_eq!(code(format!("n1: {error}")), Some(ErrorCode::Abort));
+        assert_eq!(code("connection reset (os error 104)".to_owned()), None);
+    }
 }

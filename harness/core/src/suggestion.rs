@@ -1,22 +1,32 @@
 //! Suggestions for misspelt names.
 
-/// An error message for an unknown `name`, with the closest known name. `what` may name an owner: "bug of
-/// raft".
-pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    let known: Vec<&str> = known.into_iter().collect();
-    let nearest = known
-        .iter()
-        .map(|candidate| (strsim::damerau_levenshtein(candidate, name), *candidate))
-        .min()
-        .filter(|(distance, candidate)| *distance <= 2.max(candidate.len() / 3));
-    let unknown = match what.split_once(" of ") {
-        Some((kind, owner)) => format!("unknown {kind} `{name}` of {owner}"),
-        None => format!("unknown {what} `{name}`"),
-    };
-    match nearest {
-        Some((_, candidate)) => format!("{unknown}; did you mean `{candidate}`?"),
-        None if known.is_empty() => format!("{unknown}: there is none"),
-        None => format!("{unknown}; there are: {}", known.join(", ")),
+/// An error message for an unknown `name`. It suggests the closest known name, or else lists all of them.
+pub fn unknown<'a>(kind: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    with_suggestion(&format!("unknown {kind} `{name}`"), name, &Vec::from_iter(known))
+}
+
+/// Like [`unknown`], for a name that belongs to an owner: "unknown bug `x` of raft".
+pub fn unknown_of<'a>(
+    kind: &str,
+    name: &str,
+    owner: &str,
+    known: impl IntoIterator<Item = &'a str>,
+) -> String {
+    with_suggestion(&format!("unknown {kind} `{name}` of {owner}"), name, &Vec::from_iter(known))
+}
+
+/// The known name that is closest to `name`, if the difference is small enough to be a typo.
+pub fn closest_name<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let (distance, closest) =
+        known.into_iter().map(|candidate| (strsim::damerau_levenshtein(candidate, name), candidate)).min()?;
+    (distance <= 2.max(closest.len() / 3)).then_some(closest)
+}
+
+fn with_suggestion(message: &str, name: &str, known: &[&str]) -> String {
+    match closest_name(name, known.iter().copied()) {
+        Some(closest) => format!("{message}; did you mean `{closest}`?"),
+        None if known.is_empty() => format!("{message}: there is none"),
+        None => format!("{message}; there are: {}", known.join(", ")),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::client::Attempt;
 use crate::{Link, NodeId, ProbeRecord, Time};
 
 /// One event inside a world. `at` is always the time at which it happened.
@@ -71,6 +72,8 @@ pub enum TraceEvent {
         /// The number of messages that the link from the node to the clients carried before.
         #[serde(default)]
         sequence: u64,
+        /// Whether the attempt succeeded.
+        kind: AnswerKind,
         /// The faults applied to the answer.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         fate: Vec<String>,
@@ -119,8 +122,8 @@ pub enum TraceEvent {
         at: Time,
         /// The node.
         node: NodeId,
-        /// `killed`, `power failed`, or how it ended by itself.
-        how: String,
+        /// Why the process ended.
+        cause: EndCause,
     },
     /// A process was paused.
     Paused {
@@ -136,6 +139,46 @@ pub enum TraceEvent {
         /// The node.
         node: NodeId,
     },
+}
+
+/// How the attempt of a client ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AnswerKind {
+    /// The request succeeded.
+    Ok,
+    /// The node replied with this error message.
+    Error(String),
+    /// The connection was refused.
+    Refused,
+    /// The outcome is unknown, for this reason.
+    Indeterminate(String),
+}
+
+impl From<&Attempt> for AnswerKind {
+    fn from(attempt: &Attempt) -> AnswerKind {
+        match attempt {
+            Attempt::Reply(_) => AnswerKind::Ok,
+            Attempt::Error(error) => AnswerKind::Error(error.text.clone()),
+            Attempt::Refused => AnswerKind::Refused,
+            Attempt::Indeterminate(reason) | Attempt::Malformed(reason) => {
+                AnswerKind::Indeterminate(reason.clone())
+            }
+            Attempt::Classified(_, inner) => AnswerKind::from(&**inner),
+        }
+    }
+}
+
+/// Why a simulated process ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EndCause {
+    /// A fault killed the process.
+    Killed,
+    /// A fault cut the power of its machine.
+    PowerFailed,
+    /// The process ended by itself, with this report.
+    Crashed(String),
 }
 
 /// The events of a part of a run, up to a maximum number.

@@ -184,6 +184,12 @@ impl ServiceTable {
         self.cells.iter().find(|cell| cell.service == service && cell.fault == fault)
     }
 
+    /// Whether a fault of this service has led to a finding that is not a known one.
+    pub(crate) fn has_new_finding(&self, service: &str) -> bool {
+        let mut cells = self.faults.iter().filter_map(|fault| self.cell(service, *fault));
+        cells.any(|cell| matches!(cell.status, Status::Invalid | Status::Unknown))
+    }
+
     /// The text of a cell.
     pub(crate) fn text(&self, service: &str, fault: FaultKind) -> String {
         let Some(cell) = self.cell(service, fault) else {

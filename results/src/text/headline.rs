@@ -1,6 +1,6 @@
 //! One sentence that names the cause of a violation.
 
-use rashomon_core::{Anomaly, Class, Verdict, is_backtrace};
+use rashomon_core::{Anomaly, Class, HARNESS_LOG_PREFIX, Verdict, is_backtrace};
 
 use crate::model::anomalies;
 use crate::model::logs::without_colours;
@@ -47,10 +47,10 @@ pub fn failed_test(line: &str) -> Option<&str> {
 /// KeyError: 'term'`.
 pub fn headline(anomaly: &Anomaly) -> String {
     let cause = match anomaly.name.as_str() {
-        "crash" => last_error(&anomaly.evidence),
+        "crash" => log_clause(&anomaly.evidence),
         VERIFY_FAILED => (anomaly.evidence.iter().find(|line| failed_test(line).is_some()))
             .map(|line| format!(": {}", line.trim()))
-            .or_else(|| last_error(&anomaly.evidence)),
+            .or_else(|| log_clause(&anomaly.evidence)),
         "fatal-log" => anomaly.evidence.first().map(|line| format!(": {}", line.trim())),
         _ => None,
     };
@@ -61,7 +61,7 @@ pub fn headline(anomaly: &Anomaly) -> String {
 /// The line in which a node says why it has failed, if there is one.
 pub fn cause(anomaly: &Anomaly) -> Option<String> {
     match anomaly.name.as_str() {
-        "crash" | VERIFY_FAILED => last_error(&anomaly.evidence)?.strip_prefix(": ").map(without_colours),
+        "crash" | VERIFY_FAILED => last_error(&messages(&anomaly.evidence)).map(without_colours),
         "fatal-log" => anomaly.evidence.first().cloned(),
         _ => None,
     }
@@ -98,20 +98,28 @@ fn messages(evidence: &[String]) -> Vec<&str> {
         // Node.js quotes the statement that has failed, and marks it in the next line.
         let is_source = lines.next_if(|next| next.trim_start().starts_with('^')).is_some();
         let is_frame = is_backtrace(line) && !line.contains("what():");
-        if !is_source && !is_frame && !line.starts_with("[rashomon] ") {
+        if !is_source && !is_frame && !line.starts_with(HARNESS_LOG_PREFIX) {
             messages.push(line);
         }
     }
     messages
 }
 
-/// Finds the error at the end of a log, and formats it for appending to a sentence, as in `: message`.
-fn last_error(evidence: &[String]) -> Option<String> {
+/// The clause that a headline gets from a log: its last error, or else its last line.
+fn log_clause(evidence: &[String]) -> Option<String> {
     let lines = messages(evidence);
+    match last_error(&lines) {
+        Some(error) => Some(format!(": {error}")),
+        None => lines.last().map(|line| format!("; its last output was: {line}")),
+    }
+}
+
+/// Finds the error at the end of a program's messages.
+fn last_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     if let Some([_, message]) =
         lines.windows(2).rfind(|pair| pair[0].contains(" panicked at ") && pair[0].ends_with(':'))
     {
-        return Some(format!(": {message}"));
+        return Some(message);
     }
     let find = |words: &[&str], last: usize| {
         lines.iter().rev().take(last).find(|line| words.iter().any(|word| line.to_lowercase().contains(word)))
@@ -125,10 +133,7 @@ fn last_error(evidence: &[String]) -> Option<String> {
         .or_else(|| find(&FATAL, LAST_LINES))
         .or_else(|| find(&ERRORS, LAST_LINES))
         .or_else(|| find(&FATAL, lines.len()));
-    match error {
-        Some(error) => Some(format!(": {}", error.trim())),
-        None => lines.last().map(|line| format!("; its last output was: {line}")),
-    }
+    error.map(|line| line.trim())
 }
 
 #[cfg(test)]
@@ -158,7 +163,7 @@ mod tests {
             ("[rashomon] n1 starts: kv --fatal", ""),
         ] {
             let evidence: Vec<String> = log.lines().map(|line| format!("  {line}")).collect();
-            assert_eq!(last_error(&evidence).unwrap_or_default(), cause);
+            assert_eq!(log_clause(&evidence).unwrap_or_default(), cause);
         }
     }
 }

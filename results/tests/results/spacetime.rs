@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    Anomaly, History, Kind, Link, Map, NodeId, Op, ProbeRecord, Process, Time, Trace, TraceEvent, Verdict,
+    Anomaly, AnswerKind, EndCause, History, Kind, Link, Map, NodeId, Op, ProbeRecord, Process, Time, Trace,
+    TraceEvent, Verdict,
 };
 use rashomon_results::report::{Parts, render_parts};
 use rashomon_results::{Ended, Finding, RunVerdict, Shrunk, Size, Totals};
@@ -49,7 +50,7 @@ fn events() -> Vec<TraceEvent> {
         TraceEvent::Durable { at: at(3), node: NodeId(2), writes: 1 },
         TraceEvent::Probe { at: at(4), node: NodeId(1), probe: leader },
         message(5, 1, None, "Append { term: Term(3), entries: [] }"),
-        TraceEvent::End { at: at(6), node: NodeId(2), how: "power failed".into() },
+        TraceEvent::End { at: at(6), node: NodeId(2), cause: EndCause::PowerFailed },
         message(6, 2, Some(7), "Append { term: Term(3), entries: [1] }"),
         TraceEvent::Undelivered { at: at(7), link: LINK, sequence: 2, because: "the node was down".into() },
         TraceEvent::Boot { at: at(9), node: NodeId(2), incarnation: 2 },
@@ -71,6 +72,7 @@ fn events() -> Vec<TraceEvent> {
             arrives: Some(at(13)),
             sequence: 0,
             fate: Vec::new(),
+            kind: AnswerKind::Ok,
             text: "Reply({})".into(),
         },
         message(14, 3, Some(15), "Late { term: Term(3) }"),
@@ -190,6 +192,7 @@ fn refused_requests_are_one_mark() {
                 arrives: Some(at),
                 sequence: attempt,
                 fate: Vec::new(),
+                kind: AnswerKind::Error("not the leader".into()),
                 text,
             },
         ]
@@ -240,7 +243,7 @@ fn text_of_a_trace_is_never_markup() {
         TraceEvent::Probe { at: at(1), node: NodeId(1), probe: ProbeRecord::new(evil).with(evil, evil) },
     );
     events.insert(0, TraceEvent::Timer { at: at(1), node: NodeId(1), timer: evil.into() });
-    events.insert(0, TraceEvent::End { at: at(1), node: NodeId(1), how: evil.into() });
+    events.insert(0, TraceEvent::End { at: at(1), node: NodeId(1), cause: EndCause::Crashed(evil.into()) });
     let page = page(events, 0, evil);
     assert!(section(&page).contains("onerror") && !page.contains("<img"));
 }

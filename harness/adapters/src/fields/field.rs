@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use rashomon_core::{Value, unknown};
+use rashomon_core::{Value, unknown, unknown_of};
 
 use super::{ProgramError, Scope, Table};
 use crate::secrets::redact;
@@ -83,6 +83,11 @@ impl Field {
     /// An error for an unknown field name, which suggests the closest name in `known`.
     pub fn unknown(&self, what: &str, known: &[&str]) -> ProgramError {
         self.at(&unknown(what, &self.name, known.iter().copied()))
+    }
+
+    /// Like [`Field::unknown`], with the name of the table that has no such field.
+    pub fn unknown_in(&self, table: &str, known: &[&str]) -> ProgramError {
+        self.at(&unknown_of("field", &self.name, table, known.iter().copied()))
     }
 
     fn wrong(&self, expected: &str) -> ProgramError {

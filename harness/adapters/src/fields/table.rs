@@ -168,7 +168,7 @@ impl Table {
         others: impl IntoIterator<Item = &'a str>,
     ) -> ProgramError {
         let known: Vec<&str> = self.keys.map(Keys::names).unwrap_or_default();
-        field.unknown(&format!("field of {}", self.name), &[known, others.into_iter().collect()].concat())
+        field.unknown_in(&self.name, &[known, others.into_iter().collect()].concat())
     }
 
     /// An error about the table as a whole.

@@ -67,7 +67,7 @@ pub use faults::{check_clocks, check_slow_disks};
 pub use filter::{FILTER_THREAD, Traps};
 
 /// The prefix that distinguishes a supervisor's log lines from its program's output.
-pub(crate) const SUPERVISOR_PREFIX: &str = "[rashomon] ";
+pub(crate) const SUPERVISOR_PREFIX: &str = rashomon_core::HARNESS_LOG_PREFIX;
 
 /// The program that a supervisor runs, sent as the first line of the supervisor's standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]

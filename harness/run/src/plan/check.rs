@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, Shape, Target,
+    unknown_of,
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
@@ -363,7 +364,7 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
         let probe = probes.iter().find(|probe| probe.name == on.probe);
         probe.map(|probe| probe.fields.to_vec()).ok_or_else(|| {
             let names = probes.iter().map(|probe| probe.name);
-            registry::unknown(&format!("probe of {}", system.name), &on.probe, names)
+            unknown_of("probe", &on.probe, &system.name, names)
         })
     };
     let fields = match &system.kind {
@@ -380,7 +381,7 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
         },
     };
     match on.fields.keys().find(|field| !fields.contains(&field.as_str())) {
-        Some(field) => Err(registry::unknown(&format!("field of the probe `{}`", on.probe), field, fields)),
+        Some(field) => Err(unknown_of("field", field, &format!("the probe `{}`", on.probe), fields)),
         None => Ok(()),
     }
 }
@@ -392,7 +393,7 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
             return Ok(());
         }
         let roles = system.roles.iter().map(|role| role.name.as_str());
-        Err(registry::unknown(&format!("role of {}", system.name), name, roles))
+        Err(unknown_of("role", name, &system.name, roles))
     };
     if names_clients(fault) && (!fault.kind().is_link() || fault.kind().is_connection()) {
         return Err(format!("{} targets nodes, and `clients` are none", fault.kind()));

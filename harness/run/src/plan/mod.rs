@@ -37,6 +37,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
     DiskKind, FabricKind, Fault, FaultKind, FoundIn, Map, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
+    unknown_of,
 };
 
 use rashomon_results::UntestedFault;
@@ -342,7 +343,7 @@ fn onto_own_plans(
     for name in asked.bugs.clone() {
         let bug = system.bugs.iter().find(|bug| bug.name == name.as_str()).ok_or_else(|| {
             let known = system.bugs.iter().map(|bug| bug.name);
-            wrong(&name, registry::unknown(&format!("bug of {}", system.name), &name, known))
+            wrong(&name, unknown_of("bug", &name, &system.name, known))
         })?;
         if !system.kind.is_black_box()
             && let Some(own) = bug.plan
@@ -359,7 +360,7 @@ fn onto_own_plans(
     if let Some(name) = asked.control.clone() {
         let control = system.controls.iter().find(|control| control.name == name).ok_or_else(|| {
             let known = system.controls.iter().map(|control| control.name);
-            wrong(&name, registry::unknown(&format!("control of {}", system.name), &name, known))
+            wrong(&name, unknown_of("control", &name, &system.name, known))
         })?;
         if let Some(own) = control.plan {
             asked = overlay(parse(&format!("the plan of control {name}"), own)?, asked);
@@ -577,7 +578,7 @@ fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, S
     if served.clone().any(|own| own == name || implies(own)) {
         Ok(name)
     } else {
-        Err(registry::unknown(&format!("workload of {}", system.name), name, served))
+        Err(unknown_of("workload", name, &system.name, served))
     }
 }
 
@@ -604,10 +605,7 @@ fn options(options: &Map<String, Value>, system: &System) -> Result<(), (String,
     for (name, value) in options {
         let Some(option) = system.options.iter().find(|option| option.name == name) else {
             let known = system.options.iter().map(|option| option.name);
-            return Err((
-                name.clone(),
-                registry::unknown(&format!("option of {}", system.name), name, known),
-            ));
+            return Err((name.clone(), unknown_of("option", name, &system.name, known)));
         };
         option.parse(value).map_err(|error| (name.clone(), error.0))?;
     }

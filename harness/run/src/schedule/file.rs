@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Link, NodeId, Value};
+use rashomon_core::{Link, NodeId, Value, unknown_of};
 use rashomon_results::Shrunk;
 use rashomon_sim::Override;
 use serde::{Deserialize, Serialize};
@@ -142,13 +142,13 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
         faults.push(fault);
     }
     let mut ops: Vec<ScheduledOp> = Vec::new();
-    let workload = crate::registry::workload(&plan.workload).expect("a plan names a workload that exists");
+    let workload = registry::workload(&plan.workload).expect("a plan names a workload that exists");
     let asking = (workload.make)();
     for raw in file.ops {
         let op: OpLine = entry(raw).map_err(|(below, why)| wrong(line(raw) + below, why))?;
         let f = workload.ops.iter().find(|name| **name == op.f).ok_or_else(|| {
             let known = workload.ops.iter().copied();
-            wrong(line(raw), registry::unknown(&format!("op of {}", workload.name), &op.f, known))
+            wrong(line(raw), unknown_of("op", &op.f, workload.name, known))
         })?;
         exists(op.node, plan.nodes).map_err(|reason| wrong(line(raw), reason))?;
         if op.at > LATEST || ops.last().is_some_and(|last| last.at > op.at) {

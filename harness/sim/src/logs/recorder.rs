@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, channel};
 
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{HARNESS_LOG_PREFIX, NodeId, Time};
 use tracing::Dispatch;
 
 use super::subscriber::dispatch;
@@ -63,7 +63,8 @@ impl NodeLog {
 
     fn finish(mut self) -> Vec<(Time, String)> {
         if self.dropped > 0 {
-            let text = format!("[rashomon] the log is too long; earlier lines dropped: {}", self.dropped);
+            let text =
+                format!("{HARNESS_LOG_PREFIX}the log is too long; earlier lines dropped: {}", self.dropped);
             self.lines.push_front((Time::ZERO, text));
         }
         self.lines.into()

@@ -255,6 +255,7 @@ impl SimWorld {
                 arrives,
                 sequence: fate.sequence,
                 fate: fate_names(&self.config, link, &fate),
+                kind: end.into(),
                 text: trace::text(end),
             });
         };

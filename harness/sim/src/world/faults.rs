@@ -2,7 +2,7 @@
 
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{
-    DurationRange, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, TRUE_RATE, Time,
+    DurationRange, EndCause, FaultActions, FaultId, FaultRecord, Killed, Link, NodeId, Skew, TRUE_RATE, Time,
     TraceEvent, WallClock, WorldError,
 };
 
@@ -31,8 +31,8 @@ impl FaultActions for SimWorld {
         self.reset_connections(node);
         let encode = self.system.records.encode;
         let at = self.now;
-        let how = if power_fails { "power failed" } else { "killed" };
-        self.tracer.record(at, || TraceEvent::End { at, node, how: how.to_owned() });
+        let cause = if power_fails { EndCause::PowerFailed } else { EndCause::Killed };
+        self.tracer.record(at, || TraceEvent::End { at, node, cause });
         let mut rng = self.incarnation_seed(self.seeds.power_off, node).rng();
         let machine = self.machine_mut(node);
         machine.process = ProcessState::Killed;

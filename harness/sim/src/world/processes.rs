@@ -1,7 +1,7 @@
 //! Starts, crashes and pauses of processes.
 
 use rashomon_core::erased::NodeInput;
-use rashomon_core::{AnyProbe, Event, NodeId, ProbeKind, Seed, TraceEvent};
+use rashomon_core::{AnyProbe, EndCause, Event, NodeId, ProbeKind, Seed, TraceEvent};
 
 use super::{Scheduled, SimWorld};
 use crate::machine::{Input, ProcessState};
@@ -85,7 +85,7 @@ impl SimWorld {
     pub(super) fn crash(&mut self, node: NodeId, report: String) {
         self.reset_connections(node);
         let at = self.now;
-        self.tracer.record(at, || TraceEvent::End { at, node, how: report.clone() });
+        self.tracer.record(at, || TraceEvent::End { at, node, cause: EndCause::Crashed(report.clone()) });
         let machine = self.machine_mut(node);
         machine.process = ProcessState::Crashed(report.clone());
         machine.disk.process_died();

@@ -270,7 +270,7 @@ fn read_client(
 ) -> Result<(Duration, ClientProtocol, Option<ProgramError>), ProgramError> {
     let nothing = table.error("[client] needs one table, such as [client.http] or [client.command]");
     if let Some(field) = table.clone().rest().find(|field| field.name.starts_with("value")) {
-        return Err(field.unknown("field of [client]", &["value-size"]));
+        return Err(field.unknown_in("[client]", &["value-size"]));
     }
     let mut protocols = table.rest();
     let protocol = protocols.next().ok_or(nothing)?;

@@ -122,7 +122,7 @@ impl Availability {
 fn request(invoke: &Op, completion: Option<&Op>, writes: &[String]) -> Request {
     let only_reads = invoke.value.as_array().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"));
     let is_mismatch = completion.is_some_and(|op| match &op.error {
-        Some(error) => error.ends_with(&format!("({})", ErrorCode::PreconditionFailed.code())),
+        Some(_) => op.error_code() == Some(ErrorCode::PreconditionFailed),
         None => op.f == "cas" && op.value == false,
     });
     Request {

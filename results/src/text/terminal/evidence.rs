@@ -1,6 +1,6 @@
 //! The evidence of a violation: the operations of its anomalies, and lines of logs.
 
-use rashomon_core::{Anomaly, Class, History, NodeNames, Validity, Verdict};
+use rashomon_core::{Anomaly, Class, HARNESS_LOG_PREFIX, History, NodeNames, Validity, Verdict};
 use serde_json::Value;
 
 use super::page::{Page, Style};
@@ -39,7 +39,8 @@ pub(crate) fn anomaly(anomaly: &Anomaly, noun: &str, history: &History) -> Strin
 fn with_short_logs(evidence: &[String], keep: usize, said: &str) -> Vec<String> {
     let mut kept = Vec::new();
     for part in evidence.chunk_by(|_, next| next.starts_with(' ')) {
-        let is_new = |line: &&String| !crate::quotes(said, line) && !line.starts_with("  [rashomon] ");
+        let is_new =
+            |line: &&String| !crate::quotes(said, line) && !line.trim_start().starts_with(HARNESS_LOG_PREFIX);
         let log: Vec<&String> = part[1..].iter().filter(is_new).collect();
         let log = &log[log.len().saturating_sub(keep)..];
         if !log.is_empty() || part.len() == 1 && is_new(&&part[0]) {

@@ -158,8 +158,8 @@ impl Page {
             return;
         }
         let mut table = Table::new(&head.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
-        for row in rows {
-            table.marked_row(row.clone(), row.iter().any(|cell| cell == "FINDING"));
+        for (service, row) in services.row_names().zip(rows) {
+            table.marked_row(row.clone(), services.has_new_finding(service));
         }
         let paint = self.paint;
         self.blank();

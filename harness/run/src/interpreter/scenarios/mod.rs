@@ -27,7 +27,7 @@ mod slow;
 use std::collections::BTreeMap;
 
 use rashomon_core::rpc::Body;
-use rashomon_core::{Scenario, unknown};
+use rashomon_core::{Scenario, unknown_of};
 
 use super::{Interpreter, Step};
 use crate::System;
@@ -121,7 +121,7 @@ pub(crate) fn select(plan: &Plan) -> Result<Vec<Scenario>, (String, String)> {
             Some(_) => {}
             None => {
                 let known = scenarios.iter().map(|scenario| scenario.name());
-                return Err((name.clone(), unknown(&format!("scenario of {system}"), name, known)));
+                return Err((name.clone(), unknown_of("scenario", name, system, known)));
             }
         }
     }

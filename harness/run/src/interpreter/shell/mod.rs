@@ -17,7 +17,7 @@ use rashomon_results::{Ended, Note, NoteKind, counted};
 
 use super::{Completed, Halt, Interpreter, Report, Step};
 use crate::plan::Plan;
-use language::{Command, Language, describe};
+use language::{Command, Language, RequestResult, describe};
 pub use language::{Console, Input, no_faults};
 
 /// The polling interval while the shell waits for input or for a condition.
@@ -162,7 +162,7 @@ impl Shell {
     }
 
     /// Handles the next event. Returns the result of the `awaited` thread, and prints that of any other.
-    fn poll(&mut self, run: &mut Interpreter<'_>, awaited: Option<usize>) -> Step<Option<(String, String)>> {
+    fn poll(&mut self, run: &mut Interpreter<'_>, awaited: Option<usize>) -> Step<Option<RequestResult>> {
         if run.record().crashed.len() == run.nodes().len() {
             return Err(Halt::Ended(Ended::Crashed));
         }
@@ -176,7 +176,7 @@ impl Shell {
         if awaited == Some(open.thread) {
             return Ok(Some(result));
         }
-        self.print(&format!("[{}] {}", line.trim_end_matches([' ', '&']), result.1));
+        self.print(&format!("[{}] {}", line.trim_end_matches([' ', '&']), result.shown));
         Ok(None)
     }
 

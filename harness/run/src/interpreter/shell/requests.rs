@@ -7,7 +7,7 @@ use rashomon_core::{Fallback, NodeId};
 
 use super::{Shell, Stop};
 use crate::interpreter::faults::separate;
-use crate::interpreter::shell::language::{Destination, Request, shows};
+use crate::interpreter::shell::language::{Destination, Request, RequestResult};
 use crate::interpreter::{Interpreter, TICK, names, serving};
 
 /// How long `until` repeats a request.
@@ -17,7 +17,7 @@ impl Shell {
     pub(super) fn send(&mut self, run: &mut Interpreter<'_>, request: &Request) -> Result<(), Stop> {
         let Some(text) = &request.until else {
             for _ in 0..request.times {
-                self.send_once(run, request)?.iter().for_each(|(_, shown)| self.print(shown));
+                self.send_once(run, request)?.iter().for_each(|result| self.print(&result.shown));
             }
             return Ok(());
         };
@@ -25,20 +25,20 @@ impl Shell {
         let mut previous = String::new();
         loop {
             let results = self.send_once(run, request)?;
-            let is_shown = results.iter().any(|(result, _)| shows(result, text));
+            let is_shown = results.iter().any(|result| result.shows(text));
             if is_shown || run.now() >= end {
-                for (_, shown) in &results {
-                    self.print(shown);
+                for result in &results {
+                    self.print(&result.shown);
                 }
                 let timed_out = || Stop::TimedOut(format!("no result showed `{text}` within {UNTIL:?}"));
                 return if is_shown { Ok(()) } else { Err(timed_out()) };
             }
             // Short results show the progress.
-            if let [(result, shown)] = &results[..]
-                && std::mem::replace(&mut previous, result.clone()) != *result
-                && !result.contains('\n')
+            if let [result] = &results[..]
+                && std::mem::replace(&mut previous, result.text.clone()) != result.text
+                && !result.text.contains('\n')
             {
-                self.print(shown);
+                self.print(&result.shown);
             }
             self.wait(run, TICK, |_| false)?;
         }
@@ -49,7 +49,7 @@ impl Shell {
         &mut self,
         run: &mut Interpreter<'_>,
         request: &Request,
-    ) -> Result<Vec<(String, String)>, Stop> {
+    ) -> Result<Vec<RequestResult>, Stop> {
         let mut results = Vec::new();
         let unsent = self.language.invocation(request, false)?;
         for node in self.destinations(run, request.destination, &unsent)? {

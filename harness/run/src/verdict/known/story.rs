@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Kind, NodeId, SilentConnection, Time};
+use rashomon_core::{FaultKind, HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, is_error, quotes};
 use rashomon_system_file::secrets;
@@ -224,7 +224,7 @@ impl Triage<'_> {
             let has_room = all.len() < MAX_PATTERNS * (period + 1) || all.contains_key(&pattern);
             if has_room
                 && !is_frame
-                && !line.starts_with("[rashomon] ")
+                && !line.starts_with(HARNESS_LOG_PREFIX)
                 && pattern.contains(char::is_alphabetic)
             {
                 let tally = all.entry(pattern).or_default();

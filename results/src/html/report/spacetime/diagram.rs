@@ -63,13 +63,44 @@ pub(super) enum MarkKind {
     /// A process started or continued.
     Up,
     /// A process ended or was paused.
-    Down,
+    Down(Stop),
     /// A node emitted a probe.
     Report,
     /// A probe of a kind that is too frequent for the list of steps.
     FrequentReport,
     /// The probe that shows the anomaly.
     Anomaly,
+}
+
+/// Why a process has stopped running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    Killed,
+    PowerFailed,
+    Crashed,
+    Paused,
+}
+
+impl Stop {
+    /// The label in the diagram.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Stop::Killed => "killed",
+            Stop::PowerFailed => "power failed",
+            Stop::Crashed => "crashes",
+            Stop::Paused => "paused",
+        }
+    }
+
+    /// The words that follow the name of the node in the list of steps.
+    pub(super) fn verb(self) -> &'static str {
+        match self {
+            Stop::Killed => "is killed",
+            Stop::PowerFailed => "loses power",
+            Stop::Crashed => "crashes",
+            Stop::Paused => "is paused",
+        }
+    }
 }
 
 /// An event on one lane.

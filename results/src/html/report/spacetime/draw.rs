@@ -81,7 +81,7 @@ impl Plot {
                 MarkKind::Dot => Element::Dot,
                 MarkKind::Refused => Element::Note,
                 MarkKind::Up
-                | MarkKind::Down
+                | MarkKind::Down(_)
                 | MarkKind::Report
                 | MarkKind::FrequentReport
                 | MarkKind::Anomaly => Element::Label,
@@ -285,9 +285,11 @@ fn operation(bar: &Bar, (start, end): (usize, Option<usize>), plot: &Plot, colum
 fn is_label(kind: MarkKind) -> bool {
     match kind {
         MarkKind::Timer | MarkKind::Durable | MarkKind::Dot | MarkKind::Refused => false,
-        MarkKind::Up | MarkKind::Down | MarkKind::Report | MarkKind::FrequentReport | MarkKind::Anomaly => {
-            true
-        }
+        MarkKind::Up
+        | MarkKind::Down(_)
+        | MarkKind::Report
+        | MarkKind::FrequentReport
+        | MarkKind::Anomaly => true,
     }
 }
 
@@ -322,7 +324,7 @@ fn mark(mark: &Mark, x: f64, y: f64) -> Markup {
             }
         },
         MarkKind::Up => label("up"),
-        MarkKind::Down => label("down"),
+        MarkKind::Down(_) => label("down"),
         MarkKind::Report => label("report"),
         MarkKind::FrequentReport => label("report frequent"),
         MarkKind::Anomaly => label("anomaly"),

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Link, NodeId, Time, TraceEvent};
+use rashomon_core::{EndCause, Link, NodeId, Time, TraceEvent};
 
-use super::diagram::{Arrow, Diagram, Downtime, End, Lane, MarkKind, precise};
+use super::diagram::{Arrow, Diagram, Downtime, End, Lane, MarkKind, Stop, precise};
 use super::labels;
 use super::repeats::{RARE, Refusals, is_touched};
 use crate::text::describe;
@@ -66,19 +66,17 @@ impl Diagram {
                     let tip = format!("{node} starts its incarnation {incarnation}, {}", precise(*at));
                     self.goes_up(*node, *at, text, tip);
                 }
-                TraceEvent::End { at, node, how } => {
-                    let text = if how.chars().count() > 14 { "crashes" } else { how.as_str() };
-                    let tip = format!("{node}: {}, {}", describe::clean(how, 400), precise(*at));
-                    self.goes_down(*node, *at, "dead", text, tip);
+                TraceEvent::End { at, node, cause } => {
+                    let (stop, details) = match cause {
+                        EndCause::Killed => (Stop::Killed, Stop::Killed.label()),
+                        EndCause::PowerFailed => (Stop::PowerFailed, Stop::PowerFailed.label()),
+                        EndCause::Crashed(report) => (Stop::Crashed, report.as_str()),
+                    };
+                    let tip = format!("{node}: {}, {}", describe::clean(details, 400), precise(*at));
+                    self.goes_down(*node, *at, stop, tip);
                 }
                 TraceEvent::Paused { at, node } => {
-                    self.goes_down(
-                        *node,
-                        *at,
-                        "paused",
-                        "paused",
-                        format!("{node} paused, {}", precise(*at)),
-                    );
+                    self.goes_down(*node, *at, Stop::Paused, format!("{node} paused, {}", precise(*at)));
                 }
                 TraceEvent::Resumed { at, node } => {
                     self.goes_up(*node, *at, "continues", format!("{node} continues, {}", precise(*at)));
@@ -150,7 +148,7 @@ impl Diagram {
                 let text = if is_refused { "refused" } else { "" };
                 (*at, (Lane::Client(*process), Lane::Node(*node)), *arrives, text.to_owned(), tip)
             }
-            TraceEvent::Answer { at, process, node, arrives, fate, text, .. } => {
+            TraceEvent::Answer { at, process, node, arrives, kind, fate, text, .. } => {
                 let tip = format!(
                     "reply of {node} to client {process}, {}{}\n{}",
                     precise(*at),
@@ -158,7 +156,7 @@ impl Diagram {
                     describe::clean(text, 500)
                 );
                 let lanes = (Lane::Node(*node), Lane::Client(*process));
-                (*at, lanes, *arrives, labels::reply(text), tip)
+                (*at, lanes, *arrives, labels::reply(kind), tip)
             }
             _ => return,
         };
@@ -173,10 +171,11 @@ impl Diagram {
     }
 
     /// Records that a process exits or is paused.
-    fn goes_down(&mut self, node: NodeId, at: Time, class: &'static str, text: &str, tip: String) {
+    fn goes_down(&mut self, node: NodeId, at: Time, stop: Stop, tip: String) {
+        let class = if stop == Stop::Paused { "paused" } else { "dead" };
         let Some(lane) = self.lane(Lane::Node(node)) else { return };
         self.downtimes.push(Downtime { lane, from: Some(self.marks.len()), to: None, class });
-        self.mark(Lane::Node(node), at, MarkKind::Down, text, tip);
+        self.mark(Lane::Node(node), at, MarkKind::Down(stop), stop.label(), tip);
     }
 
     /// Records that a process starts or resumes.

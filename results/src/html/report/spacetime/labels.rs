@@ -1,6 +1,6 @@
 //! Short labels for messages, replies and probes. Tooltips have the full text.
 
-use rashomon_core::ProbeRecord;
+use rashomon_core::{AnswerKind, ProbeRecord};
 use serde_json::Value;
 
 use crate::text::describe;
@@ -113,12 +113,11 @@ pub(super) fn label(text: &str, longest: usize) -> String {
 }
 
 /// The label for the result of an attempt: `ok`, `not the leader`, `connection reset`.
-pub(super) fn reply(text: &str) -> String {
-    let quoted = |from: &str| text.split_once(from)?.1.split_once('"').map(|(quoted, _)| quoted);
-    let label = if text.starts_with("Reply") {
-        "ok"
-    } else {
-        quoted("text: \"").or_else(|| quoted("Indeterminate (\"")).unwrap_or("refused")
+pub(super) fn reply(kind: &AnswerKind) -> String {
+    let label = match kind {
+        AnswerKind::Ok => "ok",
+        AnswerKind::Error(reason) | AnswerKind::Indeterminate(reason) => reason,
+        AnswerKind::Refused => "refused",
     };
     describe::clean(label, 24)
 }
@@ -145,14 +144,17 @@ pub(super) fn report(probe: &ProbeRecord) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_core::client::Attempt;
+    use rashomon_core::rpc::{Body, RpcError};
+
     use super::*;
 
     fn label(text: &str, longest: usize) -> String {
         super::label(&rashomon_core::plain(text), longest)
     }
 
-    fn reply(text: &str) -> String {
-        super::reply(&rashomon_core::plain(text))
+    fn reply(attempt: &Attempt) -> String {
+        super::reply(&attempt.into())
     }
 
     #[test]
@@ -171,13 +173,10 @@ mod tests {
 
     #[test]
     fn a_reply_is_its_reason_or_ok() {
-        assert_eq!(reply("Reply({\"type\": String(\"write_ok\")})"), "ok");
-        assert_eq!(
-            reply("Error(RpcError { code: X, text: \"not the leader\", hint: None })"),
-            "not the leader"
-        );
-        assert_eq!(reply("Indeterminate(\"connection reset\")"), "connection reset");
-        assert_eq!(reply("Refused"), "refused");
+        assert_eq!(reply(&Attempt::Reply(Body::new())), "ok");
+        assert_eq!(reply(&Attempt::Error(RpcError::unavailable("not the leader", None))), "not the leader");
+        assert_eq!(reply(&Attempt::Indeterminate("connection reset".into())), "connection reset");
+        assert_eq!(reply(&Attempt::Refused), "refused");
     }
 
     #[test]

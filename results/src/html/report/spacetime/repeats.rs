@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{History, Kind, NodeId, Process, Time, TraceEvent};
+use rashomon_core::{AnswerKind, History, Kind, NodeId, Process, Time, TraceEvent};
 
 use super::labels;
 use crate::model::faults::FaultSpan;
@@ -63,12 +63,16 @@ pub(super) fn refusals(events: &[&TraceEvent], history: &History) -> Vec<Refusal
                     attempts.push(Attempt { number: *attempt, at: *at, node: *node, refused });
                 }
             }
-            TraceEvent::Answer { process, attempt, arrives: Some(arrives), text, .. }
-                if text.starts_with("Error") =>
-            {
+            TraceEvent::Answer {
+                process,
+                attempt,
+                arrives: Some(arrives),
+                kind: kind @ AnswerKind::Error(_),
+                ..
+            } => {
                 let attempts = clients.entry(*process).or_default();
                 if let Some(known) = attempts.iter_mut().rfind(|known| known.number == *attempt) {
-                    known.refused = Some((*arrives, labels::reply(text)));
+                    known.refused = Some((*arrives, labels::reply(kind)));
                 }
             }
             _ => {}
@@ -215,9 +219,9 @@ mod tests {
 
     #[test]
     fn refusals_are_grouped_by_operation_and_the_last_attempt_stays() {
-        let refused = "Error(RpcError { code: X, text: \"not the leader\", hint: None })";
-        let attempt = |number: u64, node: u16, text: &str| {
-            let (node, text) = (NodeId(node), text.to_owned());
+        let refused = &AnswerKind::Error("not the leader".into());
+        let attempt = |number: u64, node: u16, kind: &AnswerKind| {
+            let node = NodeId(node);
             let (at, arrives) = (Time(number * 10), Time(number * 10 + 4));
             let request = TraceEvent::Request {
                 at,
@@ -232,7 +236,17 @@ mod tests {
             let (arrives, sequence, fate) = (Some(arrives), number, Vec::new());
             [
                 request,
-                TraceEvent::Answer { at, process: 3, node, attempt: number, arrives, sequence, fate, text },
+                TraceEvent::Answer {
+                    at,
+                    process: 3,
+                    node,
+                    attempt: number,
+                    arrives,
+                    sequence,
+                    fate,
+                    kind: kind.clone(),
+                    text: String::new(),
+                },
             ]
         };
         let op = |index: u64, time: u64, kind: Kind| Op {
@@ -255,9 +269,9 @@ mod tests {
             op(3, 55, Kind::Fail),
         ]);
         let attempts =
-            [(1, 1, refused), (2, 3, refused), (3, 1, refused), (4, 2, "Reply({})"), (5, 1, refused)];
+            [(1, 1, refused), (2, 3, refused), (3, 1, refused), (4, 2, &AnswerKind::Ok), (5, 1, refused)];
         let events: Vec<TraceEvent> =
-            attempts.iter().flat_map(|(number, node, text)| attempt(*number, *node, text)).collect();
+            attempts.iter().flat_map(|(number, node, kind)| attempt(*number, *node, kind)).collect();
         let events: Vec<&TraceEvent> = events.iter().collect();
         let found = refusals(&events, &history.unwrap());
         assert_eq!(found.len(), 1);

@@ -217,9 +217,8 @@ fn steps(diagram: &Diagram, is_minimal: bool) -> Vec<Entry> {
             // Every node starts at the beginning.
             MarkKind::Up if mark.at == Time::ZERO => {}
             MarkKind::Timer | MarkKind::Durable | MarkKind::Dot | MarkKind::FrequentReport => {}
-            MarkKind::Up | MarkKind::Down => {
-                steps.push(entry(mark.at, format!("{lane} {}", verb(&mark.text))));
-            }
+            MarkKind::Up => steps.push(entry(mark.at, format!("{lane} {}", mark.text))),
+            MarkKind::Down(stop) => steps.push(entry(mark.at, format!("{lane} {}", stop.verb()))),
             MarkKind::Refused => steps.push(entry(mark.at, format!("{lane}: {}, tried again", mark.text))),
             MarkKind::Report | MarkKind::Anomaly => {
                 steps.push(entry(mark.at, format!("{lane} reports: {}", mark.text)));
@@ -232,15 +231,6 @@ fn steps(diagram: &Diagram, is_minimal: bool) -> Vec<Entry> {
     }
     steps.sort_by_key(|step| step.at);
     steps
-}
-
-/// Turns a label into a verb phrase: `killed` becomes `is killed`.
-fn verb(text: &str) -> String {
-    match text {
-        "killed" | "paused" => format!("is {text}"),
-        "power failed" => "loses power".to_owned(),
-        _ => text.to_owned(),
-    }
 }
 
 fn legend() -> Markup {

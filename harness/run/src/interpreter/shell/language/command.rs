@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fault, FaultKind, NodeId, Point, unknown};
+use rashomon_core::{Fault, FaultKind, NodeId, Point, closest_name, unknown};
 
 use super::{Language, faults};
 use crate::plan::{self, Plan};
@@ -147,9 +147,10 @@ impl Language {
                 "`{name}` needs a shell with `--workload {other}`; `help` lists the requests of this one"
             );
         }
-        let text = unknown("command", name, self.commands().iter().map(String::as_str));
-        text.split_once("; there are")
-            .map_or(text.clone(), |(unknown, _)| format!("{unknown}; `help` lists them"))
+        match closest_name(name, self.commands().iter().map(String::as_str)) {
+            Some(closest) => format!("unknown command `{name}`; did you mean `{closest}`?"),
+            None => format!("unknown command `{name}`; `help` lists them"),
+        }
     }
 
     fn request(&self, words: &[&str], times: u32, plan: &Plan) -> Result<Command, String> {

@@ -16,7 +16,7 @@ use rashomon_workloads::Syntax;
 use crate::plan::{Nemesis, Plan};
 use crate::registry;
 pub(crate) use command::{Command, Destination, Request};
-pub(crate) use output::{describe, shows};
+pub(crate) use output::{RequestResult, describe};
 
 /// The file with the commands of a run, in its folder.
 pub(crate) const SCRIPT_FILE: &str = "script.txt";

@@ -5,10 +5,35 @@ use std::time::Duration;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 
-/// The result without its node and time, as `until` sees it, and the text to print: `ok 7 (n3, 4 ms)`.
+/// The result of a request in the shell.
+pub(crate) struct RequestResult {
+    is_success: bool,
+    /// The result without its node and latency, which `until` searches: `ok 7`.
+    pub(crate) text: String,
+    /// The text to print: `ok 7 (n3, 4 ms)`.
+    pub(crate) shown: String,
+}
+
+impl RequestResult {
+    /// Whether the result has the words and numbers of `expected`, in a row. Punctuation does not count.
+    pub(crate) fn shows(&self, expected: &str) -> bool {
+        let words = |text: &str| -> String {
+            let words =
+                text.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
+            words.flat_map(|word| [" ", word, " "]).collect()
+        };
+        let actual = words(&self.text);
+        let expected = words(expected);
+        // An error message may contain any word, even `ok`, so only the beginning of a failure counts.
+        if self.is_success { actual.contains(&expected) } else { actual.starts_with(&expected) }
+    }
+}
+
+/// Describes a completed operation.
 ///
 /// A success shows the fields of its `reply`. Lists of objects follow, one on each line.
-pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> (String, String) {
+pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> RequestResult {
+    let is_success = op.error.is_none() && reply.is_some();
     let mut rows = Vec::new();
     let result = match (&op.error, reply) {
         (Some(error), _) if op.kind == Kind::Info => format!("info: it may or may not take effect; {error}"),
@@ -23,7 +48,7 @@ pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> (String,
     let node = if op.kind == Kind::Ok { op.node.as_ref().map(|node| format!("{node}, ")) } else { None };
     let rows: String = rows.iter().flat_map(|row| ["\n  ", row]).collect();
     let shown = format!("{result} ({}{} ms){rows}", node.unwrap_or_default(), took.as_millis());
-    (format!("{result}{rows}"), crate::secrets::redact(&shown))
+    RequestResult { is_success, text: format!("{result}{rows}"), shown: crate::secrets::redact(&shown) }
 }
 
 /// A value in one line, with `name=value` for its fields. Moves lists of objects to `rows`, and leaves
@@ -49,26 +74,23 @@ fn plain(value: &Value) -> String {
     value.to_string().replace("\\\"", "").replace('"', "")
 }
 
-/// Whether a result has the words and numbers of `text`, in a row. Punctuation does not count.
-pub(crate) fn shows(result: &str, text: &str) -> bool {
-    let words = |text: &str| -> String {
-        let words = text.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
-        words.flat_map(|word| [" ", word, " "]).collect()
-    };
-    let result = words(result);
-    let text = words(text);
-    // Match errors only at their beginning, since their text may contain any word, such as `ok`.
-    if result.starts_with(" ok ") { result.contains(&text) } else { result.starts_with(&text) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_text_must_show_as_whole_words() {
-        assert!(shows("ok counter=20 state=succeeded", "state=succeeded"));
-        assert!(shows("ok [1,2]", "[1, 2]") && shows("fail: n1: no", "fail"));
-        assert!(!shows("ok 12", "1") && !shows("ok -1", "1") && !shows("fail: n1: not ok", "ok"));
+        let result = |is_success, text: &str| RequestResult {
+            is_success,
+            text: text.to_owned(),
+            shown: String::new(),
+        };
+        assert!(result(true, "ok counter=20 state=succeeded").shows("state=succeeded"));
+        assert!(result(true, "ok [1,2]").shows("[1, 2]") && result(false, "fail: n1: no").shows("fail"));
+        assert!(
+            !result(true, "ok 12").shows("1")
+                && !result(true, "ok -1").shows("1")
+                && !result(false, "fail: n1: not ok").shows("ok")
+        );
     }
 }
