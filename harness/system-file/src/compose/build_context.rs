@@ -11,7 +11,7 @@ use rashomon_linux::doing;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::service::text;
+use super::config::Build;
 
 /// How far below a context the search for results goes.
 const MAX_DEPTH: usize = 4;
@@ -28,9 +28,10 @@ pub(super) struct BuildContext {
 
 impl BuildContext {
     /// Reads the key `build` of a service. Returns `None` if Compose can use that context as it is.
-    pub(super) fn with_results(build: &Value) -> Option<BuildContext> {
-        let root = PathBuf::from(build["context"].as_str()?);
-        let names = [&format!("{}.dockerignore", text(&build["dockerfile"])), ".dockerignore"];
+    pub(super) fn with_results(build: &Build) -> Option<BuildContext> {
+        let root = PathBuf::from(build.context.as_ref()?);
+        let dockerfile = build.dockerfile.as_deref().unwrap_or_default();
+        let names = [&format!("{dockerfile}.dockerignore"), ".dockerignore"];
         let patterns =
             names.iter().find_map(|name| fs::read_to_string(root.join(name)).ok()).unwrap_or_default();
         let path = |line: &str| root.join(line.trim().trim_start_matches("**/").trim_start_matches('/'));
@@ -44,10 +45,14 @@ impl BuildContext {
                 None => ignored.push(path(line)),
             }
         }
-        let dockerfile = build["dockerfile"].as_str().map(str::to_owned);
         // The builder reads an ignored Dockerfile too.
-        ignored.retain(|path| path.is_dir() && !root.join(text(&build["dockerfile"])).starts_with(path));
-        let mut context = BuildContext { root: root.clone(), dockerfile, ignored, results: Vec::new() };
+        ignored.retain(|path| path.is_dir() && !root.join(dockerfile).starts_with(path));
+        let mut context = BuildContext {
+            root: root.clone(),
+            dockerfile: build.dockerfile.clone(),
+            ignored,
+            results: Vec::new(),
+        };
         context.search(&root, MAX_DEPTH);
         (!context.results.is_empty()).then_some(context)
     }
@@ -137,10 +142,13 @@ mod tests {
         std::os::unix::fs::symlink("1", root.join("test/out/latest")).unwrap();
         let context = |ignored: &str| {
             fs::write(root.join(".dockerignore"), ignored).unwrap();
-            BuildContext::with_results(&json!({"context": root, "dockerfile": "../Dockerfile"}))
+            BuildContext::with_results(&Build {
+                context: Some(root.display().to_string()),
+                dockerfile: Some("../Dockerfile".into()),
+            })
         };
         let (_copy, build) = context("cache/\n\ndata\n!data/kept").unwrap().copy().unwrap();
-        let is_copied = |file| Path::new(text(&build["context"])).join(file).exists();
+        let is_copied = |file| Path::new(build["context"].as_str().unwrap()).join(file).exists();
         assert_eq!(files.map(is_copied), [true, true, false, false, false]);
         assert_eq!(build["dockerfile"], json!(root.join("../Dockerfile")));
         assert_eq!(context("/test/out/"), None);

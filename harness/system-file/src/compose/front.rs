@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 
 use regex_lite::Regex;
 
-use super::service::{elements, entries, text};
 use super::{Project, Service};
-use crate::Options;
+use crate::{Options, Restart};
 
 /// Words in the names and images of reverse proxies.
 const PROXIES: &str = "nginx caddy traefik haproxy envoy httpd apache openresty varnish kong proxy gateway";
@@ -42,8 +41,10 @@ fn has_word(name: &str, words: &str) -> bool {
 impl Service {
     /// Whether it runs once, or its name suggests that.
     pub fn is_job(&self) -> bool {
-        self.runs_once
-            || self.ports.is_empty() && self.keys["restart"] != "always" && has_word(&self.role, JOBS)
+        self.keys.once
+            || self.ports.is_empty()
+                && self.keys.restart != Some(Restart::Always)
+                && has_word(&self.role, JOBS)
     }
 
     /// The name of a built image has the name of the project, which says nothing about the service.
@@ -55,17 +56,20 @@ impl Service {
         has_word(&self.role, words) || self.has_image(words)
     }
 
+    fn command(&self) -> &str {
+        self.keys.command.as_deref().unwrap_or_default()
+    }
+
     fn is_tool(&self) -> bool {
-        self.is_one_of(TOOLS) || has_word(text(&self.keys["command"]), "flower locust rq-dashboard")
+        self.is_one_of(TOOLS) || has_word(self.command(), "flower locust rq-dashboard")
     }
 
     /// Whether it depends on the other service, or has one of its names in a variable or in its command.
     fn needs(&self, other: &Service) -> bool {
-        let variables = entries(&self.keys["env"]).map(|(_, value)| value);
-        let values = variables.chain([&self.keys["command"], &self.keys["entrypoint"]]);
+        let values = self.keys.env.values().chain(&self.keys.command).chain(&self.keys.entrypoint);
         let is_separator = |c: char| !c.is_alphanumeric() && !"-_.".contains(c);
-        let mut words = values.flat_map(|value| text(value).split(is_separator));
-        let names = || elements(&other.keys["aliases"]).chain([&other.keys["hostname"]]);
+        let mut words = values.flat_map(|value| value.split(is_separator));
+        let names = || other.keys.aliases.iter().chain(&other.keys.hostname);
         self.dependencies.iter().any(|(role, _)| *role == other.role)
             || words.any(|word| names().any(|name| name == word))
     }
@@ -82,7 +86,7 @@ impl Service {
     /// The port that is most likely to answer HTTP, as far as the Compose file shows.
     fn http_port(&self) -> Option<u16> {
         let flag = Regex::new(r"(?:0\.0\.0\.0:|--port[ =])(\d+)").expect("the pattern is valid");
-        let of_command = flag.captures(text(&self.keys["command"])).and_then(|found| found[1].parse().ok());
+        let of_command = flag.captures(self.command()).and_then(|found| found[1].parse().ok());
         let others = self.health_url().map(|(port, _)| port).into_iter().chain(of_command);
         self.options.http_candidates(others).into_iter().find(|port| !OTHER_PROTOCOLS.contains(port))
     }
@@ -127,7 +131,8 @@ fn needed(service: &Service, all: &[Service]) -> usize {
 fn front(all: &[Service]) -> Option<&Service> {
     let is_own = |service: &Service| all.iter().any(|other| other.is_built && other.image == service.image);
     let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
-    let servers = all.iter().filter(|one| one.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
+    let servers =
+        all.iter().filter(|one| one.keys.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
     // Requests can go around a proxy that cannot run.
     let servers = servers.filter(|one| one.refused.is_empty() || !one.is_one_of(PROXIES));
     // The image may open a port that the Compose file does not mention.
@@ -152,7 +157,7 @@ fn front(all: &[Service]) -> Option<&Service> {
 
 /// The roles that cannot run, and that neither the requests to `servers` nor the remaining services need.
 fn dispensable<'a>(all: &'a [Service], servers: &[&str]) -> Vec<&'a str> {
-    let active = all.iter().filter(|one| one.count > 0);
+    let active = all.iter().filter(|one| one.keys.count > 0);
     let (mut kept, mut refused): (Vec<_>, Vec<_>) =
         active.partition(|one| one.refused.is_empty() || servers.contains(&one.role.as_str()));
     while let Some(service) = kept.pop() {
@@ -177,7 +182,7 @@ impl Project {
                 lines.push(format!(
                     "# Leaves out a service whose `{key}` is refused.\n{comment}roles.{role} = false"
                 ));
-            } else if service.is_job() && !service.runs_once {
+            } else if service.is_job() && !service.keys.once {
                 lines.push(format!(
                     "# Remove this line if the service keeps running.\nroles.{role}.once = true"
                 ));
@@ -230,14 +235,17 @@ mod tests {
     fn service(image: &str, ports: &[u16], needs: &[&str]) -> Value {
         let ports: Vec<Value> = ports.iter().map(|port| json!({"target": port, "published": port})).collect();
         let needs: Value = needs.iter().map(|name| (*name, json!({}))).collect();
-        let key = if image.is_empty() { "build" } else { "image" };
-        json!({key: image, "ports": ports, "depends_on": needs})
+        let (key, source) = if image.is_empty() {
+            ("build", json!({"dockerfile": "Dockerfile"}))
+        } else {
+            ("image", json!(image))
+        };
+        json!({key: source, "ports": ports, "depends_on": needs})
     }
 
     fn read(services: &Value) -> Vec<Service> {
         let project = json!({"name": "nginx-flower-redis", "services": services});
-        let entries = services.as_object().unwrap().iter();
-        entries.map(|(name, keys)| Service::read(name, keys, &project)).collect()
+        Service::read_all(&serde_json::from_value(project).unwrap())
     }
 
     fn chosen(services: &Value) -> String {
@@ -291,7 +299,15 @@ mod tests {
     #[test]
     fn a_health_check_or_a_command_shows_a_port() {
         let check = json!({"test": ["CMD", "curl", "-f", "http://localhost:81/up"]});
-        assert_eq!(chosen(&json!({"api": {"build": ".", "healthcheck": check}})), "api:81");
-        assert_eq!(chosen(&json!({"api": {"build": ".", "command": ["serve", "0.0.0.0:82"]}})), "api:82");
+        assert_eq!(
+            chosen(&json!({"api": {"build": {"dockerfile": "Dockerfile"}, "healthcheck": check}})),
+            "api:81"
+        );
+        assert_eq!(
+            chosen(
+                &json!({"api": {"build": {"dockerfile": "Dockerfile"}, "command": ["serve", "0.0.0.0:82"]}})
+            ),
+            "api:82"
+        );
     }
 }

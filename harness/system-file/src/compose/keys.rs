@@ -4,7 +4,23 @@ pub(super) const NO_LIMITS: &str = "nodes have no limits of CPU and memory";
 pub(super) const NO_EFFECT: &str = "it has no effect on a test";
 pub(super) const ONE_NETWORK: &str = "all nodes are in one network, with no way out";
 pub(super) const NO_PRIVILEGES: &str = "a node has at most Docker's default capabilities";
+pub(super) const UNSUPPORTED: &str = "it is not supported";
 const OWN_NAMESPACES: &str = "each node has its own network and processes, so that faults can target it";
+
+/// Keys that need no translation. Compose has applied the first three, and the supervisor acts as `init`.
+pub(super) const ALREADY_APPLIED: [&str; 4] = ["env_file", "profiles", "extends", "init"];
+/// The keys inside `networks` that are refused.
+pub(super) const FIXED_ADDRESSES: [&str; 3] = ["ipv4_address", "ipv6_address", "link_local_ips"];
+
+/// Keys inside supported keys that the harness does not use. They get no note, since nearly every project
+/// has some of them: Compose even adds several by itself.
+const UNUSED_DETAILS: [(&str, &[&str]); 5] = [
+    ("depends_on", &["required", "restart"]),
+    ("deploy.restart_policy", &["delay", "max_attempts", "window"]),
+    ("healthcheck", &["start_interval", "timeout"]),
+    ("ports", &["app_protocol", "host_ip", "mode", "name"]),
+    ("volumes", &["bind", "consistency"]),
+];
 
 const IGNORED: [(&str, &[&str]); 5] = [
     ("nodes have no terminal", &["stdin_open", "tty"]),
@@ -60,12 +76,16 @@ const REFUSED: [(&str, &[&str]); 5] = [
     ),
 ];
 
-/// Why a key is ignored, or else why it is refused.
+pub(super) fn is_unused_detail(parent: &str, key: &str) -> bool {
+    UNUSED_DETAILS.iter().any(|(name, keys)| *name == parent && keys.contains(&key))
+}
+
+/// Returns `Ok` with the reason if a key is ignored, and `Err` with the reason if it is refused.
 pub(super) fn ignored(key: &str) -> Result<&'static str, &'static str> {
     let find = |table: &[(&'static str, &[&str])]| {
         table.iter().find(|(_, keys)| keys.contains(&key)).map(|(reason, _)| *reason)
     };
-    find(&IGNORED).ok_or_else(|| find(&REFUSED).unwrap_or("it is not supported"))
+    find(&IGNORED).ok_or_else(|| find(&REFUSED).unwrap_or(UNSUPPORTED))
 }
 
 #[cfg(test)]
@@ -77,7 +97,7 @@ mod tests {
         let page =
             std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/images.md"))
                 .unwrap();
-        for key in IGNORED.iter().chain(&REFUSED).flat_map(|(_, keys)| *keys) {
+        for key in IGNORED.iter().chain(&REFUSED).chain(&UNUSED_DETAILS).flat_map(|(_, keys)| *keys) {
             let family = ["cpu", "mem", "oom", "dns"].into_iter().find(|prefix| key.starts_with(prefix));
             assert!(
                 page.contains(&family.map_or(format!("`{key}`"), |prefix| format!("`{prefix}*`"))),

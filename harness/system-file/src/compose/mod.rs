@@ -6,7 +6,9 @@
 mod tool;
 
 mod build_context;
+mod config;
 mod keys;
+mod mounts;
 mod service;
 mod variables;
 
@@ -19,14 +21,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rashomon_adapters::fields::{Field, ProgramError, Scope, Table};
+use rashomon_adapters::secrets;
 use rashomon_core::unknown;
 use regex_lite::Regex;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::image::{ExportImage, Image, Memo};
+use config::ProjectConfig;
 pub use service::Service;
-use service::entries;
 use tool::Compose;
+use variables::entries;
 
 /// The files that Compose looks for, in its order of preference.
 const FILE_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -89,13 +94,14 @@ impl Project {
             let compose = Compose::find(with_override(files))?;
             let (config, raw) = compose.configs()?;
             variables::hide(&compose, files, &config, &raw, public)?;
-            Ok(Project::new(compose, &config))
+            Project::new(compose, &config)
         })
     }
 
-    fn new(compose: Compose, config: &Value) -> Project {
-        let services = entries(&config["services"]).map(|(name, keys)| Service::read(name, keys, config));
-        Project { compose, services: services.collect(), left_out: Vec::new() }
+    fn new(compose: Compose, config: &Value) -> io::Result<Project> {
+        let config = ProjectConfig::deserialize(config)
+            .map_err(|error| io::Error::other(secrets::redact(&format!("the output of Compose: {error}"))))?;
+        Ok(Project { compose, services: Service::read_all(&config), left_out: Vec::new() })
     }
 
     /// Reads any bytes as the output of `docker compose config`, for the fuzzer. It runs no program.
@@ -105,9 +111,9 @@ impl Project {
         let mut config = raw.clone();
         tool::unescape(&mut config);
         for (_, value) in entries(&raw["services"]).flat_map(|(_, keys)| entries(&keys["environment"])) {
-            variables::substitutions(service::text(value), service::text(value));
+            variables::substitutions(variables::text(value), variables::text(value));
         }
-        Some(Project::new(Compose::default(), &config))
+        Project::new(Compose::default(), &config).ok()
     }
 
     /// One line for each key that has no effect, with its services and the reason.
@@ -138,7 +144,7 @@ impl Project {
             .services
             .iter()
             .flat_map(|service| service.refused.iter().map(move |refused| line(service, refused)));
-        let nodes = self.services.iter().map(|service| service.count).fold(0, u64::saturating_add);
+        let nodes = self.services.iter().map(|service| service.keys.count).fold(0, u64::saturating_add);
         lines
             .chain(
                 (nodes > MAX_NODES)
@@ -239,7 +245,9 @@ pub(super) fn merge(
             None => service.role.clone(),
         })
         .collect();
-    project.services.retain(|service| !is_removed(service) && (service.count > 0 || keys(service).is_some()));
+    project
+        .services
+        .retain(|service| !is_removed(service) && (service.keys.count > 0 || keys(service).is_some()));
     let refusals = project.refusals();
     if !refusals.is_empty() {
         let advice =
@@ -265,9 +273,9 @@ pub(super) fn merge(
         if names_servers && !own.iter().any(|role| role.name == service.role && serves(role))
             || goes_by_ports && service.ports.is_empty()
         {
-            keys["clients"] = false.into();
+            keys.clients = Some(false);
         }
-        roles.push((service.role.clone(), keys));
+        roles.push((service.role.clone(), json!(keys)));
     }
     // The roles of a base come first.
     for (role, keys) in roles.into_iter().rev() {

@@ -1,14 +1,24 @@
-//! Translates a normalised service into the keys of a role. No key is dropped silently.
+//! Translates a service of a Compose project into the keys of a role.
+//!
+//! A key that the harness cannot apply is either ignored with a note, or refused. A service with a refused
+//! key cannot be tested. [`keys`] has the lists.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use rashomon_adapters::secrets;
 use rustix::thread::CapabilitySet;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::build_context::BuildContext;
-use super::keys::{self, NO_EFFECT, NO_LIMITS, NO_PRIVILEGES, ONE_NETWORK};
+use super::config::{
+    Condition, Deploy, ExtraHosts, HealthCheckConfig, Number, OtherKeys, ParsedService, Port, ProjectConfig,
+    RestartPolicy, ServiceConfig, Ulimit, has_effect,
+};
+use super::keys::{self, NO_EFFECT, NO_LIMITS, NO_PRIVILEGES, ONE_NETWORK, UNSUPPORTED};
+use crate::Restart;
 use crate::image::HealthCheck;
 use crate::image::container::{DEFAULT_CAPABILITIES, Options};
-use crate::image::mount::{Mount, Source};
 
 /// Capabilities that programs ask for to run faster, and can do without.
 const OPTIONAL_CAPABILITIES: [&str; 5] = ["IPC_LOCK", "MKNOD", "SYS_NICE", "SYS_PTRACE", "SYS_RESOURCE"];
@@ -47,38 +57,46 @@ pub struct Service {
     pub is_published: bool,
     /// The roles that it depends on. The flag says whether a role must be ready, or only started.
     pub dependencies: Vec<(String, bool)>,
-    /// Whether another service waits for its completion.
-    pub runs_once: bool,
     /// The keys that keep it from being tested, each with the reason.
     pub refused: Vec<(String, String)>,
     pub(super) ignored: Vec<(String, String)>,
-    /// Its build context, if that contains results.
+    /// Its build context, if that folder contains the results of earlier runs.
     pub(super) context: Option<BuildContext>,
-    pub(super) count: u64,
     pub(super) is_built: bool,
     /// The keys of its role, as a system file would have them.
-    pub(super) keys: Value,
+    pub(super) keys: RoleKeys,
     pub(crate) options: Options,
 }
 
-pub(super) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// The table `[roles.NAME]` that a service becomes. Its strings are templates: see [`literal`].
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct RoleKeys {
+    image: String,
+    pub(super) count: u64,
+    pub(super) aliases: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hostname: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) entrypoint: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) command: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) env: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stop_signal: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) restart: Option<Restart>,
+    /// Whether another service waits for this service to complete.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) once: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) clients: Option<bool>,
 }
 
-pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    value.as_object().into_iter().flatten()
-}
-
-pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-/// Compose prints some numbers as strings.
-fn number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| text(value).parse().ok())
-}
-
-/// A text in which no brace begins a placeholder.
+/// Escapes the braces in a string, so that a system file does not read them as placeholders.
 pub(super) fn literal(text: &str) -> String {
     text.replace('{', "{{").replace('}', "}}")
 }
@@ -88,133 +106,50 @@ fn role_name(service: &str) -> String {
 }
 
 impl Service {
-    /// `project` is the whole normalised file.
-    pub(super) fn read(name: &str, keys: &Value, project: &Value) -> Service {
-        let prefix = format!("{}-{name}", text(&project["name"]));
-        let is_awaited = |(_, other): (&String, &Value)| {
-            other["depends_on"][name]["condition"] == "service_completed_successfully"
-        };
+    /// Translates every service of a project, in the order of their names.
+    pub(super) fn read_all(project: &ProjectConfig) -> Vec<Service> {
+        project.services.iter().map(|(name, parsed)| Service::read(name, parsed, project)).collect()
+    }
+
+    fn read(name: &str, parsed: &ParsedService, project: &ProjectConfig) -> Service {
+        let config = &parsed.config;
+        let image = config.image.clone().unwrap_or_else(|| format!("{}-{name}", project.name));
         let mut service = Service {
             name: name.to_owned(),
             role: role_name(name),
-            image: keys["image"].as_str().unwrap_or(&prefix).to_owned(),
-            runs_once: entries(&project["services"]).any(is_awaited),
-            count: 1,
-            keys: json!({"aliases": [name, format!("{prefix}-{{role-index}}")]}),
+            is_built: config.build.is_some(),
+            context: config.build.as_ref().and_then(BuildContext::with_results),
+            keys: RoleKeys { image: literal(&image), count: 1, ..RoleKeys::default() },
+            image,
             ..Service::default()
         };
-        let is_set = |value: &Value| ![Value::Null, false.into(), json!({})].contains(value);
-        for (key, value) in entries(keys).filter(|(key, value)| is_set(value) && !key.starts_with("x-")) {
-            if let Err(reason) = service.read_key(key, value, project) {
-                service.refuse(key, &reason);
+        service.read_process(config);
+        service.read_life_cycle(config);
+        service.read_dependencies(config, project);
+        service.read_names(config, project);
+        service.read_ports(config);
+        service.read_mounts(config, project);
+        for key in config.other.keys().filter(|key| !keys::ALREADY_APPLIED.contains(&key.as_str())) {
+            match keys::ignored(key) {
+                Ok(reason) => service.ignore(key, reason),
+                Err(reason) => service.refuse(key, reason),
             }
         }
-        if let (Some(host), Some(domain)) = (keys["hostname"].as_str(), keys["domainname"].as_str()) {
-            service.alias(&format!("{host}.{domain}"));
+        for (key, error) in &parsed.malformed {
+            service.refuse(key, &error.to_string());
         }
-        // Another service may know this one by another name.
-        for link in entries(&project["services"]).flat_map(|(_, other)| elements(&other["links"])) {
-            if let Some(alias) = text(link).strip_prefix(name).and_then(|rest| rest.strip_prefix(':')) {
-                service.alias(alias);
-            }
-        }
-        service.keys["image"] = literal(&service.image).into();
-        service.keys["count"] = service.count.into();
-        service.options.may_be_job = true;
-        service.options.ports.clone_from(&service.ports);
-        if service.runs_once {
-            service.keys["once"] = true.into();
-        }
-        if service.role != name
-            && entries(&project["services"])
-                .any(|(other, _)| other != name && role_name(other) == service.role)
-        {
+        service.refused.sort();
+        let has_same_role = |other: &String| other != name && role_name(other) == service.role;
+        if service.role != name && project.services.keys().any(has_same_role) {
             service.refuse("name", &format!("another service also becomes the role {}", service.role));
         }
         service
     }
 
-    fn read_key(&mut self, key: &str, value: &Value, project: &Value) -> Result<(), String> {
-        match key {
-            // Compose has applied these, or `read` does. The supervisor acts as `init`.
-            "image" | "env_file" | "profiles" | "extends" | "domainname" | "links" | "init" => {}
-            "build" => (self.is_built, self.context) = (true, BuildContext::with_results(value)),
-            "command" | "entrypoint" => {
-                let command =
-                    shlex::try_join(elements(value).map(text)).map_err(|error| error.to_string())?;
-                self.keys[key] = literal(&command).into();
-            }
-            "environment" => {
-                let set =
-                    entries(value).filter_map(|(name, value)| Some((name.clone(), literal(value.as_str()?))));
-                self.keys["env"] = set.collect();
-            }
-            "user" | "hostname" => self.keys[key] = literal(text(value)).into(),
-            "stop_signal" => self.keys["stop-signal"] = value.clone(),
-            "stop_grace_period" => {
-                let period = humantime::parse_duration(text(value)).map_err(|error| error.to_string())?;
-                self.options.stop_grace_period = Some(period);
-            }
-            "container_name" => self.alias(text(value)),
-            "restart" => self.set_restart(text(value))?,
-            "scale" => self.count = number(value).ok_or("it is not a number")?,
-            "deploy" => self.read_deploy(value)?,
-            "depends_on" => {
-                let dependency = |(name, entry): (&String, &Value)| {
-                    (role_name(name), entry["condition"] != "service_started")
-                };
-                self.dependencies = entries(value).map(dependency).collect();
-            }
-            "healthcheck" => self.options.health = health_check(value)?,
-            "networks" => self.read_networks(value, project),
-            "extra_hosts" => self.read_hosts(value),
-            "volumes" => elements(value).try_for_each(|volume| self.read_volume(volume, project))?,
-            "secrets" | "configs" => {
-                elements(value).try_for_each(|file| self.read_file(key, file, project))?;
-            }
-            "tmpfs" => {
-                for entry in elements(value).map(text) {
-                    let (target, options) = entry.split_once(':').unwrap_or((entry, ""));
-                    let options = options.split(',').filter(|option| {
-                        ["size=", "mode=", "uid=", "gid="].iter().any(|name| option.starts_with(name))
-                    });
-                    self.options.mounts.push(Mount::new(
-                        target,
-                        Source::Memory(options.collect::<Vec<_>>().join(",")),
-                        false,
-                    )?);
-                }
-            }
-            "working_dir" => self.options.working_dir = Some(text(value).to_owned()),
-            "group_add" => {
-                self.options.groups = elements(value).map(|group| text(group).to_owned()).collect();
-            }
-            "read_only" => self.options.is_read_only = true,
-            "shm_size" => self.options.shared_memory = number(value),
-            "ulimits" => {
-                for (name, limit) in entries(value) {
-                    let resource = LIMITS
-                        .iter()
-                        .position(|known| known == name)
-                        .ok_or_else(|| format!("unknown limit `{name}`"))?;
-                    // -1 stands for no limit. Compose leaves out a part that is 0.
-                    let part = |part| limit.get(part).unwrap_or(limit).as_i64().unwrap_or(0).cast_unsigned();
-                    self.options.limits.push((resource as u32, part("soft"), part("hard")));
-                }
-            }
-            "cap_add" | "cap_drop" => self.read_capabilities(key, value, project)?,
-            "ports" => elements(value).for_each(|port| self.read_port(port)),
-            "expose" => self.ports.extend(
-                elements(value).filter_map(|port| text(port).trim_end_matches("/tcp").parse::<u16>().ok()),
-            ),
-            _ => self.ignore(key, keys::ignored(key)?),
-        }
-        Ok(())
-    }
-
-    fn ignore(&mut self, key: &str, reason: &str) {
-        if self.ignored.iter().all(|(other, _)| other != key) {
-            self.ignored.push((secrets::redact(key), reason.to_owned()));
+    /// Runs `read`, and refuses `key` if that fails.
+    pub(super) fn try_key(&mut self, key: &str, read: impl FnOnce(&mut Service) -> Result<(), String>) {
+        if let Err(reason) = read(self) {
+            self.refuse(key, &reason);
         }
     }
 
@@ -222,172 +157,262 @@ impl Service {
         self.refused.push((key.to_owned(), secrets::redact(reason)));
     }
 
-    fn alias(&mut self, name: &str) {
-        self.keys["aliases"].as_array_mut().expect("it is a list").push(literal(name).into());
+    pub(super) fn ignore(&mut self, key: &str, reason: &str) {
+        if self.ignored.iter().all(|(other, _)| other != key) {
+            self.ignored.push((secrets::redact(key), reason.to_owned()));
+        }
     }
 
-    fn read_port(&mut self, port: &Value) {
-        let read =
-            |value: &Value| number(value).and_then(|port| u16::try_from(port).ok()).filter(|port| *port > 0);
-        let Some(target) = read(&port["target"]).filter(|_| port["protocol"] != "udp") else {
-            return self.ignore("ports", "only TCP ports are published");
-        };
-        // Docker takes the first free port of a range.
-        let outside =
-            read(&port["published"]).or_else(|| text(&port["published"]).split_once('-')?.0.parse().ok());
-        self.options.published.extend(outside.map(|outside| (outside, target)));
-        self.ports.push(target);
-        self.is_published = true;
+    /// Adds a note for each unknown key inside the key `parent`.
+    pub(super) fn ignore_nested(&mut self, parent: &str, other: &OtherKeys) {
+        for (key, value) in other {
+            if has_effect(key, value) && !keys::is_unused_detail(parent, key) {
+                self.ignore(&format!("{parent}.{key}"), UNSUPPORTED);
+            }
+        }
+    }
+
+    /// Reads the command, and the environment and privileges with which it runs.
+    fn read_process(&mut self, config: &ServiceConfig) {
+        self.keys.command = self.command_line("command", config.command.as_deref());
+        self.keys.entrypoint = self.command_line("entrypoint", config.entrypoint.as_deref());
+        for (name, value) in &config.environment {
+            if let Some(value) = value {
+                self.keys.env.insert(name.clone(), literal(value));
+            }
+        }
+        self.keys.user = config.user.as_deref().map(literal);
+        self.options.groups = config.group_add.iter().map(ToString::to_string).collect();
+        self.options.working_dir.clone_from(&config.working_dir);
+        self.options.is_read_only = config.read_only;
+        self.options.shared_memory = config.shm_size.map(|Number(bytes)| bytes);
+        self.try_key("ulimits", |service| service.read_limits(&config.ulimits));
+        self.try_key("cap_add", |service| service.check_added_capabilities(&config.cap_add));
+        if let Some(dropped) = &config.cap_drop {
+            let all = |names: &[String]| names.iter().map(|name| capability(name)).collect::<CapabilitySet>();
+            self.options.dropped_capabilities = Some(all(dropped) - all(&config.cap_add));
+        }
+    }
+
+    fn command_line(&mut self, key: &str, words: Option<&[String]>) -> Option<String> {
+        match shlex::try_join(words?.iter().map(String::as_str)) {
+            Ok(line) => Some(literal(&line)),
+            Err(error) => {
+                self.refuse(key, &error.to_string());
+                None
+            }
+        }
+    }
+
+    fn read_limits(&mut self, limits: &BTreeMap<String, Ulimit>) -> Result<(), String> {
+        for (name, limit) in limits {
+            let resource = LIMITS
+                .iter()
+                .position(|known| known == name)
+                .ok_or_else(|| format!("unknown limit `{name}`"))?;
+            let (soft, hard) = match *limit {
+                Ulimit::Both(limit) => (limit, limit),
+                Ulimit::Separate { soft, hard } => (soft, hard),
+            };
+            self.options.limits.push((resource as u32, soft.cast_unsigned(), hard.cast_unsigned()));
+        }
+        Ok(())
+    }
+
+    fn check_added_capabilities(&mut self, added: &[String]) -> Result<(), String> {
+        for name in added.iter().filter(|name| !DEFAULT_CAPABILITIES.contains(capability(name))) {
+            let name = capability_name(name);
+            if !OPTIONAL_CAPABILITIES.contains(&name.as_str()) {
+                return Err(format!("{name}: {NO_PRIVILEGES}"));
+            }
+            self.ignore("cap_add", NO_PRIVILEGES);
+        }
+        Ok(())
+    }
+
+    /// Reads the number of containers, and how they are checked, stopped and restarted.
+    fn read_life_cycle(&mut self, config: &ServiceConfig) {
+        self.options.may_be_job = true;
+        // `deploy` is read first, so that `restart` and `scale` override it.
+        self.try_key("deploy", |service| service.read_deploy(&config.deploy));
+        if let Some(policy) = &config.restart {
+            self.try_key("restart", |service| service.set_restart(policy));
+        }
+        if let Some(Number(count)) = config.scale {
+            self.keys.count = count;
+        }
+        self.try_key("healthcheck", |service| service.read_health_check(&config.healthcheck));
+        self.keys.stop_signal.clone_from(&config.stop_signal);
+        match config.stop_grace_period.as_deref().map(humantime::parse_duration).transpose() {
+            Ok(period) => self.options.stop_grace_period = period,
+            Err(error) => self.refuse("stop_grace_period", &error.to_string()),
+        }
+    }
+
+    fn read_deploy(&mut self, deploy: &Deploy) -> Result<(), String> {
+        if let Some(Number(count)) = deploy.replicas {
+            self.keys.count = count;
+        }
+        if !deploy.resources.is_empty() {
+            self.ignore("deploy.resources", NO_LIMITS);
+        }
+        for (key, value) in &deploy.other {
+            if has_effect(key, value) {
+                self.ignore(&format!("deploy.{key}"), NO_EFFECT);
+            }
+        }
+        let policy = &deploy.restart_policy;
+        if *policy != RestartPolicy::default() {
+            self.ignore_nested("deploy.restart_policy", &policy.other);
+            self.set_restart(policy.condition.as_deref().unwrap_or("any"))?;
+        }
+        Ok(())
     }
 
     fn set_restart(&mut self, policy: &str) -> Result<(), String> {
-        self.keys["restart"] = match policy.split(':').next() {
-            Some("no" | "none") => "never",
-            Some("on-failure") => "on-failure",
-            Some("always" | "unless-stopped" | "any") => "always",
+        self.keys.restart = Some(match policy.split(':').next() {
+            Some("no" | "none") => Restart::Never,
+            Some("on-failure") => Restart::OnFailure,
+            Some("always" | "unless-stopped" | "any") => Restart::Always,
             _ => return Err(format!("unknown policy `{policy}`")),
-        }
-        .into();
+        });
         Ok(())
     }
 
-    fn read_deploy(&mut self, deploy: &Value) -> Result<(), String> {
-        for (key, value) in entries(deploy).filter(|(_, value)| **value != json!({})) {
-            match key.as_str() {
-                "replicas" => self.count = number(value).ok_or("`replicas` is not a number")?,
-                "restart_policy" => self.set_restart(value["condition"].as_str().unwrap_or("any"))?,
-                "resources" => self.ignore("deploy.resources", NO_LIMITS),
-                _ => self.ignore(&format!("deploy.{key}"), NO_EFFECT),
+    fn read_health_check(&mut self, check: &HealthCheckConfig) -> Result<(), String> {
+        let nanoseconds =
+            |key: &str, time: Option<&str>| match humantime::parse_duration(time.unwrap_or("0s")) {
+                Ok(time) => Ok(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)),
+                Err(error) => Err(format!("`{key}`: {error}")),
+            };
+        self.ignore_nested("healthcheck", &check.other);
+        self.options.health = HealthCheck {
+            test: if check.disable { vec!["NONE".to_owned()] } else { check.test.clone() },
+            interval: nanoseconds("interval", check.interval.as_deref())?,
+            start_period: nanoseconds("start_period", check.start_period.as_deref())?,
+            retries: check.retries.0.try_into().unwrap_or(0),
+        };
+        Ok(())
+    }
+
+    fn read_dependencies(&mut self, config: &ServiceConfig, project: &ProjectConfig) {
+        for (name, dependency) in &config.depends_on {
+            let must_be_ready = dependency.condition != Some(Condition::Started);
+            self.dependencies.push((role_name(name), must_be_ready));
+            self.ignore_nested("depends_on", &dependency.other);
+        }
+        let mut dependents =
+            project.services.values().filter_map(|other| other.config.depends_on.get(&self.name));
+        self.keys.once = dependents.any(|dependency| dependency.condition == Some(Condition::Completed));
+    }
+
+    /// Reads the host names of the service, and its additions to `/etc/hosts`.
+    fn read_names(&mut self, config: &ServiceConfig, project: &ProjectConfig) {
+        self.keys.hostname = config.hostname.as_deref().map(literal);
+        self.keys.aliases = vec![self.name.clone(), format!("{}-{}-{{role-index}}", project.name, self.name)];
+        self.keys.aliases.extend(config.container_name.as_deref().map(literal));
+        self.read_networks(config, project);
+        if let (Some(host), Some(domain)) = (&config.hostname, &config.domainname) {
+            self.keys.aliases.push(literal(&format!("{host}.{domain}")));
+        }
+        // With `links: [SERVICE:ALIAS]`, another service gives this service an additional name.
+        for link in project.services.values().flat_map(|other| &other.config.links) {
+            if let Some((service, alias)) = link.split_once(':')
+                && service == self.name
+            {
+                self.keys.aliases.push(literal(alias));
             }
         }
-        Ok(())
+        match &config.extra_hosts {
+            Some(ExtraHosts::List(entries)) => {
+                for entry in entries {
+                    let (name, address) =
+                        entry.split_once('=').or_else(|| entry.split_once(':')).unwrap_or_default();
+                    self.add_host(name, address);
+                }
+            }
+            Some(ExtraHosts::Table(hosts)) => {
+                for (name, address) in hosts {
+                    self.add_host(name, address);
+                }
+            }
+            None => {}
+        }
     }
 
-    fn read_networks(&mut self, networks: &Value, project: &Value) {
-        if entries(&project["networks"]).count() > 1 {
+    fn read_networks(&mut self, config: &ServiceConfig, project: &ProjectConfig) {
+        if !config.networks.is_empty() && project.networks.len() > 1 {
             self.ignore("networks", ONE_NETWORK);
         }
-        for (key, value) in entries(networks).flat_map(|(_, network)| entries(network)) {
-            match key.as_str() {
-                "aliases" => elements(value).for_each(|alias| self.alias(text(alias))),
-                "ipv4_address" | "ipv6_address" | "link_local_ips" => {
+        for network in config.networks.values().flatten() {
+            self.keys.aliases.extend(network.aliases.iter().map(|alias| literal(alias)));
+            for key in network.other.keys() {
+                if keys::FIXED_ADDRESSES.contains(&key.as_str()) {
                     self.refuse(key, "the harness chooses addresses; use names");
+                } else {
+                    self.ignore(&format!("networks.{key}"), ONE_NETWORK);
                 }
-                _ => self.ignore(&format!("networks.{key}"), ONE_NETWORK),
             }
         }
     }
 
-    fn read_hosts(&mut self, hosts: &Value) {
-        for entry in elements(hosts).map(text) {
-            match entry.split_once('=').or_else(|| entry.split_once(':')) {
-                Some((name, address)) if address.parse::<std::net::IpAddr>().is_ok() => {
-                    self.options.hosts.extend([address, " ", name, "\n"]);
-                }
-                _ => self.ignore("extra_hosts", ONE_NETWORK),
-            }
+    fn add_host(&mut self, name: &str, address: &str) {
+        if address.parse::<IpAddr>().is_ok() {
+            self.options.hosts.extend([address, " ", name, "\n"]);
+        } else {
+            self.ignore("extra_hosts", ONE_NETWORK);
         }
     }
 
-    fn read_volume(&mut self, volume: &Value, project: &Value) -> Result<(), String> {
-        let (name, options) = (volume["source"].as_str(), &volume[text(&volume["type"])]);
-        let source = match text(&volume["type"]) {
-            "bind" => Source::Bind(text(&volume["source"]).into()),
-            "tmpfs" => {
-                let size = number(&options["size"]).map(|size| format!("size={size}"));
-                let mode = number(&options["mode"]).map(|mode| format!("mode={mode:o}"));
-                Source::Memory(size.into_iter().chain(mode).collect::<Vec<_>>().join(","))
-            }
-            "volume" if options.get("subpath").is_none() => {
-                let declared = &project["volumes"][name.unwrap_or_default()];
-                for key in ["external", "driver_opts"].into_iter().filter(|key| declared.get(key).is_some()) {
-                    self.ignore(&format!("volumes.{key}"), "each run has new volumes");
-                }
-                Source::Volume { name: name.map(str::to_owned), starts_empty: options["nocopy"] == true }
-            }
-            _ => {
-                return Err(format!(
-                    "{}: only whole volumes, `bind` and `tmpfs` are supported",
-                    text(&volume["target"])
-                ));
-            }
-        };
-        self.options.mounts.push(Mount::new(text(&volume["target"]), source, volume["read_only"] == true)?);
-        Ok(())
+    fn read_ports(&mut self, config: &ServiceConfig) {
+        for port in &config.expose {
+            self.ports.extend(port.to_string().trim_end_matches("/tcp").parse::<u16>().ok());
+        }
+        for port in &config.ports {
+            self.publish(port);
+        }
+        self.options.ports.clone_from(&self.ports);
     }
 
-    /// Reads an entry of `secrets` or `configs`.
-    fn read_file(&mut self, key: &str, file: &Value, project: &Value) -> Result<(), String> {
-        let name = text(&file["source"]);
-        let (declared, folder) = (&project[key][name], if key == "secrets" { "/run/secrets" } else { "/" });
-        let mode = file["mode"].as_u64().or_else(|| u64::from_str_radix(text(&file["mode"]), 8).ok());
-        // The owner of the file is always root, so a file for another user is readable by all.
-        let mode = mode
-            .filter(|_| file.get("uid").or(file.get("gid")).is_none())
-            .map_or(0o444, |mode| mode as u32 & 0o777);
-        let source = match ["file", "content", "environment"].map(|kind| declared[kind].as_str()) {
-            [Some(path), ..] => std::fs::metadata(path)
-                .map(|_| Source::Bind(path.into()))
-                .map_err(|error| format!("{path}: {error}"))?,
-            [_, Some(content), _] => Source::Text(content.to_owned(), mode),
-            [.., Some(variable)] => {
-                Source::Text(secrets::read(variable).map_err(|error| error.to_string())?, mode)
-            }
-            [None, None, None] => return Err(format!("`{name}` is external")),
-        };
-        let target = std::path::Path::new(folder).join(file["target"].as_str().unwrap_or(name));
-        self.options.mounts.push(Mount::new(&target.to_string_lossy(), source, true)?);
-        Ok(())
-    }
-
-    fn read_capabilities(&mut self, key: &str, value: &Value, project: &Value) -> Result<(), String> {
-        let name = |entry: &Value| text(entry).to_uppercase().trim_start_matches("CAP_").to_owned();
-        let set = |name: String| CapabilitySet::from_name(&name).unwrap_or(CapabilitySet::all());
-        if key == "cap_drop" {
-            let all = |list| elements(list).map(name).map(set).collect::<CapabilitySet>();
-            self.options.dropped_capabilities =
-                Some(all(value) - all(&project["services"][&self.name]["cap_add"]));
-            return Ok(());
+    fn publish(&mut self, port: &Port) {
+        self.ignore_nested("ports", &port.other);
+        let target = u16::try_from(port.target.0).unwrap_or(0);
+        if target == 0 || port.protocol.as_deref() == Some("udp") {
+            self.ignore("ports", "only TCP ports are published");
+            return;
         }
-        for added in
-            elements(value).map(name).filter(|added| !DEFAULT_CAPABILITIES.contains(set(added.clone())))
-        {
-            if !OPTIONAL_CAPABILITIES.contains(&added.as_str()) {
-                return Err(format!("{added}: {NO_PRIVILEGES}"));
-            }
-            self.ignore(key, NO_PRIVILEGES);
+        // Docker takes the first free port of a range.
+        let published = port.published.as_ref().map(ToString::to_string).unwrap_or_default();
+        if let Some(Ok(outside @ 1..)) = published.split('-').next().map(str::parse::<u16>) {
+            self.options.published.push((outside, target));
         }
-        Ok(())
+        self.ports.push(target);
+        self.is_published = true;
     }
 }
 
-fn health_check(keys: &Value) -> Result<HealthCheck, String> {
-    let nanoseconds = |key: &str| {
-        let time = humantime::parse_duration(keys[key].as_str().unwrap_or("0s"));
-        time.map(|time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
-            .map_err(|error| format!("`{key}`: {error}"))
-    };
-    let test = elements(&keys["test"]).map(|word| text(word).to_owned()).collect();
-    Ok(HealthCheck {
-        test: if keys["disable"] == true { vec!["NONE".to_owned()] } else { test },
-        interval: nanoseconds("interval")?,
-        start_period: nanoseconds("start_period")?,
-        retries: number(&keys["retries"]).and_then(|retries| retries.try_into().ok()).unwrap_or(0),
-    })
+fn capability_name(written: &str) -> String {
+    written.to_uppercase().trim_start_matches("CAP_").to_owned()
+}
+
+/// The capability with this name. `ALL`, like any unknown name, stands for all capabilities.
+fn capability(written: &str) -> CapabilitySet {
+    CapabilitySet::from_name(&capability_name(written)).unwrap_or(CapabilitySet::all())
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::image::mount::{Mount, Source};
 
     fn read(keys: &Value) -> Service {
         let other = json!({"links": ["db.main:old"], "depends_on": {"db.main": {"condition": "service_completed_successfully"}}});
         let configs = json!({"conf": {"content": "a = 1"}, "far": {"external": true}});
-        Service::read(
-            "db.main",
-            keys,
-            &json!({"name": "shop", "configs": configs, "services": {"db.main": keys, "app": other}}),
-        )
+        let project =
+            json!({"name": "shop", "configs": configs, "services": {"db.main": keys, "app": other}});
+        Service::read_all(&serde_json::from_value(project).unwrap()).pop().unwrap()
     }
 
     #[test]
@@ -407,7 +432,7 @@ mod tests {
             "image": "shop-db.main", "command": "sh -c \"echo {{a}} 'b'\"", "entrypoint": "", "env": {"A": "{{ip}}"},
             "count": 2, "once": true, "restart": "on-failure", "aliases": aliases,
         });
-        assert_eq!(service.keys, expected);
+        assert_eq!(json!(service.keys), expected);
         assert_eq!(
             service.options.mounts,
             [Mount::new("/conf", Source::Text("a = 1".into(), 0o440), true).unwrap()]
@@ -423,6 +448,19 @@ mod tests {
     }
 
     #[test]
+    fn a_malformed_key_is_refused_by_its_name() {
+        let service = read(&json!({"image": "db", "scale": "many"}));
+        assert_eq!(service.refused, [("scale".to_owned(), "`many` is not a number".to_owned())]);
+        assert_eq!(service.image, "db");
+    }
+
+    #[test]
+    fn an_unknown_key_inside_a_supported_key_gets_a_note() {
+        let service = read(&json!({"healthcheck": {"timeout": "1s", "from_the_future": 1}}));
+        assert_eq!(service.ignored, [("healthcheck.from_the_future".to_owned(), UNSUPPORTED.to_owned())]);
+    }
+
+    #[test]
     fn every_other_key_is_ignored_with_a_note_or_refused() {
         let service = read(&json!({
             "ports": [{"target": 80, "protocol": "udp"}], "cap_add": ["IPC_LOCK", "NET_ADMIN"], "network_mode": "host", "from_the_future": 1,
@@ -435,7 +473,7 @@ mod tests {
         assert_eq!(keys(&service.ignored), "cap_add deploy.resources ports");
         assert_eq!(
             keys(&service.refused),
-            "cap_add configs from_the_future network_mode ipv4_address volumes"
+            "cap_add configs from_the_future ipv4_address network_mode volumes"
         );
     }
 }

@@ -1,4 +1,8 @@
 //! Hides the secrets among the values that a project takes from outside its shared Compose files.
+//!
+//! This module reads untyped JSON instead of the structs of [`config`](super::config), for two reasons.
+//! Before substitution, any value may still be a string such as `${PORT}`. And a secret must be hidden even
+//! if its key is malformed, since the error message may quote it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,7 +12,6 @@ use rashomon_adapters::secrets;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use super::service::{elements, entries, text};
 use super::tool::Compose;
 use crate::sources::ignored_by_git;
 
@@ -179,6 +182,18 @@ fn command_credentials(service: &str, command: &Value) -> Vec<(String, String)> 
 fn named_credentials(source: &str, text: &str) -> Vec<(String, String)> {
     let found = secrets::credentials(text).into_iter();
     found.map(|(name, value)| (format!("{source}.{name}"), value.to_owned())).collect()
+}
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -167,7 +167,8 @@ pub struct ProcessSpec {
 }
 
 /// After which exits a node is started again. Any other exit is a crash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Restart {
     /// After none.
     Never,
