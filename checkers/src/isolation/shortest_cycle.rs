@@ -81,6 +81,11 @@ impl RestrictedGraph<'_> {
     /// The strongly connected components with more than one state, by Tarjan's algorithm without recursion.
     /// Also returns for each state the number of its component. No edge leads to a lower number. As far as
     /// possible, these numbers follow those of the vertices.
+    ///
+    /// The algorithms of petgraph do not fit here. Its `tarjan_scc` is recursive, and a path can be as long
+    /// as the history, which would overflow the stack. Its `kosaraju_scc` follows edges backwards too, but
+    /// [`Graph`] stores only outgoing edges, in 4 bytes each. A copy into petgraph's `Graph` would take at
+    /// least 16 bytes for each edge.
     fn state_components(&self) -> (Vec<Vec<u32>>, Vec<u32>) {
         const UNVISITED: u32 = 0;
         let bits = self.layer_bits();
