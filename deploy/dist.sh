@@ -53,7 +53,6 @@ crates() (
             echo "A part of Rashomon, a correctness test harness for distributed systems. Start with the crate \`rashomon\`."
         } >"$folder/README.md"
     done
-    cp --parents docs/reference/checkers.md checkers
     cp --parents --recursive docs examples/functions examples/maelstrom/rust harness/cli
     sed -i 's|"../../examples/|"examples/|' harness/cli/Cargo.toml
     # `cargo install` reads the profiles, with their overflow checks, only from the package that it installs.

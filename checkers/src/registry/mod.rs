@@ -1,5 +1,6 @@
 //! The list of all checkers. Each has one entry and one name.
 
+mod descriptions;
 mod entries;
 
 use std::fmt;
@@ -12,9 +13,7 @@ use crate::isolation::Level;
 use crate::linearizable::models::Register;
 use crate::linearizable::{DataType, Linearizable};
 use crate::{CheckError, Checker};
-
-/// The page that describes all checkers. The build script finds it.
-const PAGE: &str = include_str!(concat!("../../", env!("BOOK"), "/reference/checkers.md"));
+pub use descriptions::Description;
 
 /// A checker from outside this workspace.
 #[derive(Clone, Copy, Debug)]
@@ -55,23 +54,6 @@ pub struct CheckerEntry {
     pub timeout_anomalies: &'static [&'static str],
     /// Makes the checker.
     build: fn(&Setup<'_>) -> Box<dyn Checker>,
-}
-
-/// What `docs/reference/checkers.md` says about a checker. The strings are Markdown.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Description {
-    /// What it decides, in one sentence without a full stop.
-    pub summary: String,
-    /// What else a reader should know; empty if there is nothing.
-    pub notes: String,
-    /// The operations it reads: `f`, the argument, and what an `ok` answers.
-    pub operations: String,
-    /// What it assumes of an operation that ended `info`, or not at all.
-    pub indeterminate: String,
-    /// The anomalies it reports.
-    pub anomalies: String,
-    /// Where its definition comes from.
-    pub source: String,
 }
 
 /// What a checker must know of a history before it reads it.
@@ -141,31 +123,13 @@ impl CheckerEntry {
         CheckerEntry { noun: Some(noun), ..self }
     }
 
-    /// Its section in `docs/reference/checkers.md`.
+    /// The documentation of the checker. An external checker has only a summary.
     pub fn description(&self) -> Description {
-        if let Some(checker) = external(self.name) {
-            return Description { summary: checker.summary.to_owned(), ..Description::default() };
-        }
-        let mut sections = PAGE.split("\n### ").filter_map(|section| section.split_once("\n\n"));
-        let (_, section) = sections.find(|(name, _)| *name == self.name).unwrap_or_default();
-        let section = section.split("\n## ").next().unwrap_or_default();
-        let mut texts =
-            section.split("\n- *").map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "));
-        let introduction = texts.next().unwrap_or_default();
-        let (summary, notes) =
-            introduction.split_once(". ").unwrap_or((introduction.trim_end_matches('.'), ""));
-        let texts: Vec<String> = texts.collect();
-        let text = |title: &str| {
-            let text = texts.iter().find_map(|text| text.strip_prefix(title)?.strip_prefix("*: "));
-            text.unwrap_or_default().to_owned()
-        };
-        Description {
-            summary: summary[..1].to_lowercase() + &summary[1..],
-            notes: notes.to_owned(),
-            operations: text("Operations"),
-            indeterminate: text("Indeterminate"),
-            anomalies: text("Anomalies"),
-            source: text("Source"),
+        match external(self.name) {
+            Some(checker) => {
+                Description { checker: self.name, summary: checker.summary, ..Description::default() }
+            }
+            None => descriptions::find(self.name).expect("every built-in checker has a description"),
         }
     }
 

@@ -39,8 +39,7 @@ fn the_page_describes_every_checker() {
     let described: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("### ")).collect();
     assert_eq!(described, checkers().map(|entry| entry.name).collect::<Vec<_>>());
     for entry in checkers() {
-        let Description { summary, notes: _, operations, indeterminate, anomalies, source } =
-            entry.description();
+        let Description { summary, operations, indeterminate, anomalies, source, .. } = entry.description();
         let texts = [summary, operations, indeterminate, anomalies, source];
         assert!(texts.iter().all(|text| !text.is_empty()), "{}: {texts:?}", entry.name);
     }

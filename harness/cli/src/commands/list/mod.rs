@@ -243,7 +243,7 @@ fn checkers() -> Listing {
             "operations": text.operations, "indeterminate": text.indeterminate,
             "anomalies": text.anomalies, "source": text.source,
         });
-        (vec![entry.name.into(), text.summary], json)
+        (vec![entry.name.into(), text.summary.into()], json)
     })
 }
 
