@@ -1,4 +1,4 @@
-//! How clients express requests to a program: the `[client.*]` table of a system file.
+//! The `[client.*]` table of a system file, which says how to send a workload's requests to a program.
 
 use std::fmt::Debug;
 use std::net::{SocketAddr, SocketAddrV4, ToSocketAddrs};
@@ -15,22 +15,23 @@ use crate::{CLIENT, Endpoint, SharedState, Template, Tls, etcd, http, nats, post
 /// Fills in the placeholders of one node.
 pub type Expand<'a> = &'a dyn Fn(&Template) -> String;
 
-/// The placeholder in a base URL for the port on which the node turns out to answer HTTP.
+/// A placeholder for the port in a base URL. The harness finds its value by probing the node's ports for
+/// HTTP.
 pub const HTTP_PORT: &str = "http-port";
 /// The placeholder for the `Host` header of requests to that port. Only adapters use it.
 pub const HTTP_HOST: &str = "http-host";
 
 /// A protocol over TCP, as a system file configures it.
 pub trait Adapter: Debug + Send + Sync {
-    /// Whether clients can send requests like this one. An error says what is missing.
+    /// Checks that clients can send requests like `example`. The error says what the system file lacks.
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError>;
 
-    /// How the program's own developers would call requests of this type, such as `GET /items/{key}`.
+    /// The name of this request type in the program's own protocol, such as `GET /items/{key}`.
     fn describe(&self, _kind: &str) -> Option<String> {
         None
     }
 
-    /// What the URLs of all requests begin with, if they have URLs.
+    /// The base URL of all requests, if the protocol has URLs.
     fn base(&self) -> Option<&Template> {
         None
     }
@@ -40,7 +41,7 @@ pub trait Adapter: Debug + Send + Sync {
         None
     }
 
-    /// The endpoint of one node. The clients of all nodes share `shared`.
+    /// Creates the endpoint through which clients reach one node. `shared` is the same for all nodes.
     fn endpoint(
         self: Arc<Self>,
         expand: Expand<'_>,
@@ -105,7 +106,7 @@ impl ClientProtocol {
         Ok((timeout, ClientProtocol::Adapter(read(table, &RequestTypes::of(examples))?), None))
     }
 
-    /// Whether clients can send requests like this one. An error says what is missing.
+    /// Checks that clients can send requests like `example`. The error says what the system file lacks.
     pub fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError> {
         match self {
             ClientProtocol::Adapter(adapter) => adapter.expresses(example),

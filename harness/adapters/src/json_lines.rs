@@ -11,12 +11,12 @@ use crate::error::StreamError;
 use crate::server::{Connection, Endpoint, MAX_REPLY, Protocol, Server};
 use crate::stream::{self, CHUNK};
 
-/// A node that listens at this address.
+/// The endpoint of a node that listens at this address.
 pub fn endpoint(address: std::net::SocketAddrV4) -> Box<dyn Endpoint> {
     Box::new(Server::new(address, JsonLines))
 }
 
-/// The protocol. A request contains `msg_id`.
+/// The JSON lines protocol. Replies are matched to requests by `msg_id`.
 #[derive(Debug)]
 pub(crate) struct JsonLines;
 

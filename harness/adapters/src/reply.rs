@@ -12,8 +12,8 @@ pub(crate) fn success(kind: &str, fields: impl IntoIterator<Item = (String, Valu
     Attempt::Reply(body)
 }
 
-/// Parses the JSON in a string, and in the strings of a list. Many programs store everything as text, so 3
-/// comes back as `"3"`.
+/// Parses a string as JSON if possible, and likewise the strings in a list. Many programs store everything as
+/// text, so 3 comes back as `"3"`.
 pub(crate) fn without_text(value: Value) -> Value {
     let parsed = |value| match value {
         Value::String(text) => serde_json::from_str(&text).unwrap_or(Value::String(text)),

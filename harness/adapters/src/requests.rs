@@ -8,11 +8,11 @@ use crate::error::AdapterError;
 use crate::fields::{Field, Keys, ProgramError};
 use crate::template::Template;
 
-/// The fields that every request has, whatever its type. Together they are the same for every attempt of one
-/// operation.
+/// The fields that every request has. Together they identify an operation, and stay the same when it is
+/// retried.
 const COMMON: [&str; 2] = ["session", "sequence"];
 
-/// In the example of a reply, this field says that the system file chooses the fields.
+/// A special field name in an example reply. It means that the system file may define any reply fields.
 pub const ANY_FIELD: &str = "*";
 
 /// The schema of one request type, derived from examples.
@@ -109,7 +109,8 @@ impl RequestTypes {
         self.0.values().flat_map(RequestType::placeholders).collect()
     }
 
-    /// The schema of the request that this field describes. `settings` are the other fields of its table.
+    /// The schema of the request type that `field` defines. `settings` are the fixed keys of its table, which
+    /// an error may suggest.
     pub(crate) fn get(&self, field: &Field, settings: &Keys) -> Result<&RequestType, ProgramError> {
         self.0.get(&field.name).ok_or_else(|| {
             let known: Vec<&str> =
@@ -119,7 +120,7 @@ impl RequestTypes {
     }
 }
 
-/// How a system file defines the requests of this type.
+/// Looks up the system file's definition of the request type `kind`.
 pub(crate) fn defined<'a, R>(requests: &'a BTreeMap<String, R>, kind: &str) -> Result<&'a R, AdapterError> {
     requests
         .get(kind)

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// Maximum number of idle connections per node.
 const MAX_IDLE: usize = 64;
-/// How long after its reply a server may take to close a connection that it does not keep.
+/// How long to wait after a reply to see whether the server closes the connection.
 const CLOSE_DELAY: Duration = Duration::from_millis(100);
 /// Maximum reply size in bytes.
 pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
@@ -25,12 +25,13 @@ pub type NewSocket<'a> = &'a (dyn Fn() -> io::Result<TcpSocket> + Sync);
 
 pub(crate) type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send + 'a>>;
 
-/// A node, as its clients see it.
+/// The clients' way to send requests to one node.
 pub trait Endpoint: Debug + Send + Sync {
     /// Sends a request and waits for its reply.
     fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a>;
 
-    /// Closes the idle connections. Connections in use are closed after their request.
+    /// Reports that the node's process has ended. Idle connections are closed now, and the others after their
+    /// current request.
     fn process_ended(&self);
 }
 
@@ -39,7 +40,7 @@ pub(crate) trait Protocol: Debug + Send + Sync {
     /// A connection with at most one request in progress.
     type Connection: Connection;
 
-    /// What is known about a server before the first request.
+    /// Whether servers of this protocol are assumed to keep connections open.
     const KEEP_ALIVE: KeepAlive = KeepAlive::Supported;
 
     /// Prepares a new connection.
@@ -55,15 +56,16 @@ pub(crate) trait Protocol: Debug + Send + Sync {
 
 /// Whether a server accepts several requests on one connection.
 ///
-/// Some servers close each connection after its reply, and do not announce that. A request that is sent just
-/// before the close is lost. It must not be repeated, since a crash after its execution looks the same.
+/// Some servers close each connection after the reply, without announcing it. A request that is sent just
+/// before the close is lost. The client cannot simply repeat it, because it sees the same if the server
+/// crashes after executing the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeepAlive {
     /// A connection is used again only if it stays open for [`CLOSE_DELAY`].
     Unknown,
     /// The server has answered a second request on a connection.
     Supported,
-    /// The server has closed the connection instead, so each request gets a new one.
+    /// The server closes connections after one reply, so each request gets a new connection.
     Unsupported,
 }
 
@@ -83,7 +85,7 @@ pub(crate) trait Connection: Debug + Send {
 
 /// The endpoint of a node that speaks the protocol `P`.
 ///
-/// A connection is kept for the next request to the node, from any client: the session is in the request.
+/// All clients share a pool of connections. That is safe because each request carries its client's session.
 #[derive(Debug)]
 pub(crate) struct Server<P: Protocol> {
     address: SocketAddrV4,
@@ -94,7 +96,7 @@ pub(crate) struct Server<P: Protocol> {
 /// The idle connections to a node.
 #[derive(Debug)]
 struct Idle<C> {
-    /// Each has the time of its last reply.
+    /// The connections, each with the time of its last reply.
     connections: Vec<(C, Instant)>,
     keep_alive: KeepAlive,
     /// Number of the node's processes that have ended. Connections to these processes are discarded.
@@ -152,17 +154,19 @@ impl<P: Protocol> Server<P> {
         if connection.may_have_effect() {
             Attempt::Indeterminate(reason)
         } else {
-            // Another node may serve the request, but this node has not redirected the client.
+            // The request had no effect. This code lets the client try another node, without counting as a
+            // redirect.
             Attempt::Error(RpcError::new(ErrorCode::NodeNotFound, reason))
         }
     }
 
     fn idle(&self) -> MutexGuard<'_, Idle<P::Connection>> {
-        // A panic cannot leave a list of connections half-changed.
+        // A poisoned lock is safe to use, since a panic cannot leave the list half-changed.
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records the first evidence about keep-alive. The end of a process is no such evidence.
+    /// Records whether the server keeps connections open, unless that is known already. If the node's process
+    /// has ended meanwhile, a closed connection proves nothing, and is ignored.
     fn learn(&self, keep_alive: KeepAlive, ended_processes: u64) {
         let mut idle = self.idle();
         if idle.keep_alive == KeepAlive::Unknown && idle.ended_processes == ended_processes {
@@ -177,7 +181,8 @@ impl<P: Protocol> Server<P> {
             match keep_alive {
                 KeepAlive::Supported => {}
                 KeepAlive::Unsupported => continue,
-                // A new connection is no alternative: a server with one thread may be waiting on this one.
+                // Wait to see whether the server closes this connection. Opening another connection instead
+                // could hang, since a single-threaded server may still be reading from this one.
                 KeepAlive::Unknown => {
                     let delay = CLOSE_DELAY.min(until.duration_since(Instant::now()) / 4);
                     let stream = connection.stream();

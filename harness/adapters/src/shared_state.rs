@@ -1,4 +1,4 @@
-//! What the clients of all nodes have seen in one run.
+//! State that the clients of all nodes share during a run.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -8,16 +8,17 @@ use std::time::{Duration, Instant};
 use crate::http::UsualPages;
 use crate::zookeeper::Sessions;
 
-/// So many rejections in a row, over so long a time, are no passing state of a program that starts.
+/// Minimum number and duration of consecutive rejections that indicate a mistake in the system file. A
+/// program may reject requests for a shorter time while it starts.
 const CONSTANT: (u32, Duration) = (5, Duration::from_secs(5));
 
 /// The state that the clients of all nodes share.
 #[derive(Clone, Debug, Default)]
 pub struct SharedState {
-    /// The number of the last change that each client has seen, by its `session`. A client that asks another
-    /// node must not go back in time.
+    /// The latest revision that each client has seen, by its `session`. It keeps a client from accepting
+    /// older data when it moves to another node.
     last_seen: Arc<Mutex<BTreeMap<u64, i64>>>,
-    /// By the type of request.
+    /// Whether the program accepts each type of request.
     requests: Arc<Mutex<BTreeMap<String, Acceptance>>>,
     /// The sessions of ZooKeeper's clients, which move between nodes.
     pub(crate) sessions: Arc<Sessions>,
@@ -25,7 +26,7 @@ pub struct SharedState {
     pages: Arc<Mutex<UsualPages>>,
 }
 
-/// Where a redirect can lead within the system.
+/// The host names and ports of the tested system. Redirects are followed only to these.
 #[derive(Debug, Default)]
 struct Hosts {
     by_name: BTreeMap<String, Ipv4Addr>,
@@ -39,7 +40,7 @@ enum Acceptance {
 }
 
 impl SharedState {
-    /// Records that faults may begin, so later replies no longer show what is usual.
+    /// Ends the warm-up. Faults may follow, so later replies no longer define the usual pages.
     pub fn end_warm_up(&self) {
         self.pages().is_fixed = true;
     }
@@ -48,7 +49,8 @@ impl SharedState {
         self.pages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the names of a node, and its published ports: each as the port at `localhost`, and its own.
+    /// Registers the names and the published ports of a node. Each pair has the port at `localhost` and the
+    /// port at the node.
     pub fn add_host(&self, ip: Ipv4Addr, names: impl Iterator<Item = String>, published: &[(u16, u16)]) {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         hosts.by_name.extend(names.chain([ip.to_string()]).map(|name| (name, ip)));
@@ -57,8 +59,8 @@ impl SharedState {
             .extend(published.iter().map(|(outside, own)| (*outside, SocketAddrV4::new(ip, *own))));
     }
 
-    /// The address that the server at `sender` means by this host and port. `None` if it is outside the
-    /// system.
+    /// Resolves the host and port in a redirect from the server `sender`. Returns `None` if they are outside
+    /// the tested system.
     pub(crate) fn address_of(&self, host: &str, port: u16, sender: SocketAddrV4) -> Option<SocketAddrV4> {
         let hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         if ["localhost", "127.0.0.1", "0.0.0.0"].contains(&host) {
@@ -87,8 +89,8 @@ impl SharedState {
         all.insert(kind.to_owned(), Acceptance::Rejected { count, first, last: now, reply });
     }
 
-    /// Describes a type of request that has never succeeded, and that the program keeps rejecting. The count
-    /// then begins anew, since the run may repeat its first start.
+    /// Returns an error message if some type of request has never succeeded and keeps being rejected. This
+    /// resets the count of rejections, since the run may start the cluster again from scratch.
     pub fn constant_rejection(&self) -> Option<String> {
         let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         let found = all.iter().find_map(|(kind, acceptance)| match acceptance {
@@ -102,8 +104,8 @@ impl SharedState {
         found.inspect(|_| all.clear())
     }
 
-    /// Records the last change that a node had applied when it answered a client. Returns false if the client
-    /// has seen a later one before.
+    /// Records the revision that a node had reached when it answered a client. Returns false if that client
+    /// has already seen a later revision.
     pub(crate) fn note(&self, session: u64, change: i64) -> bool {
         let mut all = self.last_seen.lock().unwrap_or_else(PoisonError::into_inner);
         let last = all.entry(session).or_default();

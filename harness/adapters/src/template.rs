@@ -43,7 +43,8 @@ impl Template {
                 parts.push(Part::Text(std::mem::take(&mut plain)));
             }
             parts.push(Part::Placeholder(without_format(name).to_owned()));
-            // A placeholder that is not alone always becomes text.
+            // `{name:text}` gets an empty text after it. The placeholder is then not alone in its string, so
+            // [`JsonTemplate`] expands it to a string.
             parts.extend((name != without_format(name)).then(|| Part::Text(String::new())));
             rest = after;
         }

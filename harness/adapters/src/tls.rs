@@ -43,7 +43,7 @@ impl Tls {
         Ok(Tls { server_name, ..Tls::new(field, authorities, identity)? })
     }
 
-    /// Trusts the authorities of this machine. `field` has the URL.
+    /// A configuration that trusts this machine's certificate authorities. Errors refer to `field`.
     pub fn public(field: &Field) -> Result<Tls, ProgramError> {
         Tls::new(field, None, None)
     }
@@ -101,7 +101,7 @@ fn identity(cert: &Field, key: &Field) -> Result<CertifiedKey, ProgramError> {
     let private =
         rustls::crypto::ring::sign::any_supported_type(&private).map_err(|error| key.error(error))?;
     let identity = CertifiedKey::new(certificates(cert)?, private);
-    // Whether the certificate itself is acceptable is up to the server.
+    // Only check that the key matches. The server decides whether it accepts the certificate.
     if identity.keys_match() == Err(rustls::InconsistentKeys::KeyMismatch.into()) {
         return Err(key.error("it does not belong to the certificate in `cert`"));
     }

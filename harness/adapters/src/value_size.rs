@@ -1,8 +1,8 @@
-//! `value-size`: sends each number of a workload as a longer string that checks itself.
+//! `value-size`: sends each number of a workload as a longer string, in which corruption can be detected.
 //!
-//! `v7n20x` with 14 random letters is the number 7 in 20 bytes. The number determines the length and the
-//! letters, so a compare-and-set can name a value, and a reader can verify every byte. Letters and digits
-//! need no escaping in any protocol.
+//! For example, the number 7 in 20 bytes is `v7n20x` followed by 14 pseudo-random letters. The number
+//! determines the length and the letters. So a compare-and-set can reproduce the string, and a reader can
+//! verify every byte. Letters and digits need no escaping in any protocol.
 
 use rashomon_core::rpc::Body;
 use rashomon_core::{Seed, Value};
@@ -12,7 +12,8 @@ use crate::server::MAX_REPLY;
 
 /// Maximum size of a value in bytes.
 const MAX_SIZE: usize = 1 << 20;
-/// Minimum number of bytes besides the digits of the number. At least five of them are letters that check it.
+/// Minimum number of bytes besides the digits of the number. It leaves room for at least five letters, which
+/// act as a checksum.
 const MIN_OVERHEAD: usize = 10;
 
 /// The types of messages that have values, each with a path to a value or a list of values. `*` stands for
@@ -55,7 +56,7 @@ pub enum DamagedValue {
     /// The value does not begin with a number and a length.
     #[error("it returned a damaged value: {0} is not in the form that `value-size` sends")]
     Unrecognized(String),
-    /// The value differs from the value of its number.
+    /// The string differs from the string that was written for its number.
     #[error(
         "it returned a damaged value: value {number} differs from byte {offset} on, and has {length} of {size} bytes\nwritten: {written:?}\nread:    {read:?}"
     )]
@@ -97,7 +98,8 @@ _ => Err(field.error(format!("`{text}` is not `none`, a size from 1 to {MAX_SIZE
         Ok(())
     }
 
-    /// Each power of two is equally likely as a size, so small and large values are both common.
+    /// Encodes a number. Sizes are spread evenly over the powers of two, so small and large values are both
+    /// common.
     fn string(self, number: u64) -> String {
         let draw = |name, min: usize, max: usize| {
             min + (Seed(number).split(name).0 % (max - min + 1) as u64) as usize
@@ -180,7 +182,7 @@ fn collect<'a>(value: &'a mut Value, path: &[&str], found: &mut Vec<&'a mut Valu
                 }
             }
         }
-        // The workload reports a reply of another shape.
+        // A reply of an unexpected shape is left alone here, since the workload reports it.
         _ => {}
     }
 }

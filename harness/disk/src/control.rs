@@ -1,4 +1,4 @@
-//! The harness's side of a server.
+//! Starts the process that serves a disk, and controls it from the harness.
 
 use std::io::{self, BufRead, BufReader};
 use std::net::Shutdown;
@@ -76,7 +76,8 @@ fn run(
     on_event: impl Fn(Event),
 ) -> io::Result<()> {
     let mut process = command.spawn()?;
-    // The command has copies of the server's sockets, which would hide its end.
+    // `command` still holds the server's ends of the sockets. They must be closed, or the loop below would
+    // not notice when the server exits.
     drop(command);
     for message in BufReader::new(messages).lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
         match message {
@@ -96,7 +97,8 @@ impl Drop for Server {
     }
 }
 
-/// Sends requests to a server, from any thread and also while the disk holds a request.
+/// A handle for sending commands to a disk's server. It works from any thread, even while the disk holds an
+/// operation at a crash point.
 #[derive(Clone, Debug)]
 pub struct Control(Arc<Connection>);
 
@@ -124,8 +126,8 @@ impl Control {
         self.ask(&Request::MarkReady)
     }
 
-    /// No operation is held, delayed or failed until the next start. Returns whether a request is held or
-    /// delayed already.
+    /// Records that the program is down: no operation is held, delayed or failed until its next start.
+    /// Returns whether a request is already being held or delayed.
     pub fn mark_down(&self) -> io::Result<bool> {
         self.ask(&Request::MarkDown)
     }
@@ -135,8 +137,8 @@ impl Control {
         self.ask(&Request::DelaySyncs(limits, seed))
     }
 
-    /// Sets whether the disk is failing. Then one sync fails and drops its pages, a few succeed, and all
-    /// later ones fail.
+    /// Turns sync failures on or off. When they are on, the first sync fails and drops its dirty pages, the
+    /// next few succeed, and all later syncs fail.
     pub fn fail_syncs(&self, fail: bool) -> io::Result<()> {
         self.ask(&Request::FailSyncs(fail))
     }
@@ -151,8 +153,8 @@ impl Control {
         self.ask(&Request::Classes)
     }
 
-    /// Holds the first operation that a pattern matches and does not skip, before it takes effect. All
-    /// later requests wait behind it.
+    /// Sets crash points. The first operation that matches a pattern, after the pattern's `skip` earlier
+    /// matches, is held before it takes effect. All later requests wait behind that operation.
     pub fn arm(&self, patterns: Vec<Pattern>) -> io::Result<()> {
         self.ask(&Request::Arm(patterns))
     }
@@ -162,20 +164,20 @@ impl Control {
         self.ask(&Request::Disarm)
     }
 
-    /// Fails the held and delayed requests, and all changes until [`Control::mark_down`]. A killed process
-    /// cannot end before its request has a reply. Send SIGKILL first, so that the program never sees the
-    /// error.
+    /// Fails the held and delayed requests, and all changes until [`Control::mark_down`]. This is needed
+    /// because a killed process cannot exit while it waits for a FUSE reply. Send SIGKILL first, so that the
+    /// program never sees the error.
     pub fn interrupt(&self) -> io::Result<()> {
         self.ask(&Request::Interrupt)
     }
 
-    /// Describes the operations before a kill.
+    /// Records that the program was killed, and returns its last file operations.
     pub fn killed(&self) -> io::Result<Crash> {
         self.ask(&Request::Crash(None))
     }
 
-    /// Loses a part of what was not synced. Existing mounts stop working, since the kernel caches their old
-    /// contents.
+    /// Simulates a power failure, which loses a random part of the unsynced changes. Existing mounts stop
+    /// working, since the kernel still caches their old contents.
     pub fn power_off(&self, seed: u64) -> io::Result<Crash> {
         self.ask(&Request::Crash(Some(seed)))
     }
@@ -187,8 +189,8 @@ impl Control {
         self.ask(&Request::Snapshot(max_bytes)).map(|()| Snapshot(reader))
     }
 
-    /// Leaves so many blocks of 4 KiB free; `None` ends the limit. Returns whether an operation has lacked
-    /// space since the last call.
+    /// Limits the free space to `blocks` blocks of 4 KiB; `None` removes the limit. Returns whether an
+    /// operation has run out of space since the last call.
     pub fn limit_space(&self, blocks: Option<u64>) -> io::Result<bool> {
         self.ask(&Request::LimitSpace(blocks))
     }
@@ -206,7 +208,8 @@ impl Control {
     fn ask<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
         let replies = self.0.replies.lock().unwrap_or_else(PoisonError::into_inner);
         if send(&self.0.socket, request).is_err() {
-            // The other thread then ends, and may report a better reason.
+            // Closing the socket ends the thread that reads replies. That thread may report a more precise
+            // error.
             let _ = self.0.socket.shutdown(Shutdown::Both);
         }
         let reply =

@@ -9,7 +9,8 @@ use crate::model::{Outcome, Tick};
 
 /// The number of operations that are remembered.
 const MAX_REMEMBERED: usize = 4096;
-/// The number of last operations that are listed, and the maximum number of earlier ones.
+/// A crash report lists this many of the last operations, and at most as many earlier torn or lost
+/// operations.
 const LISTED: usize = 40;
 
 /// The effect of a kill or a power failure on a disk.
@@ -40,7 +41,7 @@ pub struct Operation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// A sync had made it durable, or it is a sync.
+    /// The operation was already durable, or is itself a sync.
     Synced,
     /// It was not synced, and survived.
     Kept,
@@ -68,7 +69,7 @@ impl Trace {
         self.count += 1;
     }
 
-    /// Marks the operations that have one of these changes, which are in ascending order.
+    /// Marks every operation as lost that made one of the changes in `ticks`. `ticks` must be sorted.
     pub(crate) fn lose(&mut self, ticks: &[Tick]) {
         for (operation, changes) in &mut self.operations {
             let first = ticks.get(ticks.partition_point(|tick| *tick < changes.start));
@@ -78,7 +79,8 @@ impl Trace {
         }
     }
 
-    /// Describes a crash. It is unknown whether the changes before `written_back` were synced.
+    /// Builds the report of a crash. Operations before `written_back` are left out, since the model no longer
+    /// knows whether they were synced.
     pub(crate) fn crash(&mut self, outcome: &Outcome, written_back: Tick, power_fails: bool) -> Crash {
         self.operations.retain(|(_, changes)| changes.start >= written_back);
         for (operation, changes) in &mut self.operations {
@@ -97,7 +99,8 @@ impl Trace {
             all().take(earlier).filter(|operation| matches!(operation.fate, Fate::Torn | Fate::Lost));
         let operations: Vec<Operation> = damaged.take(LISTED).chain(all().skip(earlier)).cloned().collect();
         let omitted = self.count - operations.len() as u64;
-        // A later power failure can still lose what a kill has kept.
+        // Unsynced operations stay in the trace after a kill, since a later power failure can still lose
+        // them.
         self.operations
             .retain(|(operation, _)| !power_fails && matches!(operation.fate, Fate::Kept | Fate::Lost));
         self.count = self.operations.len() as u64;

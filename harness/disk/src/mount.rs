@@ -1,4 +1,4 @@
-//! Mounts the file system, and reports to its server what the kernel does not pass on.
+//! Mounts the file system, and notifies its server of events that FUSE does not forward, such as `sync`.
 
 use std::ffi::CString;
 use std::fs::{self, File};
@@ -39,7 +39,8 @@ pub fn report_unsupported_fallocate(root: &Path) -> io::Result<()> {
     ioctl(root, IOCTL_UNSUPPORTED_FALLOCATE)
 }
 
-/// Makes everything durable. The system calls `sync` and `syncfs` succeed without reaching a FUSE server.
+/// Makes all files durable. This stands in for the system calls `sync` and `syncfs`, which never reach a FUSE
+/// server.
 pub fn sync(root: &Path) -> io::Result<()> {
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {

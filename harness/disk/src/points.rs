@@ -9,22 +9,22 @@ const MAX_CLASSES: usize = 4096;
 /// The number of previous operations in a class.
 const CONTEXT: usize = 2;
 
-/// What a program is doing.
+/// The stage of a program's life in which a file operation happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// It starts in a new folder.
+    /// The program starts with a new data folder.
     FirstStart,
-    /// It starts again.
+    /// The program starts again, with its existing data.
     Recovery,
-    /// It is ready.
+    /// The program has become ready.
     Serving,
 }
 
-/// The operations that probably come from the same place in a program.
+/// A class of file operations: those that probably come from the same place in a program's code.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Class {
-    /// What the program is doing.
+    /// The phase in which the operations happen.
     pub phase: Phase,
     /// The call and the path, with `#` for each number: `fsync wal/#.log`.
     pub operation: String,
@@ -32,12 +32,12 @@ pub struct Class {
     pub after: Vec<String>,
 }
 
-/// A set of classes.
+/// Selects the classes of operations at which the disk holds a program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pattern {
     /// The phase; `None` for any.
     pub phase: Option<Phase>,
-    /// See [`Class::operation`]. Any number stands for all numbers.
+    /// See [`Class::operation`]. Numbers are ignored, so `wal/1.log` also matches `wal/2.log`.
     pub operation: String,
     /// A suffix of [`Class::after`].
     pub after: Vec<String>,

@@ -23,7 +23,7 @@ pub(crate) const IOCTL_START: u32 = 0xd7_01;
 pub(crate) const IOCTL_SYNC: u32 = 0xd7_02;
 pub(crate) const IOCTL_UNSUPPORTED_FALLOCATE: u32 = 0xd7_03;
 
-/// The methods of `Control` describe the requests.
+/// A command for the server. The corresponding method of `Control` documents each variant.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     Mount,

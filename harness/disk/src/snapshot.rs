@@ -1,7 +1,7 @@
-//! The files of a disk at one moment, which the harness reads while the program changes them.
+//! A snapshot of a disk's files, which the harness can read while the program keeps writing.
 //!
-//! Pages never change, so the server only keeps references to them. It sends the entries as one line of JSON,
-//! and then the bytes of all their extents.
+//! Pages are immutable, so a snapshot only holds references to them. The server sends the entries as one line
+//! of JSON, and then the bytes of all their extents.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Read};

@@ -1,4 +1,4 @@
-//! Loop devices, and the shutdown of a file system on one.
+//! Attaches loop devices, and shuts down an ext4 file system as a power failure would.
 
 #![expect(unsafe_code, reason = "no safe wrapper of these requests exists among the dependencies")]
 

@@ -1,4 +1,4 @@
-//! Child processes that execute no program. Only a process with one thread can create them safely.
+//! `fork` without `exec`. That is safe only in a process with a single thread.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -9,7 +9,8 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 use crate::namespace;
 
-/// Returns an error unless this process has one thread. The kernel still counts a joined thread for a moment.
+/// Waits briefly until this process has a single thread, and fails otherwise. The wait is needed because the
+/// kernel still lists a thread for a moment after it was joined.
 pub(crate) fn await_single_thread() -> io::Result<()> {
     let until = Instant::now() + Duration::from_secs(1);
     while fs::read_dir("/proc/self/task")?.count() > 1 {
@@ -21,7 +22,8 @@ pub(crate) fn await_single_thread() -> io::Result<()> {
     Ok(())
 }
 
-/// Makes an attempt in a child, since a process cannot leave a user namespace that turns out to be useless.
+/// Runs `attempt` in a child process. This lets the caller try out a user namespace, which a process can
+/// never leave again.
 #[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
 pub fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io::Result<()> {
     await_single_thread()?;
@@ -48,7 +50,8 @@ pub fn try_in_child(attempt: impl FnOnce() -> io::Result<()> + UnwindSafe) -> io
     }
 }
 
-/// Enters a new user namespace with this `uid_map` and `gid_map`. Only a process outside it may write them.
+/// Enters a new user namespace with this `uid_map` and `gid_map`. A child writes the maps, since only a
+/// process outside the namespace may do so.
 #[expect(unsafe_code, reason = "the standard library cannot fork without executing a program")]
 pub fn enter_mapped_user_namespace(maps: &[String; 2]) -> io::Result<()> {
     await_single_thread()?;

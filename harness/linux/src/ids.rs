@@ -1,7 +1,8 @@
 //! The user and group ids that the files and processes of an image can have.
 //!
-//! An ordinary user owns one id, and perhaps a range of subordinate ids. The user namespace of the harness
-//! maps these to themselves. A container has a namespace inside that one, in which they start from 0.
+//! An ordinary user owns one id, and perhaps a range of subordinate ids from `/etc/subuid`. The user
+//! namespace of the harness maps these ids to themselves. Each container has a nested user namespace, which
+//! numbers the same ids from 0.
 
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
@@ -22,11 +23,11 @@ static OF_USER: OnceLock<Ids> = OnceLock::new();
 pub enum Ids {
     /// All of them, since the user is root.
     All,
-    /// The user's own id stands for root, and subordinate ids for the others.
+    /// The user's own id becomes root in the container, and subordinate ids become the other users.
     Subordinate {
-        /// The subordinate user id that stands for 1.
+        /// The host's user id for user 1 in the container.
         user: u32,
-        /// The subordinate group id that stands for 1.
+        /// The host's group id for group 1 in the container.
         group: u32,
     },
     /// Only the user's own id, which stands for the user of the container.
@@ -52,12 +53,13 @@ impl Ids {
         })
     }
 
-    /// The result of [`Ids::of_user`], or only the user's own id if no image has asked for more.
+    /// The ids that the harness must map: the result of [`Ids::of_user`] if an image has called it, and
+    /// otherwise only the user's own id.
     pub fn needed() -> Ids {
         OF_USER.get().copied().unwrap_or(Ids::One)
     }
 
-    /// The ids outside a container for a user and a group inside it.
+    /// Translates a user and a group inside a container to their ids on the host.
     pub fn outside(self, uid: u32, gid: u32) -> (u32, u32) {
         let (own_user, own_group) = (geteuid().as_raw(), getegid().as_raw());
         let map = |id: u32, own, first| if id == 0 { own } else { first + id.min(COUNT - 1) - 1 };
@@ -89,7 +91,8 @@ impl Ids {
             std::fs::write("/proc/self/uid_map", format!("{own_user} {own_user} 1"))?;
             return std::fs::write("/proc/self/gid_map", format!("{own_group} {own_group} 1"));
         };
-        // The setuid programs that write such maps must start outside the namespace.
+        // `newuidmap` and `newgidmap` must run outside the new namespace. So a shell starts first, and waits
+        // until the namespace exists.
         let ranges =
             |own, first| format!("{} {own} {own} 1 {first} {first} {}", std::process::id(), COUNT - 1);
         let script = format!(
@@ -117,7 +120,7 @@ fn first_subordinate(file: &str) -> Option<u32> {
         .lines()
         .find(|line| line.split(':').nth(2) == Some(&uid))
         .and_then(|line| line.split(':').next());
-    // A user from a directory service is not in that file.
+    // A user from a directory service such as LDAP is not in `/etc/passwd`.
     let name = name.map(str::to_owned).or_else(|| std::env::var("USER").ok()).unwrap_or_default();
     std::fs::read_to_string(file).ok()?.lines().find_map(|line| {
         let [owner, first, count] = line.trim().split(':').collect::<Vec<_>>()[..] else { return None };

@@ -1,6 +1,7 @@
-//! Safe functions for the interfaces of Linux that the live world uses.
+//! Safe wrappers for the Linux interfaces that are needed to test real processes.
 //!
-//! This crate has all unsafe code of the live world. It knows nothing about nodes, runs or faults.
+//! This crate holds all unsafe code that the crate `rashomon-live` needs. It knows nothing about nodes, runs
+//! or faults.
 
 pub mod namespace;
 mod ids;

@@ -29,12 +29,12 @@ pub fn mount_private(folder: &Path) -> io::Result<()> {
     )?)
 }
 
-/// Opens a path as a process with this root would.
+/// Opens a path with `root` as the root folder, so that neither `..` nor a symbolic link can escape from it.
 pub fn open_inside(root: &File, path: &Path, flags: OFlags) -> io::Result<File> {
     let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
     loop {
         match rustix::fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve) {
-            // Any rename or mount on this machine interrupts a lookup that contains `..`.
+            // Retry: any concurrent rename or mount on this machine interrupts a lookup that contains `..`.
             Err(Errno::AGAIN) => {}
             result => return Ok(result?.into()),
         }

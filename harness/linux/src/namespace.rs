@@ -40,11 +40,11 @@ fn keep_mounts_private() -> io::Result<()> {
     Ok(mount_change(c"/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?)
 }
 
-/// Makes the next process that this thread spawns from `command` the first of a new PID namespace, with its
-/// own `/proc`.
+/// Prepares `command` to run as process 1 of a new PID namespace, with its own `/proc`. It must be the next
+/// process that this thread spawns.
 ///
-/// A thread can do this only once. The end of the thread kills the process, and with it all others in its
-/// namespace.
+/// A thread can do this only once. When the thread ends, the kernel kills that process, and with it all other
+/// processes in the namespace.
 pub fn isolate_processes(command: &mut Command) -> io::Result<()> {
     unshare(UnshareFlags::NEWPID).map_err(doing("creating a PID namespace"))?;
     #[expect(unsafe_code, reason = "only the new process itself can mount its `/proc`")]

@@ -64,7 +64,7 @@ pub fn change_user(command: &mut Command, uid: u32, gid: u32, reads_all: bool) {
 /// A resource limit: its number for `setrlimit`, the soft limit and the hard limit.
 pub type Limit = (u32, u64, u64);
 
-/// Sets a limit, or as much of it as this process may.
+/// Sets a resource limit. If this process may not raise the hard limit, the current hard limit is used.
 #[expect(unsafe_code, reason = "rustix cannot name a resource by its number")]
 pub fn set_limit((resource, soft, hard): Limit) -> io::Result<()> {
     let set = |hard: u64| {

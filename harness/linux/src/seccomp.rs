@@ -79,7 +79,8 @@ impl Observer {
     pub fn install(rules: &[Rule]) -> io::Result<Observer> {
         let mut program = compile(rules);
         let program = sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
-        // Without the second flag, older kernels slow down everything that has a filter.
+        // Without `SPEC_ALLOW`, older kernels turn on a Spectre mitigation that slows down every filtered
+        // process.
         let flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW;
         let install = |flags: libc::c_ulong| {
             // SAFETY: the kernel reads the program during the call, while `program` is alive.
@@ -88,8 +89,8 @@ impl Observer {
             };
             if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result as i32) }
         };
-        // With this flag, a signal interrupts a call only until this process has received it. Linux before
-        // 5.19 lacks the flag.
+        // With `WAIT_KILLABLE_RECV`, ordinary signals cannot interrupt a system call once the observer has
+        // received it. Linux before 5.19 lacks the flag.
         let install = || match install(flags | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => install(flags),
             result => result,
@@ -169,7 +170,8 @@ impl Observer {
 /// Compiles rules to a BPF program that filters system calls.
 fn compile(rules: &[Rule]) -> Vec<sock_filter> {
     let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
-    // Continues with the next instruction if the comparison holds, and skips some otherwise.
+    // A jump that continues with the next instruction if the comparison holds, and otherwise skips `skip`
+    // instructions.
     let unless = |comparison: u32, k: u32, skip: u8| {
         let code = (libc::BPF_JMP | comparison | libc::BPF_K) as u16;
         sock_filter { code, jt: 0, jf: skip, k }

@@ -16,7 +16,8 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the processes are listed again.
 const PAUSE: Duration = Duration::from_micros(200);
-/// How often one search lists `/proc`. Other programs may fork without end.
+/// Maximum number of times that one search lists `/proc`. The list may never settle, since other programs
+/// keep forking.
 const MAX_LISTINGS: usize = 20;
 
 /// A process or thread as `/proc` lists it.
@@ -29,7 +30,8 @@ struct Entry {
 }
 
 impl Entry {
-    /// `/proc` shows the state of the main thread, but a process lives until its last thread has ended.
+    /// Reads the state of a process. If its main thread has ended, another thread's state is used, since a
+    /// process lives until its last thread ends.
     fn read(pid: i32) -> Option<Entry> {
         let main = Entry::parse(format!("/proc/{pid}/stat").as_ref())?;
         if !main.has_ended() {
@@ -46,10 +48,11 @@ impl Entry {
             .filter(|(_, thread)| !thread.has_ended())
     }
 
-    /// Parses only two fields, since a slow node reads the entries of all processes every few milliseconds.
+    /// Parses only the state and the parent. This must be fast: the fault `slow-node` reads the entries of
+    /// all processes every few milliseconds.
     fn parse(stat: &Path) -> Option<Entry> {
         let stat = std::fs::read(stat).ok()?;
-        // The kernel cuts a name after 15 bytes, even within a character.
+        // The name may be invalid UTF-8, since the kernel cuts it after 15 bytes.
         let stat = String::from_utf8_lossy(&stat);
         // The name before the state may contain brackets and spaces.
         let mut words = stat.rsplit_once(") ")?.1.split(' ');
@@ -62,8 +65,8 @@ impl Entry {
         matches!(self.state, 'Z' | 'X')
     }
 
-    /// After `vfork`, a parent waits in the kernel until its child has started a program. It cannot stop
-    /// while that child is stopped, and does not run either.
+    /// Whether the process cannot run. This includes a parent that waits in `vfork` for a stopped child: that
+    /// parent never reaches the stopped state, but does not run either.
     fn is_stopped(self) -> bool {
         matches!(self.state, 'T' | 't') || self.has_ended() || self.state == 'D' && self.has_stopped_child
     }
@@ -79,7 +82,8 @@ pub fn is_stopped(pid: i32) -> bool {
     Entry::threads(pid).all(|(_, thread)| thread.is_stopped())
 }
 
-/// The folders in `/proc` of the threads that have not ended. Only these show the memory of the process.
+/// The `/proc` folders of a process's live threads. The folder of an ended thread gives no access to the
+/// process's memory.
 pub(crate) fn thread_folders(pid: i32) -> impl Iterator<Item = PathBuf> {
     Entry::threads(pid).map(|(folder, _)| folder)
 }
@@ -113,7 +117,8 @@ fn by_parent() -> io::Result<BTreeMap<i32, Vec<(i32, Entry)>>> {
             let pid = entry?.file_name().to_str().and_then(|name| name.parse().ok());
             let Some(pid) = pid.filter(|pid| seen.insert(*pid)) else { continue };
             let entry = Entry::read(pid);
-            // A process may have forked and ended since it was listed, as a daemon does.
+            // A process that has ended since the listing may have forked first, as a daemon does. List again
+            // to find its child.
             is_complete &= entry.is_some_and(|entry| !entry.has_ended());
             if let Some(entry) = entry {
                 children.entry(entry.parent).or_default().push((pid, entry));
@@ -149,11 +154,11 @@ pub fn kill(root: i32) -> io::Result<()> {
     until_all(root, Signal::KILL, Entry::has_ended)
 }
 
-/// Kills one process below `root`, and returns its name. The first child of `root` is spared unless it is
-/// alone.
+/// Kills one random process below `root`, and returns its name. The first child of `root` is chosen only if
+/// there is no other process.
 ///
-/// The chance of each process is its share of the resident memory. `draw` returns a number below its
-/// argument.
+/// The probability of each process is its share of the resident memory. `draw` returns a random number below
+/// its argument.
 pub fn kill_one(root: i32, draw: impl FnOnce(u64) -> u64) -> io::Result<Option<String>> {
     let read =
         |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
@@ -175,11 +180,12 @@ pub fn kill_with_supervisor(supervisor: &mut Child) -> io::Result<ExitStatus> {
         // If the supervisor died first, its descendants could not be found any more.
         kill_process(Pid::from_child(supervisor), Signal::STOP)?;
         loop {
-            // Until all its threads have stopped, it may start another process. But a thread in `vfork` may
-            // stop only after its child was killed.
+            // The supervisor may start another process until all its threads have stopped. But a thread in
+            // `vfork` may stop only after its child was killed. So the kill is repeated until the supervisor
+            // has stopped.
             let has_stopped = is_stopped(pid);
             kill(pid)?;
-            // A thread that waits for a disk can take longer.
+            // The wait is limited, since a thread that is blocked on a disk may take longer to stop.
             if has_stopped || start.elapsed() > TIMEOUT {
                 break;
             }
@@ -200,10 +206,10 @@ pub fn stop(root: i32) -> io::Result<()> {
     until_all(root, Signal::STOP, Entry::is_stopped)
 }
 
-/// Stops these processes and their descendants before a kill. Afterwards none runs another instruction.
+/// Stops these processes and their descendants before a kill, so that they run no further instruction.
 ///
-/// Unlike [`stop`], this does not wait for a thread that is blocked in the kernel, as on a disk. Such a
-/// thread would not pass a stop on to its process, so each thread gets a signal of its own.
+/// Unlike [`stop`], this does not wait for a thread that is blocked in the kernel, for example on a disk.
+/// Each thread gets its own signal, since a blocked thread would not pass the stop on to the other threads.
 pub fn freeze(roots: &[i32]) -> io::Result<()> {
     let start = Instant::now();
     let mut signalled = BTreeSet::new();
@@ -252,7 +258,8 @@ fn until_all(root: i32, signal: Signal, done: impl Fn(Entry) -> bool) -> io::Res
     let mut is_first = true;
     loop {
         let mut open = below(&[root])?;
-        // Each process gets the signal once in any case: the supervisor may have stopped it for a moment.
+        // The first round signals every process, even one that looks done: the supervisor may have stopped it
+        // only for a moment.
         open.retain(|(_, entry)| is_first || !done(*entry));
         is_first = false;
         if open.is_empty() {
@@ -316,7 +323,7 @@ mod tests {
         child
     }
 
-    /// A process that survives keeps the pipe open.
+    /// Kills the supervisor and checks that its pipe closes. A surviving process would keep the pipe open.
     fn assert_none_survives(mut supervisor: Child) {
         kill_with_supervisor(&mut supervisor).unwrap();
         let (pipe, timeout) = (supervisor.stderr.unwrap(), Timespec { tv_sec: 10, tv_nsec: 0 });
@@ -333,7 +340,8 @@ mod tests {
             }
             return;
         }
-        // A stop does not interrupt `fork`. Setting the user selects that call, and memory makes it slow.
+        // A stop signal does not interrupt `fork`. Setting the user makes `Command` use `fork`, and the
+        // allocation makes that call slow.
         let _memory = std::hint::black_box(vec![1_u8; 64 << 20]);
         eprintln!("ready");
         Command::new("sleep").arg("20").uid(rustix::process::getuid().as_raw()).status().unwrap();

@@ -11,8 +11,8 @@ use rustix::net::{AddressFamily, SocketType, socket};
 
 use crate::doing;
 
-/// The size of the largest packet. A message of a reference system fits into one, as in a data centre with
-/// jumbo frames.
+/// Maximum packet size, as with jumbo frames in a data centre. A message of a reference system fits into one
+/// packet.
 pub const MTU: i32 = 9000;
 /// How many packets may wait until the switch reads them. The kernel drops and counts further ones.
 const QUEUE: i32 = 5000;
@@ -89,7 +89,7 @@ pub fn create(address: Ipv4Addr) -> io::Result<File> {
     Ok(device)
 }
 
-/// Says how to make the device available.
+/// Adds advice to an error from opening `/dev/net/tun`.
 fn unavailable(error: &io::Error) -> io::Error {
     let remedy = match error.kind() {
         io::ErrorKind::PermissionDenied => {

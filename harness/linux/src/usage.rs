@@ -33,7 +33,7 @@ pub fn cpu_time(pid: i32) -> Option<u64> {
     is_read.then(|| own.tv_sec as u64 * 1_000_000_000 + own.tv_nsec as u64 + ticks * TICK)
 }
 
-/// The bytes that a process and its children that have ended have written.
+/// The number of bytes written by a process, including its children that have ended.
 pub fn written_bytes(pid: i32) -> Option<u64> {
     Some(Io::from_file(format!("/proc/{pid}/io")).ok()?.wchar)
 }
@@ -60,8 +60,8 @@ pub fn peak_memory(pid: i32) -> Option<u64> {
     Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.vmhwm? * 1024)
 }
 
-/// How long each thread of a process has run, and how long it has waited for a CPU, by thread id. With a
-/// `name`, only those threads that have it. Empty if the process has ended.
+/// The running time and the time spent waiting for a CPU, for each thread of a process. `name` selects only
+/// the threads with that name. Empty if the process has ended.
 pub fn thread_times(pid: i32, name: Option<&str>) -> Vec<(u32, [Duration; 2])> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let times = |thread: std::fs::DirEntry| {

@@ -1,11 +1,11 @@
-//! Makes the wall clock of a running program wrong, by changing its vDSO.
+//! Skews the wall clock of a running program by patching its vDSO.
 //!
-//! The kernel maps a small library into every process, the vDSO, which reads the time without a system call.
-//! The C library, Go and Java all use it. Its code is private to the process as soon as it is changed, so the
-//! clock of the host stays true. [`Vdso::set`] puts the functions of `vdso_clock.s` after the library's code,
-//! over unused sections, and patches each wall clock function to jump there.
+//! The vDSO is a small library that the kernel maps into every process, and that reads the time without a
+//! system call. The C library, Go and Java all use it. Its pages are copied on write, so a patch affects no
+//! other process. [`Vdso::set`] copies the functions of `vdso_clock.s` into unused space after the library's
+//! code, and patches each wall clock function to jump there.
 //!
-//! A forked process inherits the change. After `exec`, a process has a new vDSO.
+//! A forked process inherits the patch. After `exec`, a process has a new, unpatched vDSO.
 
 #![expect(
     unsafe_code,
@@ -23,11 +23,11 @@ use crate::tree;
 const JUMP: usize = 5;
 /// Size of the mark in the parameters, in bytes.
 const MARK_BYTES: usize = 8;
-/// How many strobes can be active at a time.
+/// Maximum number of simultaneous strobes. A strobe makes a clock jump back and forth periodically.
 pub const MAX_STROBES: usize = 4;
 
-/// The third argument of `clock_gettime`, which the kernel ignores, when a program reads a wrong clock. A
-/// filter of system calls can observe it.
+/// Marks a read of a skewed clock. The injected code passes this value as a third argument to
+/// `clock_gettime`. The kernel ignores that argument, but a seccomp filter can see it.
 pub const MARK: u32 = 0x7261_7368;
 
 #[cfg(target_arch = "x86_64")]
@@ -93,7 +93,8 @@ pub struct Parameters {
     pub ahead: i64,
     /// When the drift began.
     pub since: i64,
-    /// The gain per nanosecond, times 2^32.
+    /// The nanoseconds that the clock gains per true nanosecond, as a fixed-point number with 32 fractional
+    /// bits.
     pub drift: i64,
     /// When the phases of the strobes begin.
     pub epoch: i64,
@@ -190,7 +191,8 @@ impl Vdso {
         Ok(current[MARK_BYTES..] == wanted[MARK_BYTES..])
     }
 
-    /// Ends the marking of reads in a process. It need not be stopped, since a single byte changes.
+    /// Stops a process from passing [`MARK`] when it reads the clock. The process may keep running, since
+    /// only a single byte is written.
     pub fn unmark(&self, pid: i32) -> io::Result<()> {
         let mapping = self.mapping(pid)?;
         if self.is_changed(&mapping)? { mapping.write(self.room + code::parameters(), &[0]) } else { Ok(()) }
@@ -233,7 +235,8 @@ impl Vdso {
         Ok(false)
     }
 
-    /// Whether a thread would continue in the middle of a jump.
+    /// Whether a thread is stopped within the bytes that a jump will overwrite. That thread would resume in
+    /// the middle of the new instruction.
     fn is_entered(&self, pid: i32, mapping: &Mapping) -> io::Result<bool> {
         for thread in tree::thread_folders(pid) {
             let state = std::fs::read_to_string(thread.join("syscall"))?;
@@ -330,7 +333,8 @@ impl Elf<'_> {
         const DT_STRTAB: usize = 5;
         const DT_SYMTAB: usize = 6;
         let (names, symbols) = (self.dynamic(DT_STRTAB)?, self.dynamic(DT_SYMTAB)?);
-        // The linker puts the names right behind the symbols.
+        // The symbol table ends where the string table begins, since the linker places them next to each
+        // other.
         let symbol = (symbols..names).step_by(24).find(|symbol| {
             let begin = self.number::<4>(*symbol).map(|offset| names + offset);
             let rest = begin.and_then(|begin| self.0.get(begin..)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A program in one run: the values of its placeholders, and the names of its nodes.
+//! The values of placeholders and the host names for each node of a program, in one run.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -38,8 +38,8 @@ impl Program {
         files.iter().try_for_each(|(name, text)| std::fs::write(folder.join(name), text))
     }
 
-    /// The words of a command in the run with this folder. Names of files from a built-in base become their
-    /// paths.
+    /// Resolves the file names in a command. A file that the system file inherits from a built-in program is
+    /// replaced by its unpacked path in the folder `run`.
     pub fn words_in(&self, run: &Path, mut words: Vec<String>) -> Vec<String> {
         if let Folder::Disk(..) = self.folder {
             // A name may be part of a word, as in `--file=schema.sql` or in a script for `sh -c`.
@@ -56,7 +56,7 @@ impl Program {
     }
 }
 
-/// One node of a program.
+/// One node of a program in one run, with all that is needed to expand its placeholders.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeContext<'a> {
     /// The program.
@@ -124,15 +124,16 @@ impl<'a> NodeContext<'a> {
         self.role().clients && !self.uses_stdio() || self.program.roles.iter().any(waits)
     }
 
-    /// Whether the node is a container that stays up, and has neither `ready` nor a health check.
+    /// Whether an open port is the only sign that the node is ready: it is a long-running container with
+    /// neither `ready` nor a health check.
     pub fn is_ready_when_listening(self) -> bool {
         self.role().ready.is_none()
             && self.process().is_some_and(|process| !process.runs_once)
             && self.container().is_some_and(|container| container.health_command().is_none())
     }
 
-    /// The ports at 127.0.0.1 of the clients that lead to this node, each with the node's own port. For
-    /// `[tests]`, a node without `ports` publishes the port of its `ready`.
+    /// The node's published ports, as pairs of the port at the clients' 127.0.0.1 and the port at the node.
+    /// If the file has `[tests]`, a node without `ports` publishes the port in its `ready`.
     pub fn published_ports(self) -> Vec<(u16, u16)> {
         let published = self.container().map(|own| own.options.published.clone()).unwrap_or_default();
         match &self.role().ready {
@@ -160,7 +161,8 @@ impl<'a> NodeContext<'a> {
         templates.chain([role.name.clone()])
     }
 
-    /// Whether another node has chosen this name. That takes precedence over a generated name.
+    /// Whether the user has given this name to another node. Such a name takes precedence over a generated
+    /// name.
     fn is_taken(self, name: &str) -> bool {
         let others = self.addresses.keys().filter(|node| **node != self.node);
         others
@@ -184,7 +186,7 @@ impl<'a> NodeContext<'a> {
         [self.host_name()].into_iter().chain(self.chosen_names()).chain(generated)
     }
 
-    /// The node's entry in lists of nodes.
+    /// How this node appears in `{peers}` and `{all}`: the role's `peer`, or else the node's IP address.
     pub(super) fn peer(self) -> String {
         self.role().peer.as_ref().map_or_else(|| self.value("ip"), |peer| self.expand(peer))
     }

@@ -44,7 +44,7 @@ pub struct PlanDefault {
 pub enum Durable {
     /// The nodes keep nothing on disk.
     No,
-    /// Kills, but not power failures. It has the key's file and line.
+    /// Writes survive kills, but not power failures. The field holds the key's location, for error messages.
     ProcessCrash(ProgramError),
     /// Kills and power failures.
     Yes,
@@ -78,13 +78,14 @@ pub struct Program {
     pub timeout: Duration,
     /// The sizes of values, with their place in the file. `None` if values are sent as numbers.
     pub value_size: Option<(ValueSize, ProgramError)>,
-    /// The values from which each seed of a search draws a setting.
+    /// `[explore.settings]`: the possible values of each setting. `explore` chooses among them randomly for
+    /// each run.
     pub explored_settings: Vec<(String, Vec<String>)>,
     /// The workloads that the file defines.
     pub custom_workloads: Vec<CustomWorkload>,
     /// The accepted findings.
     pub known: Vec<super::KnownEntry>,
-    /// The parts of its Compose project and of its images that have no effect, as lines for the user.
+    /// Notes for the user about ignored parts of the Compose project and of the images.
     pub notes: Vec<String>,
     /// Default values for plan fields.
     pub defaults: Vec<PlanDefault>,
@@ -96,9 +97,10 @@ pub struct Program {
     pub folder: Folder,
     /// The names of the system file and of its bases.
     pub system_files: Vec<String>,
-    /// All strings of the selected variant, which may name more files.
+    /// All strings of the selected variant. They are searched for the names of files to copy into a run's
+    /// folder.
     pub(super) strings: Vec<Template>,
-    /// The folders that come before those of `PATH`.
+    /// Folders that are searched for programs before `PATH`.
     pub path: Vec<PathBuf>,
     pub(super) settings: Vec<templates::Setting>,
     /// The node placeholders that requests use.
@@ -113,9 +115,10 @@ pub struct Program {
     pub setup_timeout: Option<Duration>,
     /// How clients send requests.
     pub client: ClientProtocol,
-    /// Its own tests.
+    /// The user's own test suite, from `[tests]`.
     pub tests: Option<super::TestSuite>,
-    /// For the test of a Compose file alone: the command that writes it as a system file.
+    /// If this test was generated from a Compose file: the command that writes it out as an editable system
+    /// file.
     pub new_command: Option<String>,
     pub(super) installation: Installation,
 }
@@ -141,7 +144,8 @@ impl Program {
         Program::parse(&folder, &name, selection, known, export)
     }
 
-    /// Adds to an error what the user of a Compose file alone can do about it.
+    /// If this test was generated from a Compose file, adds advice on how to edit the test to an error
+    /// message.
     pub fn with_advice(&self, reason: &str) -> String {
         self.new_command.as_ref().map_or_else(|| reason.to_owned(), |command| how_to_edit(reason, command))
     }
@@ -194,7 +198,8 @@ impl Program {
         file::parse(folder, name, selection, known, export)
     }
 
-    /// The settings that a seed of a search draws. Settings that were asked for are left out.
+    /// Chooses a random value for each setting in `[explore.settings]`, except for settings that the user has
+    /// set.
     pub fn draw_settings(&self, seed: Seed) -> impl Iterator<Item = (String, String)> {
         let open =
             self.explored_settings.iter().filter(|(name, _)| !self.selection.settings.contains_key(name));

@@ -48,14 +48,15 @@ impl Program {
         self.roles.iter().enumerate().map(info).collect()
     }
 
-    /// How the program's developers would call requests of this type, if its protocol has a name for them.
+    /// The name of this request type in the program's own protocol, such as `GET /items/{key}`, if it has
+    /// one.
     pub fn describe(&self, kind: &str) -> Option<String> {
         let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else { return None };
         adapter.describe(kind)
     }
 
-    /// Like [`Program::describe`], with the whole URL at this host. `port` is the value of
-    /// `{http-port}`. The default is the type itself.
+    /// Like [`Program::describe`], with the full URL at `host`. `port` is the value of `{http-port}`. Returns
+    /// `kind` if the protocol has no name for the request.
     pub fn describe_at(&self, kind: &str, host: &str, port: &str) -> String {
         let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else {
             return kind.to_owned();
@@ -88,7 +89,8 @@ impl Program {
         self.roles.iter().any(|role| !role.after.is_empty() || !role.after_start.is_empty())
     }
 
-    /// The name and the id of each role's image. Those of an upgrade have the role's name and `, upgraded`.
+    /// The role, image name and image id of each role with an image. If the upgrade variant has a different
+    /// image, it is listed under `ROLE, upgraded`.
     pub fn images(&self) -> Vec<(String, String, String)> {
         let of_role = |role: &Role| {
             let image = &role.launch.container()?.image;
@@ -100,8 +102,8 @@ impl Program {
         own.iter().cloned().chain(upgraded.map(|(role, name, id)| (role + ", upgraded", name, id))).collect()
     }
 
-    /// All mounts of the same named volume or path in a cluster of this size, before or after an upgrade.
-    /// They are sorted by node.
+    /// The nodes that mount the same named volume or host path as `mount`, before or after an upgrade, in the
+    /// order of the nodes. `nodes` is the size of the cluster.
     pub fn users_of(&self, mount: &Mount, nodes: u16) -> Vec<MountUser<'_>> {
         let (addresses, mut users) = (NodeAddresses::new(), Vec::new());
         for node in NodeId::first(nodes).into_iter().filter(|_| mount.origin().is_some()) {
@@ -128,8 +130,8 @@ impl Program {
             && users.iter().any(|user| user.node != users[0].node)
     }
 
-    /// Why a correct program with this file might not survive a crash in its first start, if there is a
-    /// reason.
+    /// The reason why crashes must not be injected during the first start, if there is one: even a correct
+    /// program might not survive them with this system file.
     pub fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str> {
         if !self.roles.iter().any(|role| role.first_start_faults) {
             return Some("no role has `first-start-faults = true`, which is not the default with an image");

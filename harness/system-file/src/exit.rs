@@ -1,4 +1,4 @@
-//! How messages describe a command that has ended.
+//! Describes exit statuses for messages.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;

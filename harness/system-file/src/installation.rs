@@ -19,7 +19,7 @@ pub(super) struct Installation {
     version: Option<(Vec<String>, ProgramError)>,
     /// The command that installs the program.
     install: Option<String>,
-    /// A plan is made for each run, but the program is looked for only once.
+    /// The cached result, so that a command with many runs checks the installation only once.
     result: OnceLock<Result<Option<String>, ProgramError>>,
 }
 
@@ -38,7 +38,8 @@ impl Installation {
         Ok(Installation { missing, version: version.transpose()?, install, result: OnceLock::new() })
     }
 
-    /// Looks for the program. `expand` completes a command.
+    /// Checks that the program is installed, and returns its version. `expand` turns words into a runnable
+    /// command.
     pub(super) fn check(&self, expand: impl Fn(&[String]) -> Command) -> Result<Option<&str>, ProgramError> {
         let result = self.result.get_or_init(|| {
             let result = match (&self.missing, &self.version) {

@@ -1,7 +1,8 @@
-//! Finds the files that a run needs in order to repeat on another machine.
+//! Finds the files to copy into a run's folder, so that the run can be repeated on another machine.
 //!
-//! Commands are opaque, so every word of the system file that names a file counts. So does the source code in
-//! the project's folders. Installed libraries, and files that may contain secrets, are only listed.
+//! The harness cannot know which files a command reads. So it copies every file that a word in the system
+//! file names, and the source code in the project's folders. Installed libraries, and files that may contain
+//! secrets, are listed but not copied.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
@@ -23,7 +24,7 @@ const SOURCE_CODE: [&str; 21] = [
     "sh", "bash", "py", "rb", "pl", "php", "js", "mjs", "cjs", "ts", "lua", "java", "go", "clj", "ex", "exs",
     "sql", "html", "css", "j2", "jinja",
 ];
-/// A folder with an entry that ends in one of these has installed libraries or the output of a build.
+/// Endings of file names that mark their folder as installed libraries or build output.
 const INSTALLED: [&str; 4] = ["pyvenv.cfg", ".dist-info", "conda-meta", "CACHEDIR.TAG"];
 const LIBRARIES: [&str; 4] = ["node_modules", "site-packages", "dist-packages", "vendor"];
 /// Parts of the names of files that usually contain secrets.
@@ -74,7 +75,7 @@ impl Program {
         let (mut absolute, mut size) = (BTreeMap::new(), 0);
         for (named, usage) in files {
             let path = sources.folder.join(&named);
-            // Other absolute paths belong to the machine, like installed programs.
+            // Files outside the project's folder, such as installed programs, are not copied.
             let is_own =
                 path.starts_with(&sources.folder) || matches!(usage, Usage::SystemFile | Usage::Template);
             if !is_own || !path.is_file() {
@@ -159,11 +160,12 @@ impl Sources {
             .map(|folder| ignored_by_git(&folder))
             .collect::<Option<Vec<_>>>()?;
         let names = lists.iter().flatten().map(|path| relative(path, &self.folder));
-        // The whole project may be in an ignored folder, like the copy in a run.
+        // An ignored folder that contains the whole project does not count. The copy in a run's folder is
+        // such a case.
         Some(names.filter(|name| name.file_name().is_some()).collect())
     }
 
-    /// The files below these folders, the nearest first. Lists the folders that it leaves out.
+    /// Lists the files below `folders`, breadth first. Skipped folders are added to `omitted`.
     fn search(&mut self, mut folders: VecDeque<PathBuf>) -> Vec<PathBuf> {
         let (mut files, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
         while let Some(next) = folders.pop_front() {
@@ -196,7 +198,7 @@ impl Sources {
             }
             for entry in entries.iter().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
             {
-                // A link may lead out of the project.
+                // Symbolic links are skipped, since they may lead out of the project.
                 match entry.file_type() {
                     Ok(kind) if kind.is_dir() => folders.push_back(name.join(entry.file_name())),
                     Ok(kind) if kind.is_file() => files.push(name.join(entry.file_name())),
@@ -215,10 +217,11 @@ pub(crate) fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
         return Some(Vec::new());
     };
     let output = Command::new("git")
-        // Under `sudo`, the repository belongs to another user. Its configuration must not start a program.
+        // Under `sudo`, the repository belongs to another user, so git must be told to trust it. `fsmonitor`
+        // is turned off so that the repository's configuration cannot start a program.
         .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
         .args(["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", ":/"])
-        // A hook inherits these variables, perhaps for another repository.
+        // Inside a git hook, these variables may already point to another repository.
         .env("GIT_DIR", root.join(".git"))
         .env("GIT_WORK_TREE", root)
         .env_remove("GIT_COMMON_DIR")
@@ -227,7 +230,7 @@ pub(crate) fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
         .current_dir(folder)
         .output()
         .ok()?;
-    // Git only warns if it cannot read a file with rules.
+    // If git cannot read an ignore file, it only prints a warning, and its list is incomplete.
     if !output.status.success() || String::from_utf8_lossy(&output.stderr).contains("unable to access") {
         return None;
     }
@@ -266,7 +269,8 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
     match usage {
         _ if text.contains("PRIVATE KEY-----") => Err("contains a private key"),
         Usage::SystemFile => Ok((redacted, false)),
-        // Only a system file understands the placeholder of a secret.
+        // Other files cannot be copied with their secrets redacted, since only a system file expands
+        // `{env.NAME}` again.
         _ if redacted != text => Err("contains a secret"),
         Usage::Direct if is_private && !is_script => Err("may contain a secret"),
         Usage::Nearby if is_private || !is_script => Err("may contain a secret"),
@@ -274,7 +278,7 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
     }
 }
 
-/// The shortest way from `folder` to `path`, which are both absolute. Links are not followed.
+/// `path` relative to `folder`. Both must be absolute. Symbolic links are not followed.
 pub(crate) fn relative(path: &Path, folder: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {

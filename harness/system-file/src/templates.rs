@@ -43,7 +43,7 @@ impl FileTemplate {
         {
             return Err(field.error("it must be a relative path inside {dir}"));
         }
-        // A name is short for a table with only `template`.
+        // A string is shorthand for `{ template = STRING }`.
         let empty = Field::of_json("", "", &serde_json::json!({}));
         let mut table = if field.is_table() { field } else { &empty }
             .table(format!("the template `{}`", field.name))?
@@ -90,7 +90,7 @@ impl FileTemplate {
     }
 }
 
-/// Addresses for nodes that do not run.
+/// Made-up addresses, for expanding placeholders before any node runs.
 pub fn example_addresses(nodes: u16) -> NodeAddresses {
     (1..=nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect()
 }
@@ -138,7 +138,8 @@ pub(super) fn settings(scope: &Scope, scalars: &[String]) -> Vec<Setting> {
 
 type Variables = Vec<(String, Value)>;
 
-/// The variables of a template: the placeholders, with `_` for `-`. Later ones replace earlier ones.
+/// The variables of a Jinja template: the placeholders, with `_` in place of `-`. If two variables have the
+/// same name, the later definition wins.
 fn variables(context: NodeContext<'_>) -> Value {
     let named = |name: &str, value: Value| (name.replace('-', "_"), value);
     let object = |variables: Variables| variables.into_iter().collect::<Value>();
@@ -174,7 +175,7 @@ fn variables(context: NodeContext<'_>) -> Value {
     object([roles, of_role(&context.role().name), of_node(context), settings, groups].concat())
 }
 
-/// A list that is printed with commas, as its placeholder is.
+/// A list of nodes that a template can loop over. It is printed with commas, like the placeholder `{all}`.
 #[derive(Debug)]
 struct NodeList(Vec<String>);
 
@@ -196,7 +197,8 @@ impl Object for NodeList {
     }
 }
 
-/// The environment of the harness.
+/// Gives templates the environment variables of the harness, and registers the values that they read as
+/// secrets.
 #[derive(Debug)]
 struct Secrets;
 

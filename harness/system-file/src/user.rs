@@ -2,8 +2,8 @@
 
 use rashomon_adapters::fields::{Field, ProgramError};
 
-/// The key `user`. An unknown user is an error only once the program is installed, since its package adds the
-/// user.
+/// The key `user`. An unknown user is reported only after the program was found to be installed, since the
+/// program's package usually creates the user.
 #[derive(Clone, Debug)]
 pub struct User {
     /// A name or a number.

@@ -30,7 +30,7 @@ pub(crate) struct EtcdOptions {
     pub(crate) watch: EtcdWatch,
 }
 
-/// How clients of etcd watch.
+/// Which features of etcd's watches the clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EtcdWatch {
     /// Use only features that are correct in all releases.

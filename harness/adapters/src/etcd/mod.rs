@@ -79,7 +79,7 @@ impl Protocol for Etcd {
     }
 }
 
-/// A connection while it serves a request. An error from any method ends the attempt.
+/// A connection that is serving one request. If a method fails, its error is the result of the attempt.
 struct Session<'a> {
     etcd: &'a Etcd,
     connection: &'a mut HttpConnection,
@@ -119,7 +119,7 @@ impl Session<'_> {
                 Ok(success("add_ok", []))
             }
             "read_set" => {
-                // In ASCII, `0` follows `/`.
+                // `0` follows `/` in ASCII, so this range has exactly the keys that begin with `KEY/`.
                 let range =
                     json!({ "key": encoded(&format!("{key}/")), "range_end": encoded(&format!("{key}0")) });
                 let items = Item::all(&self.call("kv/range", &range).await?)?;
@@ -132,7 +132,7 @@ impl Session<'_> {
                 let put = put(&key, field("owner"));
                 let acquired = self.compare_and(&equals(&key, &Value::Null), &put).await;
                 let reply = acquired.map_err(|error| match error {
-                    // The holder may release the lock soon.
+                    // The holder may release the lock soon, so the client may retry.
                     Attempt::Error(error) if error.code == ErrorCode::PreconditionFailed => {
                         Attempt::Error(RpcError::unavailable("the lock is taken", None))
                     }
@@ -180,8 +180,8 @@ impl Session<'_> {
         self.etcd.shared.note(session, revision(reply) as i64)
     }
 
-    /// Watches all keys from a revision on, until the stream is complete up to the revision that is current
-    /// now.
+    /// Watches all keys, starting at revision `from`, until the stream has caught up with the current
+    /// revision.
     async fn watch(&mut self, from: u64) -> Result<Attempt, Attempt> {
         let current = revision(&self.call("kv/range", &all_keys()).await?);
         let mut create = all_keys();
@@ -337,8 +337,8 @@ fn revision(reply: &Value) -> u64 {
     number(&reply["header"]["revision"])
 }
 
-/// The events in a response of a watch, or its notification of progress, as the workload expects them. `None`
-/// if the response is invalid.
+/// Converts a watch response into the workload's format: its events, or a progress notification. Returns
+/// `None` if the response is invalid.
 fn watched(response: &Value) -> Option<Vec<Value>> {
     let result = response.get("result")?;
     if ["created", "canceled", "events"].iter().all(|field| result.get(field).is_none()) {

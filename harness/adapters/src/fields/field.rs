@@ -1,4 +1,4 @@
-//! The values of a file.
+//! The fields of a system file, and their conversion to Rust types.
 
 use std::fmt;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use super::{ProgramError, Scope, Table};
 use crate::secrets::redact;
 use crate::template::{JsonTemplate, Template};
 
-/// A value with its name.
+/// A key and its value, with their location for error messages.
 #[derive(Clone, Debug)]
 pub struct Field {
     /// The key in the table.
@@ -37,7 +37,7 @@ pub(super) enum Content {
 }
 
 impl Field {
-    /// A field whose value was derived from the file `origin`.
+    /// Creates a field from JSON. Errors name `origin` as its file.
     pub fn of_json(origin: &str, name: &str, value: &Value) -> Field {
         let (kind, content) = match value {
             Value::String(text) => ("string", Content::Text(text.clone())),
@@ -61,7 +61,7 @@ impl Field {
         }
     }
 
-    /// Returns the field with the placeholders of `scope`.
+    /// Returns the same field, with its placeholders resolved in `scope`.
     pub fn within(self, scope: &Rc<Scope>) -> Field {
         Field { scope: Rc::clone(scope), ..self }
     }
@@ -122,8 +122,8 @@ impl Field {
         self.constant(&self.template(&[])?)
     }
 
-    /// The text of a template of this field, which must not depend on a node. Other placeholders stay as they
-    /// are.
+    /// Converts a template of this field to a string. Fails if a placeholder depends on the node.
+    /// Placeholders for the fields of a request are left as they are.
     pub fn constant(&self, template: &Template) -> Result<String, ProgramError> {
         match template.placeholders().find(|name| template.fields().all(|field| field != *name)) {
             Some(name) => Err(self.error(format!("it belongs to no node, so `{{{name}}}` has no value"))),
@@ -205,7 +205,7 @@ impl Field {
         Ok(json.of_request(&rashomon_core::Map::new()))
     }
 
-    /// The value as JSON, whose strings may name these fields of a request.
+    /// The value as JSON. Its strings may have placeholders for the request fields in `fields`.
     pub(crate) fn json_template(&self, fields: &[&str]) -> Result<JsonTemplate, ProgramError> {
         let below = |field: &Field| {
             Field { name: self.name.clone(), ..field.clone() }.within(&self.scope).json_template(fields)
@@ -222,7 +222,7 @@ impl Field {
         })
     }
 
-    /// A string with the placeholders of the file, and these fields of a request.
+    /// The string as a template. It may use the file's placeholders, and the request fields in `fields`.
     pub fn template(&self, fields: &[&str]) -> Result<Template, ProgramError> {
         self.parse_template(self.raw()?, fields)
     }

@@ -1,4 +1,5 @@
-//! The definitions of keys, from which the parser, the JSON Schema and the reference follow.
+//! Definitions of the keys of system files. The parser, the JSON Schema and the tables in the reference all
+//! use these definitions, so they cannot disagree.
 
 /// The keys of one kind of table.
 #[derive(Debug)]
@@ -22,11 +23,11 @@ pub struct Key {
     pub shape: Shape,
     /// Its default as JSON, if that is a constant.
     pub default: Option<&'static str>,
-    /// What it means, in Markdown. It ends with any other default, in brackets.
+    /// The description, in Markdown. A default that is not a constant is given at its end, in brackets.
     pub meaning: &'static str,
 }
 
-/// The type of a value. A string with a setting can stand for a flag, a number or a choice.
+/// The type of a value. A flag, number or choice may also be written as a setting, such as `"{replicas}"`.
 #[derive(Debug)]
 pub enum Shape {
     /// Any value.
@@ -39,9 +40,9 @@ pub enum Shape {
     Number,
     /// One of these strings.
     Choice(fn() -> Vec<&'static str>),
-    /// A list of such values.
+    /// A list whose elements have this shape.
     List(&'static Shape),
-    /// A table of such values, whose names the user chooses.
+    /// A table whose values have this shape, and whose keys the user chooses.
     Entries(&'static Shape),
     /// A table with these keys.
     Table(&'static Keys),

@@ -15,7 +15,8 @@ pub const NODE_PLACEHOLDERS: [&str; 9] =
     ["index", "node", "ip", "dir", "role", "role-index", "peers", "all", "first"];
 /// The suffixes that may follow the name of a role, as in `{db.all}`.
 const OF_ROLE: [&str; 4] = ["all", "peers", "first", "ip"];
-/// Maximum number of settings in one string, including those in other settings.
+/// Maximum number of settings that one string may expand, so that settings that refer to each other cannot
+/// loop.
 const MAX_SETTINGS: usize = 200;
 
 /// The names that placeholders in a file can refer to.
@@ -29,7 +30,7 @@ pub struct Scope {
     pub folder: PathBuf,
     /// Folders that are searched for programs before `PATH`.
     pub path: Vec<PathBuf>,
-    /// The placeholders of nodes that were found in requests.
+    /// The node placeholders, such as `{ip}`, that the parsed requests use.
     pub in_requests: RefCell<BTreeSet<String>>,
 }
 
@@ -40,7 +41,7 @@ impl Scope {
         NODE_PLACEHOLDERS.map(str::to_owned).into_iter().chain(of_roles).collect()
     }
 
-    /// Parses a string in which braces that are no known placeholder stand for themselves.
+    /// Parses a template. Braces that do not form a known placeholder are literal text.
     pub fn lenient(&self, text: &str) -> Result<Template, TemplateError> {
         self.resolve(self.split(text, &[]), &[]).map_err(TemplateError)
     }

@@ -1,4 +1,4 @@
-//! Tables, and how one overrides another.
+//! The tables of a system file, and how a file overrides the tables of its base.
 
 use std::rc::Rc;
 
@@ -11,9 +11,9 @@ use super::{Field, Keys, ProgramError, Scope};
 /// The text of a file and its name.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// The name.
+    /// The name of the file, for error messages.
     pub origin: &'a str,
-    /// The text.
+    /// The contents of the file.
     pub text: &'a str,
 }
 
@@ -87,14 +87,14 @@ pub struct Table {
     pub(super) name: String,
     pub(super) place: ProgramError,
     pub(super) fields: Vec<Field>,
-    /// `None` if the user chooses all names.
+    /// The keys that the table may have. `None` if the user chooses all names.
     pub(super) keys: Option<&'static Keys>,
-    /// The placeholders of the fields that are taken from now on.
+    /// The scope in which fields resolve their placeholders. A field gets the scope when it is taken.
     pub scope: Rc<Scope>,
 }
 
 impl Table {
-    /// The table with these keys. Taking any other key is a mistake in the parser, and panics.
+    /// Declares the keys that the table may have. Taking any other key is a bug in the parser, and panics.
     pub fn with(self, keys: &'static Keys) -> Table {
         Table { keys: Some(keys), ..self }
     }
@@ -116,7 +116,7 @@ impl Table {
         self.take_other(key)
     }
 
-    /// Like [`Table::take`], for a name that is no key.
+    /// Like [`Table::take`], for a field whose name is not among the declared keys.
     pub(crate) fn take_other(&mut self, key: &str) -> Option<Field> {
         let position = self.fields.iter().position(|field| field.name == key)?;
         Some(self.fields.remove(position).within(&self.scope))
@@ -155,7 +155,8 @@ impl Table {
         self.fields.first().map_or(Ok(()), |field| Err(self.unknown(field, [])))
     }
 
-    /// Rejects any field that is no key. So a misspelt key is reported before the errors that follow from it.
+    /// Rejects any field that is not a declared key. Call this first, so that a misspelt key is reported
+    /// instead of the errors that follow from it.
     pub fn check_names(&self) -> Result<(), ProgramError> {
         let is_unknown = |field: &&Field| self.keys.is_some_and(|keys| keys.find(&field.name).is_none());
         self.fields.iter().find(is_unknown).map_or(Ok(()), |field| Err(self.unknown(field, [])))
@@ -177,8 +178,8 @@ impl Table {
     }
 }
 
-/// Overrides the fields of the table at `path`. `false` removes a string, a list or a table. Entries of
-/// `[[known]]` add up.
+/// Merges `over` into `base`, which are the fields of the table at `path`. `false` removes a string, a list
+/// or a table. The entries of `[[known]]` are appended instead of replaced.
 fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
     base.retain(|old| {
         !over.iter().any(|new| new.name != old.name && are_alternatives(path, &old.name, &new.name))
@@ -207,12 +208,13 @@ fn merge(base: &mut Vec<Field>, over: Vec<Field>, path: &[&str]) {
     }
 }
 
-/// Whether the table at `path` can have only one of two keys.
+/// Whether setting the key `other` removes the key `one` of the base, because the table at `path` cannot have
+/// both.
 fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
     let groups: &[&[&str]] = match path {
         ["client"] if [one, other].contains(&"value-size") => return false,
         ["client"] | ["node", "ready" | "leader"] | ["roles", _, "ready" | "leader"] => return true,
-        // New roles replace the number of nodes, but a new number keeps the roles.
+        // Setting `roles` removes the base's `nodes`, but setting `nodes` keeps the base's `roles`.
         [] if (one, other) == ("roles", "nodes") => return false,
         [] => &[&["node", "roles"], &["nodes", "roles"], &["isolation", "promised"]],
         ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"], &["image", "hosts"]],

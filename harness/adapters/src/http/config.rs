@@ -34,7 +34,7 @@ pub(crate) struct HttpClient {
     pub(crate) tls: Option<Tls>,
     /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
-    /// Recognises errors that have a status of success.
+    /// Recognises errors in the body of a reply with a 2xx status.
     pub(super) errors: ErrorRules,
     /// Whether a redirect or a client error can be a success.
     pub(crate) any_status: bool,
@@ -42,7 +42,7 @@ pub(crate) struct HttpClient {
     pub(crate) requests: BTreeMap<String, HttpRequest>,
     /// Whether clients send the request `login` by themselves.
     logs_in: bool,
-    /// The texts that requests put before and after a value.
+    /// The prefixes and suffixes that requests add to a value, as in `user{value}@example.com`.
     affixes: Vec<(String, String)>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct HttpRequest {
     /// Expected values of a successful reply. A different value of the same type means that the request had
     /// no effect.
     pub(super) expect: Vec<(Selector, Value)>,
-    /// The values of a reply about a job that has finished.
+    /// The values that a reply must have for its job to count as finished.
     pub(super) eventually: Vec<(Selector, Value)>,
     /// The schema of the request and its reply.
     pub(super) known: RequestType,
@@ -95,7 +95,7 @@ impl HttpClient {
         // In common headers, a setting takes precedence over a request field of the same name.
         let mut fields = types.placeholders();
         fields.retain(|name| !table.scope.settings.contains_key(*name) && !NODE_PLACEHOLDERS.contains(name));
-        // A custom workload may have an operation of this name.
+        // If a custom workload has an operation called `login`, that is an ordinary request.
         let login = if types.has(LOGIN) { None } else { table.take(LOGIN) };
         let token = login
             .as_ref()
@@ -121,7 +121,8 @@ impl HttpClient {
             requests.values().flat_map(|request| request.body.templates()).filter_map(affixes).collect();
         if let Some(login) = &login {
             let known = RequestType { reply_fields: ["token".to_owned()].into(), ..RequestType::default() };
-            // An idempotency key of the next request must not be spent on its login.
+            // The login omits headers that depend on the request. It could otherwise use up the request's
+            // idempotency key.
             let common = headers.into_iter().filter(|(_, value)| value.fields().next().is_none());
             requests.insert(LOGIN.to_owned(), HttpRequest::read(login, &known, common.collect())?);
             crate::secrets::expect_tokens();
@@ -139,10 +140,10 @@ impl HttpClient {
         })
     }
 
-    /// Turns a string that a request has made of a number, such as `"item 7"`, back into that number.
+    /// Removes the prefix and suffix that a request has added to a number: `"item 7"` becomes 7.
     pub(super) fn without_affixes(&self, value: Value) -> Value {
         let number = |(before, after): &(String, String)| {
-            // Digits at the ends could be part of a plain number.
+            // A plain number stays unchanged, even if its first or last digits equal a prefix or suffix.
             let text = value.as_str().filter(|text| text.parse::<i64>().is_err())?;
             text.strip_prefix(before)?.strip_suffix(after)?.parse::<i64>().ok()
         };
@@ -240,7 +241,7 @@ impl HttpRequest {
         self.known.is_open && self.known.reply_fields.is_empty()
     }
 
-    /// Whether it fetches a record.
+    /// Whether this is the request `fetch` of the workload `records`.
     pub(super) fn is_fetch(&self) -> bool {
         self.known.reply == "fetch_ok" && !self.known.is_open
     }
@@ -282,7 +283,8 @@ impl Adapter for HttpClient {
         let (kind, mut needed) = RequestType::of(example);
         let request = defined(&self.requests, &kind)?;
         needed.fields.insert(TOKEN.to_owned());
-        // The state of a job is worth a check even if the API does not return its value.
+        // With `eventually`, no reply field is required: whether a job finishes can be checked without its
+        // value.
         needed.reply_fields.retain(|_| request.eventually.is_empty());
         let body = request.body.templates();
         let headers = request.headers.iter().map(|(_, value)| value);

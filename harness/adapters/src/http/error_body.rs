@@ -1,4 +1,4 @@
-//! Recognises errors that come with a status of success, as in GraphQL and JSON-RPC.
+//! Recognises errors that are sent with a 2xx status, as in GraphQL and JSON-RPC.
 
 use rashomon_core::Value;
 use serde_json::json;
@@ -9,10 +9,10 @@ use crate::fields::{ProgramError, Table};
 /// In `error-if`, this matches every value that is not empty.
 const ANY: &str = "*";
 
-/// The rules by which a body is an error.
+/// The rules that decide whether the body of a reply reports an error.
 #[derive(Clone, Debug)]
 pub(super) struct ErrorRules {
-    /// Whether the standard forms of errors count.
+    /// Whether to recognise the common error formats: see [`error_field`].
     has_standard_forms: bool,
     /// The entries of `error-if`. One match is enough.
     conditions: Vec<(Selector, Value)>,
@@ -28,7 +28,8 @@ impl ErrorRules {
         Ok(ErrorRules { has_standard_forms: !has_key || !conditions.is_empty(), conditions })
     }
 
-    /// Whether a body is an error. A field that one of the request's `selectors` names is data.
+    /// Whether a body reports an error. A field that the request reads with one of its `selectors` counts as
+    /// data, even if it is called `error`.
     pub(super) fn is_error<'a>(
         &self,
         body: &[u8],
@@ -51,15 +52,15 @@ impl ErrorRules {
     }
 }
 
-/// The field with the error, if the whole document has a standard form of errors. A record may have a field
-/// of the same name, but it has other fields too.
+/// The name of the error field, if the document is a GraphQL error, a JSON-RPC error, or nothing but an
+/// error. The other fields matter because ordinary data may also have a field called `error`.
 fn error_field(document: &Value) -> Option<&'static str> {
     let fields = document.as_object()?;
     let has_only = |names: &[&str]| fields.keys().all(|name| names.contains(&name.as_str()));
     let name = ["errors", "error"].into_iter().find(|name| !is_empty(&document[name]))?;
     let is_graphql =
         has_only(&["data", "errors", "extensions"]) && document["errors"][0]["message"].is_string();
-    // Version 1 of JSON-RPC does not name itself.
+    // A reply in JSON-RPC 1.0 has no field `jsonrpc`.
     let is_json_rpc = fields.contains_key("jsonrpc")
         || has_only(&["id", "result", "error"])
             && document["error"]["code"].is_i64()

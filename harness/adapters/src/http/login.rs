@@ -1,8 +1,8 @@
 //! Logins over HTTP, with a token or with cookies.
 //!
-//! The clients of a node share one login. A reply that refuses it ends that attempt like any other status,
-//! and the next attempt logs in first. Nothing is sent again here, since a refused request may have had an
-//! effect.
+//! The clients of a node share one login. If the server rejects the credentials, the attempt ends as with any
+//! other error status, and the next attempt logs in first. This module never repeats the rejected request,
+//! since that request may have had an effect.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,22 +20,24 @@ use super::reply::HttpReply;
 use crate::secrets::hide_token;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 
-/// The type of the request.
+/// The name of the login request in a system file.
 pub(super) const LOGIN: &str = "login";
 /// The placeholder of the token.
 pub(super) const TOKEN: &str = "login.token";
 const MAX_COOKIES: usize = 50;
-/// A shorter cookie is a preference or a name, and hiding it would garble logs.
+/// Minimum length of a cookie that is treated as a secret. Shorter cookies are usually preferences or names,
+/// and hiding those would garble the logs.
 const MIN_SECRET_COOKIE: usize = 8;
-/// A shorter string in a field such as `token_type` is no token.
+/// Minimum length of a string that is hidden because of its field name. This excludes
+/// `"token_type": "Bearer"`.
 const MIN_OTHER_TOKEN: usize = 16;
-/// The cookies that frameworks also expect in a header, against cross-site request forgery.
+/// Cookies against cross-site request forgery, each with the header in which a client must repeat its value.
 const CSRF: [(&str, &str); 2] = [("csrftoken", "x-csrftoken"), ("XSRF-TOKEN", "x-xsrf-token")];
 
-/// What the latest login has returned.
+/// The token and the cookies from the latest login.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credentials {
-    /// The number of the login. A late reply to an earlier one changes nothing.
+    /// Counts the logins, so that a late reply to a request with older credentials can be ignored.
     number: u64,
     is_valid: bool,
     since: Option<Instant>,
@@ -97,7 +99,7 @@ impl Session {
         reply: &HttpReply<'_>,
         headers: &HeaderMap,
     ) -> Result<(), String> {
-        // A login form redirects to the first page.
+        // A login form answers a successful login with a redirect.
         if !reply.status.is_success() && ![302, 303].contains(&reply.status.as_u16()) {
             return Err(reply.to_string());
         }
@@ -154,7 +156,7 @@ fn hide_other_tokens(document: &Value) {
     }
 }
 
-/// The shape of a reply in which any string may be a token.
+/// Replaces all strings with `***`. An error message can then quote a login reply without leaking a token.
 fn without_strings(value: &Value) -> Value {
     match value {
         Value::String(text) if !text.is_empty() => "***".into(),
@@ -194,7 +196,7 @@ impl Endpoint for LoginEndpoint {
             match self.log_in(socket, request, until).await {
                 Ok(()) => self.server.request(socket, request, until).await,
                 Err(Attempt::Refused) => Attempt::Refused,
-                // The request itself was not sent.
+                // The request itself was not sent, so it has definitely failed.
                 Err(reason) => {
                     let error =
                         Attempt::Error(RpcError::new(ErrorCode::Abort, format!("cannot log in: {reason}")));

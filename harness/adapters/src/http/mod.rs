@@ -51,7 +51,7 @@ pub(crate) struct Http {
     prefix: String,
     tls: Option<Tls>,
     client: Arc<HttpClient>,
-    /// `None` without a `login`.
+    /// The current login. `None` if the system file has no `login`.
     session: Option<Session>,
     shared: SharedState,
 }
@@ -144,7 +144,8 @@ impl Protocol for Http {
                 let begun = session.begin(expressed, &reply, &connection.headers);
                 begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
             }
-            // Many servers hide a private record from a client whose login has expired.
+            // Many servers answer 404 for a private record if the login has expired. So this reply does not
+            // prove that the record is lost, and the next attempt logs in again.
             (Some(session), Some(sent))
                 if status == StatusCode::NOT_FOUND && expressed.is_fetch() && !is_fresh =>
             {
@@ -168,7 +169,8 @@ impl Protocol for Http {
 }
 
 impl Http {
-    /// Records what a reply shows about the definition of its request.
+    /// Records whether the server has accepted or rejected this type of request. Constant rejections point to
+    /// a mistake in the system file.
     fn record_acceptance(
         &self,
         kind: &str,
@@ -265,12 +267,14 @@ impl HttpConnection {
         let (status, body) = self.send(message, &timeout).await.map_err(|failure| {
             match &self.tls {
                 _ if failure.is_unsent() => Attempt::Refused,
-                // A server refuses the certificate of a client only after the handshake.
+                // A server rejects a client certificate only after the handshake. So an error on a new
+                // connection points to the TLS settings.
                 Some(tls) if is_new => format!("{failure} (see {})", tls.place).into(),
                 _ => failure.to_string().into(),
             }
         })?;
-        // The rest of the reply would be mistaken for the next reply.
+        // A stream that was cut short ends the connection, since its rest would be mistaken for the next
+        // reply.
         self.closed |= timeout(&body).is_some();
         Ok((status, body))
     }

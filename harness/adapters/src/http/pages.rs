@@ -21,15 +21,15 @@ use super::reply::HttpReply;
 use crate::reply::success;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 
-/// The field in which a reply and the next request pass on a [`Redirect`].
+/// The field that carries a [`Redirect`] from a reply to the next request.
 const REDIRECT: &str = "redirect";
 const MAX_REDIRECTS: u8 = 10;
-/// So many replies in a row show that a page is always at the same path.
+/// Number of consecutive replies with the same redirect target after which that target is expected.
 const STABLE_TARGET: u64 = 3;
 /// Maximum number of bytes that are searched for a title.
 const MAX_HEAD: usize = 64 * 1024;
 
-/// The next request of a chain.
+/// The next request in a chain of redirects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Redirect {
     address: SocketAddrV4,
@@ -91,7 +91,7 @@ impl Redirect {
     }
 }
 
-/// A query may hold a token, and differs from request to request.
+/// Removes the query from a URL, since a query may hold a token and may differ between requests.
 fn without_query(url: &str) -> &str {
     url.split(['?', ';']).next().unwrap_or_default()
 }
@@ -100,7 +100,8 @@ fn without_query(url: &str) -> &str {
 #[derive(Debug, Default)]
 pub(crate) struct UsualPages {
     by_request: BTreeMap<(SocketAddrV4, String), UsualPage>,
-    /// Whether the faults have begun. An apology with status 200 must not become the usual page.
+    /// Whether the faults have begun. From then on the usual pages no longer change, so that an error page
+    /// with status 200 cannot become the usual page.
     pub(crate) is_fixed: bool,
 }
 
@@ -108,7 +109,8 @@ pub(crate) struct UsualPages {
 struct UsualPage {
     /// The first digit of the best status.
     class: u16,
-    /// Where the latest replies were redirected to, and how many in a row.
+    /// The path to which the latest reply was redirected. `streak` counts the consecutive replies with this
+    /// target.
     target: Option<String>,
     streak: u64,
 }
@@ -122,7 +124,7 @@ impl UsualPages {
         if status == StatusCode::TOO_MANY_REQUESTS || class > usual.class {
             return false;
         }
-        // An id in a path may change with each start.
+        // Path segments with digits are ignored, since an id may change with each start.
         let target = target
             .map(|path| path.split_inclusive('/').filter(|part| !part.contains(char::is_numeric)).collect());
         if self.is_fixed && usual.streak > 0 {
@@ -135,8 +137,8 @@ impl UsualPages {
 }
 
 impl Http {
-    /// The result of the request `sent`. `status` takes an error in the body into account. `None` if the
-    /// usual rules for errors apply.
+    /// Decides the result of the request `sent` under `any-status`. `status` is the effective status, which
+    /// reflects an error in the body. Returns `None` if the usual rules for errors apply.
     pub(super) fn page(
         &self,
         kind: &str,
@@ -169,7 +171,8 @@ impl Http {
         Some(success(&format!("{kind}_ok"), fields.into_iter().map(|(name, value)| (name.to_owned(), value))))
     }
 
-    /// The request for a `Location`. `None` if it leads out of the project.
+    /// The request that follows a redirect to `location`. Returns `None` if that URL is outside the tested
+    /// system.
     fn follow(&self, sent: &Redirect, scheme: &str, location: &str, headers: &HeaderMap) -> Option<Redirect> {
         let url = sent.resolve(scheme, location)?;
         if url.scheme_str() != Some(scheme) {

@@ -1,4 +1,4 @@
-//! What a reply over HTTP means for its attempt.
+//! Decides from an HTTP reply whether a request succeeded, failed, or has an unknown outcome.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -13,7 +13,8 @@ use super::selector::Selector;
 use crate::beginning;
 use crate::reply::{success, without_text};
 
-/// The field of a reply that identifies a delivery. It is sent back unchanged, and an empty queue has none.
+/// The reply field that identifies a delivery from a queue. Clients send its value back unchanged. The field
+/// is missing if the queue is empty.
 const RECEIPT: &str = "receipt";
 
 /// The reply of a node.
@@ -92,7 +93,7 @@ impl HttpReply<'_> {
         if let Some(text) = self.mismatch(expect, &document)? {
             return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
         }
-        // Many frameworks pass on the `null` of their database, with status 200.
+        // For a missing record, many frameworks return `null` with status 200.
         if expressed.is_fetch() && document.is_null() {
             return reply(MISSING, self.line().into());
         }
@@ -121,7 +122,8 @@ impl HttpReply<'_> {
 
     fn document(&self, expressed: &HttpRequest) -> Result<Value, Attempt> {
         serde_json::from_slice(self.body).or_else(|error| {
-            // A store of plain text returns a string of `value-size` without quotes.
+            // A store of plain text returns the padded values of `value-size` without quotes, which is not
+            // valid JSON.
             let plain = String::from_utf8_lossy(self.body);
             let is_whole = expressed.fields.values().map(Selector::is_whole_body).eq([true]);
             let is_plain = !expressed.is_verbatim() && plain.starts_with('v') && is_whole;
@@ -136,7 +138,8 @@ impl HttpReply<'_> {
         })
     }
 
-    /// The first selector of `expect` that a successful reply lacks, although it is not optional.
+    /// An error message for the first required selector of `expect` that matches nothing in a successful
+    /// reply.
     pub(super) fn unmatched(&self, expect: &[(Selector, Value)]) -> Option<String> {
         let document = serde_json::from_slice(self.body).ok().filter(|_| self.status.is_success())?;
         let is_missing = |selector: &&Selector| !selector.is_optional && selector.all(&document).is_empty();
@@ -185,7 +188,7 @@ impl HttpReply<'_> {
                 found = Some(selector.all(document).into_iter().cloned().collect());
             }
             let value = match found {
-                // An id such as "12e4" is no number.
+                // These values are not parsed as JSON, which would turn an id such as "12e4" into a number.
                 Some(value)
                     if expressed.is_verbatim()
                         || name == RECEIPT

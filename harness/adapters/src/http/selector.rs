@@ -34,7 +34,8 @@ impl Selector {
                 return Err(field.error(format!("`{text}` is not a JSON pointer; perhaps it is `/{text}`")));
             }
         };
-        // Only a singular query can be compared (section 2.3.5.1).
+        // RFC 9535 allows a path in a comparison only if it selects at most one value (section 2.3.5.1). So
+        // parsing a comparison shows whether this path selects a list.
         let is_list = path.is_some() && JsonPath::parse(&format!("$[?{text}==0]")).is_err();
         Ok(Selector { text: text.to_owned(), path, is_list, is_optional: text != written })
     }

@@ -39,7 +39,8 @@ impl hyper::rt::Read for Stream {
         let room = buffer.remaining().min(chunk.len());
         let mut chunk = ReadBuf::new(&mut chunk[..room]);
         match ready!(self.0.as_mut().poll_read(cx, &mut chunk)) {
-            // Many servers close a connection without ending TLS. HTTP knows whether a reply is complete.
+            // Many servers close a connection without a TLS shutdown. That is safe to accept here, since the
+            // HTTP layer detects incomplete replies.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             result => Poll::Ready(result.map(|()| buffer.put_slice(chunk.filled()))),
         }
@@ -61,7 +62,7 @@ impl hyper::rt::Write for Stream {
     }
 }
 
-/// A socket that is shared with the check of idle connections.
+/// A socket with shared ownership, since the connection pool also uses it to check an idle connection.
 #[derive(Debug)]
 struct Socket(Arc<TcpStream>);
 

@@ -88,7 +88,7 @@ pub(crate) struct NatsConnection {
     input: Vec<u8>,
     /// The prefix of reply subjects. `None` before the first request.
     inbox: Option<String>,
-    /// How many replies were requested.
+    /// Number of requests so far. It gives each request its own reply subject.
     requests: u64,
     /// Whether a message was sent that may be stored.
     may_have_effect: bool,
@@ -126,7 +126,7 @@ impl Protocol for Nats {
             }
         };
         if connection.inbox.is_none() {
-            // The number of a request is unique among all clients.
+            // The `msg_id` is unique among all clients, so it can name the inbox of this connection.
             let login = self.client.login.as_ref();
             let started = connection.start(json_lines::number(request), login).await;
             started.map_err(|reason| login.map(|login| login.failure(&reason)).unwrap_or(reason))?;
@@ -236,7 +236,8 @@ fn found(reply: Message) -> Result<Option<(u64, Value)>, Attempt> {
 /// The last word of a subject, as a number if it is one.
 fn last_word(subject: &str) -> Value {
     let word = subject.rsplit('.').next().unwrap_or_default();
-    // A list of subjects has no payloads, so it shows only that a value exists.
+    // A list of subjects has no payloads, so the full value is rebuilt from its header. This shows that the
+    // value exists, but not that its bytes are intact.
     if let Some((number, size)) = parse_header(word) {
         return padded(number, size).into();
     }

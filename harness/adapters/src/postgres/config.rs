@@ -26,7 +26,7 @@ pub(crate) struct PostgresClient {
     pub(crate) requests: BTreeMap<String, PostgresRequest>,
 }
 
-/// How a request of one type is expressed.
+/// The SQL for one type of request.
 #[derive(Clone, Debug)]
 pub(crate) enum PostgresRequest {
     /// One statement, which is a transaction by itself.

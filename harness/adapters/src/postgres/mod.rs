@@ -31,7 +31,7 @@ const ROLLED_BACK: [&str; 19] = [
     "0A", "20", "21", "22", "23", "24", "25", "26", "27", "28", "3D", "3F", "40", "42", "44", "53", "54",
     "55", "P0",
 ];
-/// The exception in these classes: `statement_completion_unknown`.
+/// `statement_completion_unknown`: the only error in those classes after which the outcome is unknown.
 const COMPLETION_UNKNOWN: &str = "40003";
 /// A standby refuses to write: `read_only_sql_transaction`.
 const READ_ONLY: &str = "25006";
@@ -174,8 +174,8 @@ impl ServerError {
     /// Classifies the error for a request that might have taken effect. Returns `Err` if the outcome is
     /// unknown.
     ///
-    /// A transaction that is reported as failed was rolled back. The end of the session says nothing about
-    /// the outcome.
+    /// Only an error in one of the classes of [`ROLLED_BACK`] is a definite failure. An error that ends the
+    /// session says nothing about the outcome.
     fn attempt(self) -> Result<Attempt, String> {
         let is_rolled_back = ROLLED_BACK.iter().any(|class| self.code.starts_with(class));
         if self.severity != "ERROR" || !is_rolled_back || self.code == COMPLETION_UNKNOWN {
@@ -306,7 +306,7 @@ impl PostgresConnection {
                     self.state = Some(body.status());
                     return Ok(error.map_or(Ok(result), Err));
                 }
-                // Other rows, parameters, notices, acknowledgements.
+                // Skips further rows, parameter reports, notices and acknowledgements.
                 _ if "DTSKNI12n".contains(kind) => {}
                 _ => return Err(unparsable(format!("an unexpected message `{kind}`")).into()),
             }

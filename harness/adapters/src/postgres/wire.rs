@@ -24,7 +24,8 @@ pub(super) fn statement(sql: &Template, value: impl Fn(&str) -> Value, out: &mut
         parameters.push(value(name));
         format!("${}", parameters.len())
     });
-    // The server accepts no parameters for several statements, or for a block of code.
+    // PostgreSQL accepts no parameters in a string of several statements or in a code block, so the values
+    // are inserted as literals.
     if text.trim_end().trim_end_matches(';').contains(';') {
         return frontend::query(&sql.expand(|name| literal(&value(name))), out);
     }

@@ -24,10 +24,10 @@ const SECRET_WORDS: [&str; 17] = [
     "cookie",
     "signature",
 ];
-/// Last words of the names of settings, as in `AUTH_LOG_LEVEL`.
+/// A variable whose name ends in one of these words is a setting and not a secret, such as `AUTH_LOG_LEVEL`.
 const SETTING_WORDS: [&str; 10] =
     ["level", "loglevel", "log", "mode", "method", "type", "format", "env", "environment", "file"];
-/// Maximum number of letters in a word, and of digits in a number, of an ordinary value.
+/// The longest word and the longest number in an ordinary value. Anything longer may be a generated secret.
 const MAX_LETTERS: usize = 12;
 const MAX_DIGITS: usize = 5;
 /// Minimum number of letters and digits in a row that count as a generated key.
@@ -38,7 +38,7 @@ pub fn may_be_secret(name: &str, value: &str) -> bool {
     is_secret_name(name) || !is_ordinary(value)
 }
 
-/// Whether a variable is clearly no secret, such as `LOG_LEVEL=error`.
+/// Whether a variable is clearly not a secret, such as `LOG_LEVEL=error`.
 pub(super) fn is_setting(name: &str, value: &str) -> bool {
     is_setting_name(name) && is_ordinary(value)
 }

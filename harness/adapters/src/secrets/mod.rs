@@ -1,8 +1,10 @@
-//! Values that a system file takes from the environment or from a Compose project. Results have `{env.NAME}`
-//! in their place. The tokens of logins are secrets too.
+//! Keeps secrets out of logs and results.
 //!
-//! Secrets are replaced at two points. [`redact`] is for the text of a program or a user, as it enters the
-//! harness. [`redact_file`] is for every file of results, as it is written.
+//! Secrets are values that a system file takes from the environment or from a Compose project, and the tokens
+//! that logins return. Results show a placeholder such as `{env.NAME}` instead.
+//!
+//! Secrets are replaced at two points. [`redact`] handles text from a program or a user as it enters the
+//! harness. [`redact_file`] handles every result file as it is written.
 
 mod detection;
 
@@ -19,8 +21,8 @@ pub use detection::{credentials, generated_keys, is_flag, is_ordinary, is_secret
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
 const MIN_LENGTH: usize = 4;
-/// Minimum lengths of a secret that is replaced in a whole file: of any, and of one with only lowercase
-/// words.
+/// Minimum length of a secret that [`redact_file`] replaces. A secret that consists of lowercase words needs
+/// the greater length, since it could match the file's own words.
 const MIN_LENGTH_IN_FILES: usize = 8;
 const MIN_PHRASE_IN_FILES: usize = 20;
 
@@ -28,7 +30,8 @@ const MIN_PHRASE_IN_FILES: usize = 20;
 /// environment.
 static SECRETS: RwLock<Vec<(String, String)>> = RwLock::new(Vec::new());
 
-/// Maximum number of encoded tokens of one source. A server may send a new cookie with each reply.
+/// Maximum number of token encodings that are remembered per source. The limit is needed because a server may
+/// send a new cookie with each reply.
 const MAX_TOKENS: usize = 500;
 const MAX_SOURCES: usize = 20;
 
@@ -36,16 +39,16 @@ const MAX_SOURCES: usize = 20;
 /// login.
 static TOKENS: RwLock<Option<BTreeMap<String, VecDeque<String>>>> = RwLock::new(None);
 
-/// The texts of [`publish`].
+/// The names that [`publish`] has declared public.
 static PUBLIC: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
-/// The paths of [`keep_path`].
+/// The paths that [`keep_path`] has protected from redaction.
 static PATHS: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 
 /// The variables of `.env` files. The environment takes precedence.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
-/// The value of a variable, which is a secret from now on unless it is clearly a setting.
+/// Reads an environment variable. Its value is redacted from now on, unless it is clearly not a secret.
 pub fn read(name: &str) -> Result<String, MissingSecret> {
     let value = look_up(name).ok_or_else(|| MissingSecret(name.to_owned()))?;
     if !detection::is_setting(name, &value) {
@@ -65,13 +68,13 @@ fn look_up(name: &str) -> Option<String> {
     })
 }
 
-/// Gives [`read`] a variable that the environment lacks.
+/// Defines a variable that [`read`] falls back to if the environment lacks it.
 pub fn define(name: &str, value: &str) {
     DEFINED.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), value.to_owned());
 }
 
-/// Makes a value a secret, with the placeholder `{env.NAME}`.
-/// A program may print the [`credentials`] in the value by themselves, so they are secrets too.
+/// Registers a value as a secret, with the placeholder `{env.NAME}`. The [`credentials`] inside the value are
+/// registered too, since a program may print just the password of a URL.
 pub fn hide(name: &str, value: &str) {
     hide_unless(name, value, |_| false);
 }
@@ -131,7 +134,7 @@ fn json_forms(value: &str) -> [String; 4] {
     [json.to_owned(), python, go, php]
 }
 
-/// Returns the encodings that are new.
+/// Registers a secret in all its encodings. Returns the encodings that were not registered before.
 fn insert(placeholder: &str, value: &str) -> Vec<String> {
     let (json, mut new) = (json_forms(value), Vec::new());
     let public = PUBLIC.read().unwrap_or_else(PoisonError::into_inner);
@@ -151,8 +154,8 @@ fn insert(placeholder: &str, value: &str) -> Vec<String> {
     new
 }
 
-/// Stops replacing the parts of a well-known name, now and later. `{env.PASSWORD}:7.2` in place of an image
-/// would reveal that the password is `redis`.
+/// Declares a name public, so that no secret that is a substring of it is redacted. Redacting would reveal
+/// such a secret: `{env.PASSWORD}:7.2` as the name of an image shows that the password is `redis`.
 pub fn publish(name: &str) {
     PUBLIC.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned());
     SECRETS.write().unwrap_or_else(PoisonError::into_inner).retain(|(secret, _)| !name.contains(secret));
@@ -163,8 +166,8 @@ pub(crate) fn expect_tokens() {
     TOKENS.write().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
 }
 
-/// Makes a token or a cookie a secret, with the placeholder `{login.NAME}`.
-/// It can only displace those of the same `source`, such as earlier values of one cookie.
+/// Registers a token or a cookie as a secret, with the placeholder `{login.NAME}`. If there are too many,
+/// only the oldest tokens of the same `source` are forgotten, such as earlier values of the same cookie.
 pub(crate) fn hide_token(name: &str, source: &str, value: &str) {
     let mut tokens = TOKENS.write().unwrap_or_else(PoisonError::into_inner);
     let tokens = tokens.get_or_insert_default();
@@ -208,10 +211,11 @@ pub fn redact(text: &str) -> String {
     found.fold(text.to_owned(), |text, (secret, placeholder)| replace(&text, secret, placeholder, &secrets))
 }
 
-/// Replaces the secrets in a whole file of results, which must stay readable for checkers and replays.
+/// Replaces the secrets in a whole result file.
 ///
-/// So it leaves out the secrets that could match the file's own syntax, words or paths. It also leaves out
-/// the tokens of logins: they share a placeholder, which would make different values of a history equal.
+/// Checkers and replays must still be able to read the file. So this function skips secrets that could match
+/// the file's own syntax, words or paths. It also skips the tokens of logins: they share a placeholder, which
+/// would make different values in a history equal.
 pub fn redact_file(text: &str) -> Cow<'_, str> {
     let paths = PATHS.read().unwrap_or_else(PoisonError::into_inner);
     let secrets = SECRETS.read().unwrap_or_else(PoisonError::into_inner);
@@ -236,7 +240,8 @@ fn is_distinctive(secret: &str) -> bool {
     secret.trim().len() >= min_length && secret.contains(char::is_alphabetic) && !has_bare_quote
 }
 
-/// Makes [`redact_file`] keep a path that results refer to. It may contain the value of `{env.HOME}`.
+/// Protects a path from [`redact_file`]. Results must keep valid paths, even if a path contains the value of
+/// a variable such as `{env.HOME}`.
 pub fn keep_path(path: &Path) {
     let forms = [std::path::absolute(path), path.canonicalize()].into_iter().flatten();
     PATHS
@@ -245,8 +250,8 @@ pub fn keep_path(path: &Path) {
         .extend(forms.map(|path| path.display().to_string()));
 }
 
-/// Replaces a secret, except inside the placeholders of `all`. A text may be redacted several times, and
-/// a password may be `password`.
+/// Replaces a secret, except where it is part of a placeholder in `all`. A text may be redacted twice, and
+/// the secret `password` must not then garble `{env.URL.password}`.
 fn replace(text: &str, secret: &str, placeholder: &str, all: &[(String, String)]) -> String {
     let mut redacted = String::new();
     let mut end = 0;

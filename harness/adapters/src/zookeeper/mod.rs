@@ -1,7 +1,8 @@
 //! Clients of ZooKeeper, over its binary protocol.
 //!
-//! A frame is a length and a body; all numbers are big-endian. The first exchange of a connection opens a
-//! session. Requests of a connection are executed in order, which the two stronger kinds of read rely on.
+//! A frame is a length and a body; all numbers are big-endian. The first exchange on a connection opens a
+//! session. A server executes the requests of a connection in order. The read modes `sync` and `write` rely
+//! on that.
 
 pub(crate) mod config;
 mod sessions;
@@ -52,7 +53,7 @@ const SYNC: i32 = 9;
 
 /// The flags of a znode that stays until it is deleted.
 const PERSISTENT: i32 = 0;
-/// The `xid` of a notification, and the type of one about children.
+/// The `xid` that marks a watch notification, and the event type for a change of a node's children.
 const NOTIFICATION: i32 = -1;
 const CHILDREN_CHANGED: i32 = 4;
 
@@ -75,7 +76,7 @@ pub(crate) struct ZooKeeperConnection {
     events: Vec<String>,
 }
 
-/// What a client needs to continue a session. The default asks for a new one.
+/// The id and password with which a client resumes a session. The default value asks for a new session.
 #[derive(Clone, Copy, Debug, Default)]
 struct Credentials {
     id: i64,
@@ -157,7 +158,7 @@ impl ZooKeeper {
     }
 }
 
-/// A value with the version that a `cas` needs; -1 if there is none.
+/// The value of a znode, and its version for a `cas`. The version is -1 if the znode does not exist.
 struct Item {
     value: Value,
     version: i32,
@@ -240,7 +241,8 @@ impl ZooKeeperConnection {
                 return Ok(success("cas_ok", []));
             }
         }
-        // The server that was read may be behind, so this does not show that the register has another value.
+        // The read may have been stale, so the mismatch is reported as a conflict. A failed precondition
+        // would claim that the register really had another value.
         Ok(Attempt::Error(RpcError::new(ErrorCode::TxnConflict, "another value was read")))
     }
 

@@ -1,8 +1,9 @@
-//! Clients that each have a session of their own, with ephemeral nodes and watches.
+//! Clients that each have their own ZooKeeper session, with ephemeral nodes and watches.
 //!
-//! A session keeps its connection while it uses one server. On a new connection, the client names the last
-//! state that it has seen and sets its watches again, as ZooKeeper's own client does. The server then sends
-//! the events that the client has missed. Requests take the place of pings, and none is ever repeated.
+//! A session keeps its connection while it uses the same server. On a new connection, the client sends the
+//! last zxid that it has seen and sets its watches again, as ZooKeeper's own client does. The server then
+//! sends the events that the client has missed. Clients send no pings, so only their requests keep a session
+//! alive. No request is ever repeated.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -47,11 +48,11 @@ struct Table {
     idle: Vec<(u64, SocketAddrV4, ZooKeeperConnection)>,
 }
 
-/// One server.
+/// The endpoint of one ZooKeeper server.
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) address: SocketAddrV4,
-    /// Serves the requests that any session can send.
+    /// Serves the register requests, which need no session of their own.
     pub(super) registers: Server<ZooKeeper>,
     pub(super) sessions: Arc<Sessions>,
 }
@@ -85,7 +86,7 @@ impl Endpoint for Node {
 
 impl Node {
     fn table(&self) -> MutexGuard<'_, Table> {
-        // A panic cannot leave the table half-changed.
+        // A poisoned lock is safe to use, since a panic cannot leave the table half-changed.
         self.sessions.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -121,8 +122,8 @@ impl Node {
         former: Option<u64>,
         may_have_effect: &mut bool,
     ) -> Result<Attempt, String> {
-        // A server calls a session expired a moment before it deletes the session's nodes. So only our own
-        // request proves that they are gone.
+        // A server reports a session as expired slightly before it deletes the session's ephemeral nodes. So
+        // only a successful `CLOSE_SESSION` proves that those nodes are gone.
         let mut closed_at = None;
         if let Some(former) = former {
             if let Some(mut connection) = self.resume(socket, former, &Value::Null).await? {
@@ -132,7 +133,7 @@ impl Node {
             self.table().credentials.remove(&former);
         }
         let (id, mut connection) = self.open(socket, closed_at.unwrap_or(0)).await?;
-        // The handshake has no zxid.
+        // The handshake returns no zxid, so a sync fetches the current zxid.
         let zxid = connection.call(SYNC, Frame::default().text("/")).await?.accepted(&[])?.zxid;
         self.keep(id, connection);
         let fields = [
@@ -170,8 +171,8 @@ impl Node {
             .extract_if(.., |(other, server, _)| *other == id && *server == self.address)
             .next();
         if let Some((_, _, mut connection)) = idle {
-            // Unread bytes are events or the end of the connection. A read finds out which, without an
-            // effect.
+            // Unread input is either a watch event or the end of the connection. A harmless read request
+            // shows whether the connection still works.
             if has_nothing_to_read(&connection.stream) || connection.get("/").await.is_ok() {
                 return Ok(Some(connection));
             }
@@ -196,7 +197,8 @@ impl Node {
     }
 }
 
-/// The request that sets watches again. It lists those of nodes, of missing nodes, and of children.
+/// The request that restores watches on a new connection. It has three lists: watches on data, on the
+/// creation of nodes, and on children.
 fn watches(seen: i64, paths: &Value) -> Frame {
     let paths = paths.as_array().into_iter().flatten().filter_map(Value::as_str);
     let (lists, nodes): (Vec<&str>, Vec<&str>) = paths.partition(|path| path.ends_with('/'));
@@ -242,7 +244,8 @@ async fn create_candidate(
     connection.call(CREATE, create(path, value, EPHEMERAL_SEQUENTIAL)).await
 }
 
-/// Translates a reply. Only a success takes the events, since an error cannot carry them.
+/// Converts a reply to the workload's format. Only a success can carry the pending watch events, so an error
+/// leaves them in `events`.
 fn answer(request: &Value, reply: &Reply, events: &mut Vec<String>) -> Result<Attempt, String> {
     let kind = request["type"].as_str().unwrap_or_default();
     let mut body = Reader(&reply.body);

@@ -34,9 +34,9 @@ struct Change {
 }
 
 enum Kind {
-    /// These bytes of one block were written, which resulted in this page.
+    /// A write to this byte range within one block, and the contents of the page after the write.
     Write(Range<u64>, Option<Page>),
-    /// A write of which a failed sync has left only the size.
+    /// A write whose data a failed sync has discarded. Only its effect on the file size remains.
     Dropped,
     Grow,
     Truncate,
@@ -84,7 +84,7 @@ impl Version {
         Ok(())
     }
 
-    /// Takes the block that contains `offset` from `page`.
+    /// Replaces the block that contains `offset` with the same block of `page`.
     fn set_block(
         &mut self,
         offset: u64,
@@ -224,7 +224,8 @@ impl Contents {
         self.unsynced.iter().filter(move |change| change.is_in_journal(rules)).map(|change| change.tick)
     }
 
-    /// Whether an unsynced change does more than overwrite a durable block.
+    /// Whether syncing the file must also write metadata: some unsynced change does more than overwrite a
+    /// durable block.
     pub(super) fn needs_metadata(&self) -> bool {
         self.unsynced.iter().any(|change| match &change.kind {
             Kind::Write(written, Some(_)) => {
@@ -259,7 +260,8 @@ impl Contents {
         Ok(())
     }
 
-    /// Undoes the unsynced writes, except for their effect on the size. Returns them.
+    /// Undoes the unsynced writes, except for their effect on the file size. Returns the ticks of those
+    /// writes.
     pub(super) fn drop_writes(&mut self, pages: &mut Pages) -> io::Result<Vec<Tick>> {
         let mut dropped = Vec::new();
         self.current = self.durable.clone();
@@ -282,7 +284,8 @@ impl Contents {
         outcome: &mut Outcome,
     ) -> io::Result<()> {
         let end = self.journal(rules).find(|tick| *tick >= selection.journal).unwrap_or(Tick::MAX);
-        // A new size or a new block needs a commit, which would have kept the lost part of the journal.
+        // After the first lost change of the journal, only overwrites can survive. A new size or a new block
+        // needs a journal commit, and that commit would have saved the lost change too.
         let overwrites_from = if rules == Rules::Default { selection.journal } else { Tick::MAX };
         let (changes, block) = (std::mem::take(&mut self.unsynced), rules.block());
         let mut selected = BTreeSet::new();

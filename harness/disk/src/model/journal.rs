@@ -1,7 +1,8 @@
 //! How changes become durable: by a sync, by a commit of the journal, or by age.
 //!
-//! Under the default rules, all directory operations and explicit changes of size are in one journal. A sync
-//! that needs any of them commits all of them. A sync that only overwrites blocks commits none.
+//! Under the default rules, all directory operations and explicit changes of size share one journal. A sync
+//! that needs any entry of the journal commits the whole journal. A sync of a file whose blocks were only
+//! overwritten does not commit the journal.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,7 +18,7 @@ use super::{InodeId, Model, Rules, Tick};
 const WINDOW: Tick = 1 << 15;
 /// With its default settings, Linux writes a change back within this time.
 const MAX_AGE: Duration = Duration::from_secs(35);
-/// The precision of ages.
+/// The age of changes is tracked in periods of this length.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// What a sync covers.
@@ -35,9 +36,9 @@ pub(super) struct Journal {
     pub(super) transaction: u64,
     /// The first change of that transaction.
     pub(super) committed: Tick,
-    /// All earlier changes are durable, with or without a sync.
+    /// All changes before this tick are durable, whether or not they were synced.
     pub(super) written_back: Tick,
-    /// When each period of later changes began, and its first change.
+    /// The start time and the first change of each period since `written_back`.
     periods: VecDeque<(SystemTime, Tick)>,
 }
 

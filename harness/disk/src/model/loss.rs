@@ -1,4 +1,4 @@
-//! Power failures: draws the unsynced changes that survive.
+//! Power failures: chooses randomly which unsynced changes survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,7 +24,8 @@ impl Outcome {
     }
 }
 
-/// The changes of one file that survive, unless they follow a lost change of its journal.
+/// The unsynced changes of one file that are chosen to survive. A chosen change is still lost if it comes
+/// after a lost journal entry of that file.
 pub(super) struct Selection {
     /// The first lost change of the journal.
     pub(super) journal: Tick,
@@ -59,7 +60,8 @@ fn draw_one(ticks: impl Iterator<Item = Tick>, rng: &mut ChaCha8Rng) -> Tick {
     if ticks.is_empty() { 0 } else { ticks[rng.random_range(0..ticks.len())] }
 }
 
-/// Draws the end of a prefix, which is often empty or complete.
+/// Chooses a random prefix of `ticks`, and returns its end. The empty and the complete prefix each get an
+/// extra quarter of the probability.
 fn draw_end(ticks: impl Iterator<Item = Tick>, rng: &mut ChaCha8Rng) -> Tick {
     match rng.random_range(0..4) {
         0 => 0,

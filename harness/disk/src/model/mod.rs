@@ -2,9 +2,11 @@
 //!
 //! Every operation takes effect at once, and is also recorded as a list of atomic changes. A sync applies
 //! some of these changes to a second, durable state. A power failure applies a random selection of the
-//! others, and continues from the durable state. Time, randomness and the storage for pages are arguments.
+//! remaining changes, and continues from the durable state. The caller provides the time, the randomness and
+//! the storage for pages.
 //!
-//! An error with an error number is a result for the program. Any other error is a failure of the disk.
+//! An error with an `errno` is an ordinary result, which is passed on to the program. Any other error means
+//! that the simulated disk itself has failed.
 
 mod pages;
 
@@ -183,7 +185,8 @@ impl Model {
         Ok(inode)
     }
 
-    /// The changes that are durable only if they were synced. The next change gets the end of the range.
+    /// The ticks of the recent changes, which are durable only if they were synced. The end of the range is
+    /// the tick of the next change.
     pub(crate) fn window(&self) -> Range<Tick> {
         self.journal.written_back..self.clock.0
     }
@@ -219,7 +222,8 @@ impl Model {
         change(&mut inode.contents, &mut self.pages, &mut self.clock)
     }
 
-    /// Leaves so many pages free, or all. Returns whether an operation has lacked space since the last call.
+    /// Limits the free space to `pages`; `None` removes the limit. Returns whether an operation has run out
+    /// of space since the last call.
     pub(crate) fn limit_space(&mut self, pages: Option<u64>) -> bool {
         self.space = pages;
         std::mem::take(&mut self.has_refused)

@@ -14,7 +14,7 @@ pub(super) fn children(entries: &Entries, folder: InodeId) -> impl Iterator<Item
     entries.range((folder, OsString::new())..(folder + 1, OsString::new()))
 }
 
-/// A set of directory operations.
+/// A group of related directory operations. Dependencies between operations are expressed by topics.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     /// The operations on this name.
@@ -32,7 +32,7 @@ pub(super) struct Change {
     pub(super) edits: Vec<(Name, Option<InodeId>)>,
     /// The topics that the operation belongs to.
     pub(super) topics: Vec<Topic>,
-    /// Keeping the operation keeps the earlier operations of these topics.
+    /// If this operation becomes durable, so must all earlier operations of these topics.
     pub(super) needs: Vec<Topic>,
 }
 
@@ -58,7 +58,8 @@ impl Names {
         self.by_topic.range((topic.clone(), 0)..(topic, end)).map(|(_, tick)| *tick)
     }
 
-    /// Makes operations durable, with all that they need. Returns the inodes whose names were affected.
+    /// Makes operations durable, together with the operations that they depend on. Returns the inodes whose
+    /// names were affected.
     pub(super) fn persist(&mut self, ticks: Vec<Tick>) -> Vec<InodeId> {
         let (mut open, mut kept) = (Vec::new(), BTreeMap::new());
         self.take(ticks, &mut open);

@@ -1,4 +1,4 @@
-//! Immutable pages of data. Only their numbers are in memory.
+//! Immutable pages of file data. The data is in a file on the host, and only page numbers are in memory.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -71,7 +71,8 @@ impl Pages {
     }
 }
 
-/// Removes the error number, since an error of the host's disk is not a result for the program.
+/// Wraps an error of the host's disk without its `errno`, so that it counts as a failure of the harness and
+/// not as a result for the program.
 fn failed(error: &io::Error) -> io::Error {
     io::Error::other(format!("the host's disk failed: {error}"))
 }

@@ -7,7 +7,7 @@ use super::pages::Page;
 use super::{Model, PAGE, ROOT};
 use crate::Entry;
 
-/// The part of a page that belongs to its file.
+/// A page of a snapshot, with the number of its bytes that lie within the file.
 pub(crate) struct Block {
     page: Page,
     length: u64,

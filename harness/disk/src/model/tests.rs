@@ -1,4 +1,5 @@
-//! Checks power failures against a second statement of the rules, which shares no code with the model.
+//! Checks power failures against an independent implementation of the rules, which shares no code with the
+//! model.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,7 +36,7 @@ fn rules() -> impl Strategy<Value = Rules> {
 /// Whether a file may have these contents, given its synced version and all later ones.
 fn are_legal_contents(found: &[u8], versions: &[Vec<u8>], block: usize) -> bool {
     let is_truncation = |index: &usize| versions[*index].len() < versions[index - 1].len();
-    // Everything from some truncation on is lost.
+    // Try each truncation as the first lost change, and also the case in which no truncation is lost.
     (1..versions.len()).filter(is_truncation).chain([versions.len()]).any(|end| {
         let sizes = versions[(1..end).rfind(is_truncation).unwrap_or(0)].len()..=versions[end - 1].len();
         let truncated = |index: usize| {

@@ -13,8 +13,9 @@ use super::{Attributes, Inode, InodeId, Model, Name, ROOT, Tick, unsupported};
 /// Maximum length of a name in bytes.
 pub(crate) const MAX_NAME: usize = 255;
 pub(crate) const MAX_INODES: usize = 1 << 18;
-/// The folder of a disk for the upper layers of overlayfs. Even under the strict rules, syncing a file in it
-/// keeps the file's path, because overlayfs creates names that a program cannot sync.
+/// The folder that holds the writable overlayfs layers of a container. Syncing a file in this folder also
+/// makes its path durable, even under the strict rules, because overlayfs creates names that a program cannot
+/// sync.
 pub const LAYERS: &str = "layers";
 
 impl Model {
@@ -95,13 +96,14 @@ impl Model {
         self.edit(vec![(first, Some(other)), (second, Some(one))], None)
     }
 
-    /// Changes some names atomically. `removed` loses a name and gets no other.
+    /// Changes some names atomically. `removed` is the inode that the operation unlinks or replaces, if any.
     fn edit(&mut self, edits: Vec<(Name, Option<InodeId>)>, removed: Option<InodeId>) -> io::Result<()> {
         if removed.is_some_and(|folder| self.children(folder).next().is_some()) {
             return Err(Errno::NOTEMPTY.into());
         }
         self.write_back()?;
-        // A folder is empty before it is removed, so the files that were moved out of it stay.
+        // The removal of a folder depends on the operations that emptied it. Otherwise a power failure could
+        // lose the files that were moved out of the folder.
         let mut change =
             Change { needs: removed.map(Topic::EntriesOf).into_iter().collect(), ..Change::default() };
         let is_layer = self.is_in_layers(edits[0].0.0);
@@ -109,7 +111,8 @@ impl Model {
         for (name, target) in &edits {
             change.topics.extend([Topic::Name(name.clone()), Topic::EntriesOf(name.0)]);
             change.needs.push(Topic::Name(name.clone()));
-            // A file must not vanish by moving into a folder that is lost.
+            // A move depends on the paths of its folders. Otherwise a file could vanish because its new
+            // folder is lost.
             if is_layer || changes_folder {
                 change.needs.extend(self.path_topics(name.0));
             }

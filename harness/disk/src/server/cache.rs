@@ -1,12 +1,14 @@
-//! Keeps the kernel's page cache equal to the model.
+//! Keeps the kernel's page cache consistent with the model.
 //!
-//! The kernel copies a write into its cache before it sends the write. Recent versions keep that copy even if
-//! the write fails. A process could then read and sync data that the model never had.
+//! The kernel copies a write into its cache before it sends the write to the server. Recent kernels keep that
+//! copy even if the write fails. A process could then read and sync data that the model never had, so the
+//! server evicts such pages.
 //!
 //! Evicting a page waits for the page's lock, which an unanswered request may hold. A server that is killed
 //! during that wait hangs forever. So the server evicts only pages that no request can have locked.
-//! Besides, each `open` empties the cache of its file: the server never sees a write whose process is killed
-//! while the request is still in the kernel's queue.
+//!
+//! Each `open` also empties the cache of its file. That covers writes that the server never sees, because
+//! their process was killed while the request was still in the kernel's queue.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +20,8 @@ use fuser::{Errno, INodeNo};
 use super::session::Session;
 use crate::model::{InodeId, PAGE};
 
-/// Linux before 5.12 locks all pages of a write until the reply, and then drops them by itself.
+/// How long to wait for an eviction. Before Linux 5.12 it cannot finish, since all pages of a write stay
+/// locked until the reply. Those kernels drop the pages by themselves.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// What the page cache of a mount may contain.
@@ -40,10 +43,10 @@ impl Cache {
 }
 
 impl Session {
-    /// The number of bytes of a write that the disk accepts; an error if there are none.
+    /// How many bytes of a write fit on the disk. Returns an error if no byte fits.
     ///
-    /// Even a full disk accepts a write if the refused part could not be evicted. That happens only in a
-    /// sparse file.
+    /// Even a full disk accepts a write if the refused part could not be evicted from the page cache. That
+    /// happens only in a sparse file.
     pub(super) fn room(&self, id: InodeId, range: Range<u64>) -> Result<u64, Errno> {
         let read_until = self.mount().cache.read_until.get(&id).copied().unwrap_or(0);
         let mut refused = range.end..range.end;
@@ -58,7 +61,8 @@ impl Session {
             let error = model.no_space();
             if refused.start == range.start { Err(error) } else { Ok(refused.start - range.start) }
         });
-        // The kernel keeps only the pages that the write has filled. It has locked any other.
+        // Evict only the pages that the write fills completely. The kernel does not keep partly written
+        // pages, and holds their locks.
         let filled = refused.start.next_multiple_of(PAGE)..refused.end / PAGE * PAGE;
         if !filled.is_empty() {
             self.evict(id, filled);

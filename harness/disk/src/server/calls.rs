@@ -1,4 +1,4 @@
-//! The meaning of the system calls that need more than one step of the model.
+//! Implements the system calls that take more than one operation of the model.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -156,7 +156,8 @@ impl Session {
         let size =
             |(other, value): (&OsString, &Vec<u8>)| if other == name { 0 } else { other.len() + value.len() };
         match (flags, all.contains_key(name)) {
-            // As on a mount with `noacl`. Tools such as `cp` then use `chmod`.
+            // ACLs are not supported, as on a mount with `noacl`. Tools such as `cp` then fall back to
+            // `chmod`.
             _ if name.as_encoded_bytes().starts_with(b"system.") => Err(Errno::EOPNOTSUPP),
             (libc::XATTR_CREATE, true) => Err(Errno::EEXIST),
             (libc::XATTR_REPLACE, false) => Err(Errno::ENODATA),
@@ -175,7 +176,8 @@ impl Session {
         let refuse = |what| self.with(|_| Err(unsupported(what)));
         match request & 0xffff {
             IOCTL_START => self.state().map(|mut state| state.points.start()),
-            // The caller outlives a program that is killed here, and `check` reports any other error.
+            // Errors are not returned. The caller is not the program, and must go on if the program is killed
+            // at this sync. `Control::check` reports any other error.
             IOCTL_SYNC => {
                 self.change("sync", Subject::Inode(ROOT), String::new(), Model::sync_all).or(Ok(()))
             }

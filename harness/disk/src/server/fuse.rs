@@ -59,8 +59,8 @@ fn sized(reply: ReplyXattr, size: u32, result: Result<Vec<u8>, Errno>) {
 
 impl Filesystem for Session {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // Where the kernel has this capability, it saves a request before each write. The mount ignores
-        // setuid.
+        // This capability saves a request before each write. It makes the server responsible for clearing
+        // setuid bits, which have no effect on this mount anyway.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
         Ok(())
     }
@@ -166,7 +166,8 @@ impl Filesystem for Session {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        // The character device 0 is a whiteout of overlayfs.
+        // Devices are not supported, except for character device 0, with which overlayfs marks a deleted
+        // file.
         if device != 0 || mode & libc::S_IFMT == libc::S_IFBLK {
             return entry(reply, self.with(|_| Err(unsupported("`mknod` of a device"))));
         }
@@ -265,7 +266,7 @@ impl Filesystem for Session {
     ) {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let result = self.write_at(id.0, offset, bytes, is_mapped);
-        // `O_SYNC` includes this flag.
+        // `O_SYNC` includes the bit of `O_DSYNC`, so this covers both.
         if let (Ok(length), false, true) = (result, is_mapped, mode.0 & libc::O_DSYNC != 0) {
             self.mount().files.add_written(caller(request, handle), offset..offset + u64::from(length));
         }
@@ -375,7 +376,7 @@ impl Filesystem for Session {
         size: u32,
         reply: ReplyIoctl,
     ) {
-        // The number of this request announces a `long`, but the caller may have room only for an `int`.
+        // `FS_IOC_GETVERSION` is declared with a `long`, but the caller may have room only for an `int`.
         let size = if request == libc::FS_IOC_GETVERSION as u32 { 4 } else { size as usize };
         answer!(reply, self.control(request), |()| reply.ioctl(0, &vec![0; size]));
     }

@@ -62,13 +62,15 @@ enum Gate {
 
 /// Serves a disk until the harness ends. The data is kept in an unnamed file in `folder`.
 ///
-/// `redact` removes secrets from the paths of crash points. That is impossible once their digits are folded.
+/// `redact` removes secrets from the paths of crash points. That must happen here: once the numbers in a path
+/// are replaced by `#`, a secret no longer matches.
 pub fn serve(folder: &Path, redact: fn(&str) -> String) -> io::Result<()> {
-    // A killed harness keeps its sockets open while one of its threads waits for this disk.
+    // The server cannot rely on the end of its input: a killed harness keeps its sockets open while one of
+    // its threads waits for this disk.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let mut lines = io::stdin().lock().lines().map_while(Result::ok);
     let rules = serde_json::from_str(&lines.next().unwrap_or_default())?;
-    // Some file systems lack `O_TMPFILE`.
+    // The file is created and then unlinked, since some file systems lack `O_TMPFILE`.
     let path = folder.join("pages");
     let store = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
     fs::remove_file(path)?;

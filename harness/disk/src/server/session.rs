@@ -17,7 +17,7 @@ use crate::{Event, Fate, Operation};
 
 pub(super) type Listing = Vec<(OsString, InodeId, FileType)>;
 
-/// Clones serve the same mount.
+/// Serves the requests of one mount. Clones share that mount.
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) shared: Arc<Shared>,
@@ -27,7 +27,7 @@ pub(super) struct Session {
     mount: Arc<Mutex<Mount>>,
 }
 
-/// The state that ends with a mount.
+/// State that is discarded when the disk is unmounted.
 #[derive(Default)]
 pub(super) struct Mount {
     pub(super) last_handle: u64,
@@ -42,7 +42,7 @@ pub(super) struct Mount {
 pub(super) enum Subject<'a> {
     Name(&'a Name),
     Inode(InodeId),
-    /// Mapped pages that the kernel writes back. They outlive a killed process.
+    /// Memory-mapped pages of a file. The kernel writes them back even after their process was killed.
     Mapping(InodeId),
 }
 
@@ -64,7 +64,7 @@ impl Session {
     /// Runs a part of a request in a thread of its own.
     pub(super) fn in_background(&self, rest: impl FnOnce(&Session) + Send + 'static) {
         let session = self.clone();
-        // Dropping a reply sends an error.
+        // If the thread cannot start, the reply is dropped, which sends an error to the kernel.
         if let Err(error) = std::thread::Builder::new().spawn(move || rest(&session)) {
             self.shared.lock().fail(&error);
         }
@@ -81,7 +81,7 @@ impl Session {
         if state.power_failures == self.power_failures { Ok(state) } else { Err(Errno::EIO) }
     }
 
-    /// Serves a request that no power failure can undo.
+    /// Serves a request that is neither a crash point nor recorded, because no power failure can undo it.
     pub(super) fn with<T>(&self, act: impl FnOnce(&mut Model) -> io::Result<T>) -> Result<T, Errno> {
         self.state()?.apply(act)
     }

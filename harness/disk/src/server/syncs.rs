@@ -1,7 +1,7 @@
 //! Syncs, which a fault can delay or fail.
 //!
-//! A failing disk shows both behaviours of Linux. Its first sync fails and drops the file's dirty pages, so a
-//! second attempt succeeds without writing them. Soon after that, every sync fails.
+//! A failing disk imitates two behaviours of Linux. First, one sync fails and drops the file's dirty pages,
+//! so that a retry succeeds without writing them. After a few more syncs, every sync fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -68,10 +68,11 @@ pub(super) struct Caller {
 /// What a sync needs to know about the files that are open.
 #[derive(Default)]
 pub(super) struct OpenFiles {
-    /// The bytes of each write with `O_SYNC` or `O_DSYNC`. The kernel follows it with a sync that has no
-    /// range.
+    /// The byte range of each pending write with `O_SYNC` or `O_DSYNC`. It is remembered because the sync
+    /// that the kernel sends next does not say which bytes it covers.
     written: BTreeMap<Caller, Range<u64>>,
-    /// For each file that has lost pages: the last handle at that time, and the handles that got the error.
+    /// For each file whose pages a failed sync has dropped: the newest handle at that time, and the handles
+    /// that have already received the error.
     errors: BTreeMap<InodeId, (u64, BTreeSet<u64>)>,
 }
 
@@ -82,7 +83,8 @@ impl OpenFiles {
         *all = all.start.min(part.start)..all.end.max(part.end);
     }
 
-    /// Linux reports lost pages once to each handle that was open.
+    /// Whether a sync on this handle must report an earlier loss of pages. Linux reports a loss once to each
+    /// handle that was open at the time.
     fn take_error(&mut self, id: InodeId, handle: u64) -> bool {
         self.errors.get_mut(&id).is_some_and(|(last, reported)| handle <= *last && reported.insert(handle))
     }

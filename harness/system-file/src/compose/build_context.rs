@@ -1,8 +1,9 @@
 //! Keeps the results of earlier runs out of the images that Compose builds.
 //!
-//! With `COPY . /code`, each run would change the image, and become part of it. Only `.dockerignore` excludes
-//! files with every builder, and that file belongs to the user. So such a build uses a temporary tree of hard
-//! links, which lacks the results.
+//! With `COPY . /code`, the folder `runs` would be copied into the image, so every run would change the
+//! image. The only way to exclude files that works with every builder is `.dockerignore`, but the harness
+//! must not edit the user's files. So the build uses a temporary copy of the context, made of hard links and
+//! without the results.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -13,15 +14,16 @@ use tempfile::TempDir;
 
 use super::config::Build;
 
-/// How far below a context the search for results goes.
+/// Maximum folder depth at which results are looked for in a build context.
 const MAX_DEPTH: usize = 4;
 
-/// A build context that contains results.
+/// A build context that contains the results of earlier runs.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct BuildContext {
     root: PathBuf,
     dockerfile: Option<String>,
-    /// Paths that the builder certainly ignores. It applies all other patterns to the copy.
+    /// Folders that `.dockerignore` certainly excludes, and that need not be copied. The builder applies all
+    /// other patterns itself.
     ignored: Vec<PathBuf>,
     results: Vec<PathBuf>,
 }
@@ -45,7 +47,8 @@ impl BuildContext {
                 None => ignored.push(path(line)),
             }
         }
-        // The builder reads an ignored Dockerfile too.
+        // The Dockerfile's folder must be copied, since the builder reads the Dockerfile even if it is
+        // ignored.
         ignored.retain(|path| path.is_dir() && !root.join(dockerfile).starts_with(path));
         let mut context = BuildContext {
             root: root.clone(),
@@ -79,9 +82,10 @@ impl BuildContext {
         )
     }
 
-    /// Makes the copy. Returns its folder, and the keys of `build` that select it.
+    /// Copies the context without the results. Returns the temporary folder, and the keys of `build` that
+    /// make Compose use the copy.
     pub(super) fn copy(&self) -> io::Result<(TempDir, Value)> {
-        // Hard links need the same file system.
+        // The copy is placed in the results folder if possible, since hard links cannot cross file systems.
         let folder = TempDir::with_prefix_in(".build-", &self.results[0]).or_else(|_| TempDir::new())?;
         let copy = folder.path().join("context");
         self.link(&self.root, &copy)?;

@@ -1,7 +1,8 @@
-//! Finds the service that users of a project reach over HTTP, and writes the test of a Compose file alone.
+//! Generates the test for a Compose file that has no system file, by guessing which service answers the
+//! users' HTTP requests.
 //!
-//! A team wants to test its own code. So services with `build` and the proxies in front of them come first,
-//! and dashboards are never chosen.
+//! Users want to test their own code. So services with `build` and the proxies in front of them are
+//! preferred, and dashboards are never chosen.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +13,13 @@ use crate::{Options, Restart};
 
 /// Words in the names and images of reverse proxies.
 const PROXIES: &str = "nginx caddy traefik haproxy envoy httpd apache openresty varnish kong proxy gateway";
-/// The same for tools that only observe or administer a system.
+/// Words in the names and images of tools that only observe or administer a system.
 const TOOLS: &str = "flower adminer pgadmin pgweb phpmyadmin mongo-express commander redisinsight kibana grafana \
     prometheus alertmanager exporter cadvisor jaeger zipkin loki otel mailhog mailpit maildev mailcatcher portainer \
     dozzle logstash fluentd \
     swagger kafdrop kafka-ui rq-dashboard locust healthcheck healthchecker health-check health-checker";
-/// Words in the names of services that rarely call another one to answer a request.
+/// Words in the names of services that rarely call other services to answer a request. Requests to them would
+/// test little of the project.
 const SECONDARY: &str = "frontend client ui static docs dashboard admin monitor health worker";
 /// Words in the images of databases and brokers, whose HTTP ports are for administration.
 const STORES: &str = "postgres postgresql postgis mysql mariadb mongo mongodb redis valkey memcached rabbitmq \
@@ -32,14 +34,14 @@ const OTHER_PROTOCOLS: [u16; 25] = [
     9042, 9092, 9229, 11211, 27017, 33060, 50051,
 ];
 
-/// Whether a name contains one of these words, between characters that are no letters.
+/// Whether `name` contains one of the space-separated `words` as a whole word.
 fn has_word(name: &str, words: &str) -> bool {
     let name = format!("-{}-", name.to_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "-"));
     words.split(' ').any(|word| name.contains(&format!("-{word}-")))
 }
 
 impl Service {
-    /// Whether it runs once, or its name suggests that.
+    /// Whether the service runs to completion, as a migration does. This may be a guess from its name.
     pub fn is_job(&self) -> bool {
         self.keys.once
             || self.ports.is_empty()
@@ -47,7 +49,8 @@ impl Service {
                 && has_word(&self.role, JOBS)
     }
 
-    /// The name of a built image has the name of the project, which says nothing about the service.
+    /// Whether the image's name contains one of `words`. Built images never match: they are named after the
+    /// project, which says nothing about the service.
     fn has_image(&self, words: &str) -> bool {
         !self.is_built && self.image.split(':').next().is_some_and(|name| has_word(name, words))
     }
@@ -64,7 +67,8 @@ impl Service {
         self.is_one_of(TOOLS) || has_word(self.command(), "flower locust rq-dashboard")
     }
 
-    /// Whether it depends on the other service, or has one of its names in a variable or in its command.
+    /// Whether this service depends on `other`, or mentions a host name of `other` in its variables or its
+    /// command.
     fn needs(&self, other: &Service) -> bool {
         let values = self.keys.env.values().chain(&self.keys.command).chain(&self.keys.entrypoint);
         let is_separator = |c: char| !c.is_alphanumeric() && !"-_.".contains(c);
@@ -93,7 +97,7 @@ impl Service {
 }
 
 impl Options {
-    /// The declared ports and these others. Those that are likely to serve users over HTTP come first.
+    /// The declared ports and `others`, sorted by how likely they are to serve users over HTTP.
     pub fn http_candidates(&self, others: impl Iterator<Item = u16>) -> Vec<u16> {
         let mut ports = Vec::new();
         for port in self.ports.iter().copied().chain(others) {
@@ -133,12 +137,12 @@ fn front(all: &[Service]) -> Option<&Service> {
     let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
     let servers =
         all.iter().filter(|one| one.keys.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
-    // Requests can go around a proxy that cannot run.
+    // Skip a proxy that cannot run. Requests can go directly to a service behind it.
     let servers = servers.filter(|one| one.refused.is_empty() || !one.is_one_of(PROXIES));
     // The image may open a port that the Compose file does not mention.
     let may_answer =
         |one: &&Service| one.http_port().is_some() || one.ports.is_empty() && !has_word(&one.role, SECONDARY);
-    // Of equals, the first one wins.
+    // `max_by_key` returns the last of equal candidates, so the reversal makes the first service win a tie.
     servers.rev().filter(may_answer).max_by_key(|service| {
         let port = service.http_port();
         let is_proxy = service.is_one_of(PROXIES);
@@ -155,7 +159,8 @@ fn front(all: &[Service]) -> Option<&Service> {
     })
 }
 
-/// The roles that cannot run, and that neither the requests to `servers` nor the remaining services need.
+/// The roles that can be left out of a test: they have a refused key, they are not in `servers`, and no
+/// remaining service needs them.
 fn dispensable<'a>(all: &'a [Service], servers: &[&str]) -> Vec<&'a str> {
     let active = all.iter().filter(|one| one.keys.count > 0);
     let (mut kept, mut refused): (Vec<_>, Vec<_>) =
@@ -194,7 +199,7 @@ impl Project {
     /// The system file that checks whether the project recovers. `None` if no service seems to answer HTTP.
     pub fn recovery_test(&self, name: &str, compose: &[String]) -> Option<String> {
         let service = front(&self.services)?;
-        // A health check shows that its port speaks HTTP.
+        // If the health check has a URL with this port, the port is known to speak HTTP and needs no probing.
         let health = service.health_url().filter(|(port, _)| service.http_port() == Some(*port));
         let address = match health {
             Some((port, _)) => {

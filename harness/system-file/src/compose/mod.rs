@@ -55,7 +55,7 @@ impl Project {
             return Some(usual);
         }
         let has_services = |file: &PathBuf| {
-            // Hidden files with this key configure CI.
+            // Skip hidden files: CI configurations such as `.gitlab-ci.yml` have a key `services` too.
             file.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.'))
                 && file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
                 && std::fs::read_to_string(file)
@@ -65,11 +65,13 @@ impl Project {
         files.next().filter(|_| files.next().is_none())
     }
 
-    /// The names by which a system file in this absolute folder refers to these files.
+    /// The paths of `files` relative to the absolute `folder`, as a system file in that folder would write
+    /// them.
     pub fn names_in(folder: &Path, files: &[PathBuf]) -> Vec<String> {
         let resolve = |folder: &Path| folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
         let name = |file: &PathBuf| {
-            // A file that is a link belongs to the project around the link.
+            // Only the parent is resolved. If the file itself is a symbolic link, its project is the folder
+            // of the link.
             let parent = resolve(&std::path::absolute(file).unwrap_or_default().with_file_name(""));
             let path = parent.join(file.file_name().unwrap_or_default());
             crate::sources::relative(&path, &resolve(folder)).display().to_string()
@@ -77,7 +79,7 @@ impl Project {
         files.iter().map(name).collect()
     }
 
-    /// The command that writes the test of these files as a system file.
+    /// The `rashomon new` command that generates a system file for these Compose files.
     pub(crate) fn new_command(files: &[PathBuf]) -> String {
         let list = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(",");
         if Project::find(Path::new(".")) == Some(Path::new(".").join(&list)) {
@@ -86,8 +88,8 @@ impl Project {
         format!("rashomon new test.toml --compose {}", shlex::try_quote(&list).unwrap_or_default())
     }
 
-    /// Reads a project, and makes the values of its variables secrets. `public` is a text that results
-    /// contain anyway. An error has the message of Compose.
+    /// Reads a project, and registers the secrets among its variables. Values that occur in `public` are not
+    /// hidden, since results contain that text anyway. An error includes the message of Compose.
     pub fn read(files: &[PathBuf], public: &str) -> io::Result<Project> {
         static PROJECTS: Memo<Project> = Memo::new();
         PROJECTS.get(&format!("{files:?}"), || {
@@ -162,7 +164,8 @@ impl Project {
         if names.is_empty() {
             return Ok(());
         }
-        // Two variants may build different images under one name, so a build keeps its own results.
+        // Images are cached per build and not by name, since two variants may build different images under
+        // the same name.
         let images = BUILDS.get(&format!("{:?} {names:?}", self.compose), || {
             self.compose.build(&built)?;
             built
@@ -198,8 +201,8 @@ fn with_override(files: &[PathBuf]) -> Vec<PathBuf> {
     all
 }
 
-/// Takes the key `compose` out of a system file, and puts a role for each service below the file's `roles`.
-/// Builds the images of the project. `text` is that of the system file and its bases.
+/// Replaces the key `compose` of a system file with one role for each service, and builds the images. The
+/// file's own `roles` override the generated keys. `text` is the source of the system file and its bases.
 pub(super) fn merge(
     file: &mut Table,
     text: &str,
@@ -213,7 +216,8 @@ pub(super) fn merge(
     let names: Vec<String> = names.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
     let paths: Vec<PathBuf> = names.iter().map(|name| file.scope.folder.join(name)).collect();
     let origin = names.first().ok_or_else(|| field.error("it is empty"))?;
-    // A run has a copy of the system file, in which only strings can have the placeholders of secrets.
+    // Everything outside strings and comments counts as public. A run stores a copy of the system file, and a
+    // placeholder anywhere else would break that copy.
     let strings = Regex::new(r#"(?s)""".*?"""|'''.*?'''|"(?:[^"\\]|\\.)*"|'[^']*'|#[^\n]*"#)
         .expect("the pattern is valid");
     let name = file.clone().read("name", Field::text)?.unwrap_or_default();
@@ -235,7 +239,8 @@ pub(super) fn merge(
     }
     let is_removed =
         |service: &Service| own.iter().any(|role| role.name == service.role && role.flag() == Ok(false));
-    // The file's `false` removes these empty roles.
+    // A removed service still gets an empty role, so that the file's `roles.NAME = false` has something to
+    // remove.
     let removed = project.services.iter().filter(|service| is_removed(service));
     let mut roles: Vec<(String, Value)> =
         removed.clone().map(|service| (service.role.clone(), json!({}))).collect();
@@ -265,7 +270,8 @@ pub(super) fn merge(
             .is_ok_and(|mut keys| keys.has("serves") || keys.read("clients", Field::flag) == Ok(Some(true)))
     };
     let names_servers = own.iter().any(serves);
-    // Tests choose their servers themselves. A worker must not be expected to listen.
+    // Without `[client]`, the user's own tests send the requests. Only services with ports then count as
+    // servers, so that the harness does not wait for a worker to listen.
     let goes_by_ports =
         !names_servers && !file.has("client") && project.services.iter().any(|one| !one.ports.is_empty());
     for service in &project.services {
@@ -277,7 +283,7 @@ pub(super) fn merge(
         }
         roles.push((service.role.clone(), json!(keys)));
     }
-    // The roles of a base come first.
+    // Merging puts the roles of the base first, so the reverse order keeps the services sorted.
     for (role, keys) in roles.into_iter().rev() {
         let base = Field::of_json(&format!("{origin}, service {role}"), "", &json!({"roles": {role: keys}}));
         *file = file.clone().based_on(base.table("the file")?);

@@ -26,7 +26,7 @@ impl Compose {
         }
         let plugin = Engine::find().map(|engine| vec![engine.0, "compose".into()]);
         let is_recent = |words: &Vec<PathBuf>| {
-            // Some builds call their version `dev`.
+            // Only version 1 is rejected, since some builds report their version as `dev`.
             let version = output(Command::new(&words[0]).args(&words[1..]).args(["version", "--short"]));
             version.is_ok_and(|version| !version.starts_with("1."))
         };
@@ -107,7 +107,7 @@ fn parse(command: &mut Command) -> io::Result<Value> {
     serde_json::from_str(&output(command)?).map_err(doing("the output of Compose"))
 }
 
-/// Compose prints a file that it can read again, so each `$` is doubled.
+/// Replaces `$$` with `$`. Compose doubles each `$` in its output, so that it can read that output again.
 pub(super) fn unescape(value: &mut Value) {
     match value {
         Value::String(text) => *text = text.replace("$$", "$"),

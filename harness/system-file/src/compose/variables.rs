@@ -59,7 +59,8 @@ pub(super) fn hide(
         let written = &raw["services"][service]["environment"];
         for (name, value) in entries(&keys["environment"]) {
             match written_value(written, name) {
-                // An included project has a `.env` of its own.
+                // Recover the substituted values from the result. They may come from the `.env` of an
+                // included project, which was not read above.
                 Some(written) => {
                     for (name, value) in substitutions(written, text(value)) {
                         hide(&name, &value);
@@ -81,19 +82,21 @@ pub(super) fn hide(
     Ok(())
 }
 
-/// Separates the shared files of a project from the local ones: the override file, and those that git
-/// ignores.
+/// Tells the shared files of a project from local files, which may hold secrets. Local files are the override
+/// file and all files that git ignores.
 struct Repository {
-    /// `None` if git fails. All files then count as local.
+    /// The paths that git ignores. `None` if git fails; all files then count as local.
     ignored: Option<Vec<PathBuf>>,
-    /// The words of the shared Compose files. Compose does not report from which file a value comes.
+    /// All words in the shared Compose files. Compose does not report which file a value comes from, so a
+    /// value counts as shared if all its words are here.
     words: BTreeSet<String>,
 }
 
 impl Repository {
     fn read(folder: &Path, named: &[PathBuf]) -> Repository {
         let folder = canonical(folder);
-        // The whole project may be in an ignored folder, like the copy in a run.
+        // An ignored folder that contains the whole project does not count. The copy in a run's folder is
+        // such a case.
         let ignored = ignored_by_git(&folder).map(|paths| {
             paths.iter().map(|path| canonical(path)).filter(|path| !folder.starts_with(path)).collect()
         });
@@ -125,7 +128,8 @@ impl Repository {
             for table in ["/environment", "/build/args"] {
                 for (name, value) in keys.pointer(table).into_iter().flat_map(entries) {
                     let template = written.pointer(table).and_then(|table| written_value(table, name));
-                    // The variables in a shared template are hidden by themselves.
+                    // Skip a shared template such as `pg://${HOST}`. The variables in it are hidden
+                    // separately.
                     if template.is_none_or(|template| template.is_empty() || !self.is_shared(template)) {
                         values.push((name.clone(), text(value).to_owned()));
                     }
@@ -143,7 +147,8 @@ impl Repository {
         }
         for content in mounted.into_iter().filter(|file| self.ignores(file)).filter_map(read_small) {
             values.extend(named_credentials("config", &content));
-            // Other formats, such as XML and that of Redis, name a secret on the same line.
+            // For other formats, such as XML and `redis.conf`, look for generated keys on lines with a word
+            // like `password`.
             let keys = content
                 .lines()
                 .filter(|line| secrets::is_secret_name(line))
@@ -160,14 +165,14 @@ impl Repository {
 fn command_credentials(service: &str, command: &Value) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut previous = "";
-    // An element may be a whole script.
+    // Elements are split further, since one element may be a whole shell script.
     for argument in elements(command).map(text).flat_map(str::split_whitespace) {
         let argument = argument.trim_matches(['"', '\'', ';']);
         found.extend(named_credentials(service, argument));
         let follows_flag =
             previous.starts_with('-') && !previous.contains('=') && secrets::is_secret_name(previous);
         let has_key = !secrets::generated_keys(argument).is_empty();
-        // MySQL's clients take a password without a space.
+        // MySQL's clients take a password as `-pPASSWORD`.
         if let Some(password) = argument.strip_prefix("-p").filter(|rest| !secrets::is_ordinary(rest)) {
             found.push((format!("{service}.password"), password.to_owned()));
         }
@@ -223,7 +228,8 @@ fn captures(pattern: &str, text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The value that `environment`, as a file has it, gives to a variable. It is empty unless it is a string.
+/// The value of a variable before substitution. `environment` may be a list or a table. A value that is not a
+/// string is returned as empty.
 fn written_value<'a>(environment: &'a Value, name: &str) -> Option<&'a str> {
     match environment {
         Value::Array(list) => list.iter().find_map(|entry| text(entry).strip_prefix(name)?.strip_prefix('=')),

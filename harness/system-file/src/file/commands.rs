@@ -16,9 +16,9 @@ use crate::user::User;
 pub struct CommandTemplate {
     /// The program and its arguments.
     pub words: Vec<Template>,
-    /// Its file, line and key.
+    /// The file, line and key of the command, for error messages.
     pub place: String,
-    /// Why the command cannot be executed.
+    /// The error to report if the command's program is not installed.
     pub(super) missing: Option<ProgramError>,
 }
 
@@ -32,7 +32,8 @@ impl CommandTemplate {
         field.list().unwrap_or_else(|_| vec![field.clone()]).iter().map(CommandTemplate::read).collect()
     }
 
-    /// A command that belongs to no node, and may have these placeholders.
+    /// Reads a command that does not run for a particular node. It may use `placeholders`, but no node
+    /// placeholders.
     pub(super) fn read_global(field: &Field, placeholders: &[&str]) -> Result<CommandTemplate, ProgramError> {
         let words = field.command(placeholders)?;
         words.iter().try_for_each(|word| field.constant(word).map(drop))?;
@@ -57,7 +58,7 @@ impl CommandTemplate {
 #[derive(Clone, Debug)]
 pub struct Pattern {
     template: Template,
-    /// The expression for no particular node.
+    /// The expression with a wildcard in place of each placeholder.
     pub(crate) example: Regex,
 }
 
@@ -76,7 +77,7 @@ impl Pattern {
     }
 }
 
-/// How a node shows that it is ready, or that it leads.
+/// A check that shows whether a node is ready, or whether it is the leader.
 #[derive(Clone, Debug)]
 pub enum NodeCondition {
     /// A URL answers with a status below 400.
@@ -141,7 +142,7 @@ impl CustomFault {
             .map(|(_, role)| role)
     }
 
-    /// Its user, if that must be an account of this machine.
+    /// The user of the fault's commands, if any of them runs on the host and not in a container.
     pub(crate) fn local_user(&self, roles: &[Role]) -> Option<&User> {
         self.user
             .as_ref()

@@ -15,7 +15,7 @@ use crate::image::container::{Container, Options};
 use crate::templates::FileTemplate;
 use crate::user::User;
 
-/// Maximum number of nodes. The upper half of a run's /24 is for its relays.
+/// Maximum number of nodes. A run has a /24 network, whose upper half is reserved for relays.
 pub const MAX_NODES: u16 = 100;
 
 pub(super) const RESTARTS: [(&str, Restart); 3] =
@@ -43,7 +43,7 @@ pub enum Launch {
     Hosts(Vec<String>),
 }
 
-/// The properties of a backend on which plans and the world depend.
+/// What the harness can do with a role's nodes. This depends on how the nodes are started.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent properties")]
 pub struct BackendCapabilities {
@@ -58,16 +58,16 @@ pub struct BackendCapabilities {
 }
 
 impl BackendCapabilities {
-    /// Those of commands on this machine.
+    /// The capabilities of nodes that run as commands on this machine.
     pub const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true, loopback: true };
     pub(crate) const IMAGE: Self = Self { loopback: false, ..Self::LOCAL };
-    /// Those of nodes that run already.
+    /// The capabilities of existing hosts, which the harness does not start.
     pub const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
 }
 
 impl Launch {
-    /// Takes the launch and the number of nodes from the table of a role. `service` has the settings of its
-    /// Compose service.
+    /// Reads from a role's table how its nodes are started, and how many there are. `service` has the
+    /// settings of the role's Compose service.
     pub(super) fn read(
         table: &mut Table,
         common: &Common,
@@ -95,7 +95,7 @@ impl Launch {
                 .map_or(Ok(libc::SIGTERM), signal)
                 .map_err(|reason| image.error(format!("its stop signal: {reason}")))?;
             let mut process = ProcessSpec::read(table, command, stop_signal, count, common, folder)?;
-            // Another command replaces the arguments of the entrypoint, as `command` does.
+            // Like `command`, `first-command` and `restart-command` are arguments to the entrypoint.
             for other in process.first_command.iter_mut().chain(&mut process.restart_command) {
                 other.words.splice(..0, container.entrypoint());
             }
@@ -166,15 +166,15 @@ pub struct ProcessSpec {
     pub data_files: Option<Pattern>,
 }
 
-/// After which exits a node is started again. Any other exit is a crash.
+/// The restart policy of a node. An exit that the policy does not cover is reported as a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Restart {
-    /// After none.
+    /// Never restart.
     Never,
-    /// After a signal, or a status other than 0.
+    /// Restart after a signal, or a status other than 0.
     OnFailure,
-    /// After any exit.
+    /// Restart after any exit.
     Always,
 }
 
@@ -286,7 +286,7 @@ pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {
     field.choice("restart policy", RESTARTS)
 }
 
-/// An element may be a comma-separated list, so that one setting can name all hosts.
+/// Reads `hosts`. An element may be a comma-separated list, so that one setting can name all hosts.
 fn hosts(field: &Field) -> Result<Vec<String>, ProgramError> {
     let elements: Vec<String> = field.list()?.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
     let hosts: Vec<String> = elements.join(",").split(',').map(|host| host.trim().to_owned()).collect();

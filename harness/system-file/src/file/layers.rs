@@ -21,8 +21,8 @@ const RESERVED: [&str; 6] = ["index", "node", "ip", "peers", "all", "dir"];
 /// The location of a system file and of the files that it names.
 #[derive(Clone, Debug)]
 pub enum Folder {
-    /// On disk, at the path that the user gave. If the base is a built-in program, the list has the files of
-    /// that program. They stand in for files that the folder lacks.
+    /// A folder on disk, at the path that the user gave. If the file's `base` is a built-in program, the list
+    /// has the name and text of that program's files, which are used where the folder has no such file.
     Disk(PathBuf, Vec<(String, String)>),
     /// In memory: the name and the text of each file. A run writes them into its own folder.
     Embedded(Vec<(String, String)>),
@@ -102,7 +102,8 @@ impl Folder {
             Folder::Disk(_, files) if files.iter().any(|(known, _)| *known == file) => {
                 let table = Folder::Embedded(files.clone()).table(&file)?;
                 let (mut table, _) = with_variant(table, variant)?;
-                // Drawn settings may not fit the tables, clients and workloads of another file.
+                // `[explore]` is not inherited, since its settings may not fit the clients and workloads of
+                // the derived file.
                 table.take("explore");
                 Ok(table)
             }
@@ -116,7 +117,8 @@ impl Folder {
         self.table_at(file, 0)
     }
 
-    /// A file with its bases. It is itself the base of `depth` other files.
+    /// Reads a file and merges it with its bases. `depth` counts the files that derive from it, to limit the
+    /// chain.
     fn table_at(&self, file: &str, depth: usize) -> Result<Table, ProgramError> {
         let mut table = self.parse(file)?;
         let Some(field) = table.take("base") else { return Ok(table) };
@@ -157,7 +159,7 @@ fn with_bases(
     Ok(layers)
 }
 
-/// A file in one configuration.
+/// A system file after its bases, its variant and `--set` have been applied.
 pub(super) struct Selected {
     /// All fields but `base`, `variants`, `settings` and `path`, with their placeholders.
     pub(super) table: Table,
@@ -223,7 +225,7 @@ pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Resu
     Ok(Selected { table, suffix, scalars })
 }
 
-/// A path in which a folder `*` stands for the highest version.
+/// Resolves a path in which a folder `*` stands for the highest installed version.
 fn latest(folder: &Path, pattern: &str) -> Option<PathBuf> {
     let Some((parent, rest)) = pattern.split_once("/*/") else { return Some(folder.join(pattern)) };
     let versions = std::fs::read_dir(folder.join(parent))

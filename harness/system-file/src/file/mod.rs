@@ -152,7 +152,8 @@ fn parse_variant(
     Ok((program, upgrade))
 }
 
-/// Keeps the names of images readable. A name that comes from a secret has only its placeholder here.
+/// Declares the names of images public, so that they are not redacted. This leaks nothing: a name that comes
+/// from a secret is still an unexpanded placeholder here.
 fn publish_images(mut file: Table) -> Result<(), ProgramError> {
     for role in file.entries("roles")?.into_iter().chain(file.take("node")) {
         if let Some(image) = role.table("").ok().and_then(|mut keys| keys.take("image")) {
@@ -173,18 +174,18 @@ fn durable(field: &Field) -> Result<Durable, ProgramError> {
     }
 }
 
-/// A string that appears in results.
+/// Reads a string that will appear in results, and redacts its secrets.
 fn public(field: &Field) -> Result<String, ProgramError> {
     field.text().map(|text| rashomon_adapters::secrets::redact(&text))
 }
 
-/// A value of a plan, which may be a number from a setting.
+/// Reads a value of `[defaults]`. A string such as `"{rate}"` becomes a number if the setting is a number.
 fn plan_value(field: &Field) -> Result<rashomon_core::Value, ProgramError> {
     let scalar = field.scalar()?;
     if scalar.is_null() { field.json() } else { Ok(scalar) }
 }
 
-/// A name that can be part of a file name and of a command.
+/// Checks that a name is safe to use in file names and commands.
 fn plain_name(field: &Field, name: &str) -> Result<String, ProgramError> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.is_empty() || name.starts_with(['-', '.']) || !name.chars().all(is_plain) {
@@ -195,7 +196,8 @@ fn plain_name(field: &Field, name: &str) -> Result<String, ProgramError> {
 
 /// Reads `[explore]`, and returns the values of each setting.
 fn read_explore(field: &Field) -> Result<Vec<(String, Vec<String>)>, ProgramError> {
-    // A variant may remove the table of a built-in base, which is not inherited.
+    // Merging normally consumes `explore = false`. It is left over if the base is a built-in program, whose
+    // `[explore]` is not inherited.
     if field.flag().is_ok_and(|flag| !flag) {
         return Ok(Vec::new());
     }
@@ -227,7 +229,7 @@ fn read_cluster(field: &Field) -> Result<(Vec<CommandTemplate>, Option<Duration>
 struct Client {
     timeout: Duration,
     protocol: ClientProtocol,
-    /// Why its program cannot be executed.
+    /// The error to report if the client program is not installed.
     missing: Option<ProgramError>,
     value_size: Option<(ValueSize, ProgramError)>,
 }
@@ -280,8 +282,8 @@ fn read_client(
         );
     }
 
-    // The client may also have requests of other workloads, unless the file has given their names another
-    // meaning.
+    // The client may also define requests of workloads that the file does not list, unless a custom workload
+    // has an operation of the same name.
     let others = known
         .iter()
         .flat_map(|workload| workload.requests)

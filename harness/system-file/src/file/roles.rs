@@ -32,7 +32,7 @@ pub struct Role {
     pub first_start_faults: bool,
     /// The positions of the roles that must be ready before this role starts.
     pub after: Vec<usize>,
-    /// The positions of the roles that must only have started.
+    /// The positions of the roles that must have started before this role, but need not be ready.
     pub after_start: Vec<usize>,
     pub host_name: Option<Template>,
     pub(crate) aliases: Vec<Template>,
@@ -40,7 +40,8 @@ pub struct Role {
     pub(crate) peer: Option<Template>,
     pub ready: Option<NodeCondition>,
     pub timeout: Duration,
-    /// Whether the file sets no `timeout`, so that progress extends it in the first start.
+    /// Whether the file sets no `timeout`. The first start may then take longer, as long as the node makes
+    /// progress.
     pub has_default_timeout: bool,
     pub leader: Option<NodeCondition>,
 }
@@ -86,7 +87,7 @@ pub(super) fn read(
         let service = services.iter().find(|service| service.role == name).cloned().unwrap_or_default();
         let mut role =
             Role { name, serves, after, ..Role::read(table, &common, folder, client, service.options)? };
-        // The file may have left out a service that others depend on.
+        // A dependency on a service that the system file has left out is skipped.
         for (other, is_ready) in service.dependencies {
             let awaited = if is_ready { &mut role.after } else { &mut role.after_start };
             awaited.extend(names.iter().position(|name| *name == other));
@@ -256,7 +257,8 @@ impl Role {
         self.clients && self.serves.as_ref().is_none_or(|types| types.contains(request))
     }
 
-    /// The commands that start the role's nodes; empty if the role has its own `PATH` or an image.
+    /// The role's commands whose programs can be checked before a run. Empty if the role has an image or its
+    /// own `PATH`, since the programs are then looked up elsewhere.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         let all = self.launch.process().into_iter().flat_map(ProcessSpec::commands);
         all.filter(|_| self.launch.container().is_none() && self.env.iter().all(|(name, _)| name != "PATH"))

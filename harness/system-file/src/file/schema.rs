@@ -1,4 +1,5 @@
-//! The JSON Schema of system files, which follows from the definitions of their keys.
+//! The JSON Schema of system files. It is generated from the definitions of their keys, which also drive the
+//! parser. There are no serde types from which it could be derived.
 
 use rashomon_adapters::fields::{Key, Keys, Shape};
 use regex_lite::Regex;
@@ -23,7 +24,8 @@ pub fn tables() -> Vec<&'static Keys> {
     tables
 }
 
-/// The JSON Schema of system files. `defaults` is that of `[defaults]`, whose keys belong to plans.
+/// The JSON Schema of system files. The caller provides the schema of `[defaults]`, whose keys are those of
+/// plans.
 pub fn schema(defaults: &Value) -> Value {
     let link = Regex::new(r"\[([^\]]*)\]\([^)]*\)").expect("the pattern is valid");
     let property = |key: &Key| {
@@ -41,7 +43,7 @@ pub fn schema(defaults: &Value) -> Value {
     };
     let mut definitions: Value = tables().into_iter().map(table).collect();
     definitions["FILE"]["properties"]["defaults"]["anyOf"][0] = defaults.clone();
-    // Other tables may get their required keys from a base.
+    // Only `[[known]]` has required keys in the schema. Other tables may inherit theirs from a base.
     definitions["KNOWN"]["required"] = json!(["anomaly", "reason"]);
     json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
@@ -51,7 +53,7 @@ pub fn schema(defaults: &Value) -> Value {
     })
 }
 
-/// The schema of a field, for which `false` removes the value of a base.
+/// The schema of a field that may also be `false`, which removes the value of a base.
 fn removable(shape: &Shape) -> Value {
     if let Shape::Number = shape { of(shape) } else { json!({"anyOf": [of(shape), {"const": false}]}) }
 }

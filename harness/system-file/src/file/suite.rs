@@ -11,7 +11,7 @@ use super::roles::{self, Role};
 /// The folder in which an image has its test templates for Antithesis.
 const TEMPLATES: &str = "opt/antithesis/test/v1";
 
-/// The commands of `[tests]`. It has at least one.
+/// The commands of `[tests]`. At least one of `load` and `verify` is set.
 #[derive(Clone, Debug)]
 pub struct TestSuite {
     load: Option<CommandTemplate>,
@@ -34,7 +34,8 @@ impl TestSuite {
         let command = |field: &Field| {
             let words =
                 rashomon_adapters::split_command(field.raw()?).map_err(|reason| field.error(reason))?;
-            // The rest would become arguments of the first program, and its checks would never run.
+            // Reject shell operators. No shell runs the command, so in `a && b` the test `b` would silently
+            // become an argument of `a`.
             let is_operator = |word: &&String| {
                 ["&&", "||", "|", "&", ">", ">>", "2>&1"].contains(&word.as_str())
                     || word.ends_with(';') && !word.contains(char::is_whitespace)

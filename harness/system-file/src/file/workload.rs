@@ -25,11 +25,11 @@ pub struct CustomWorkload {
     pub reads: Vec<String>,
     /// The share of requests that are sent again.
     pub retry: f64,
-    /// Prints the anomalies of a history.
+    /// A command that reads a history and prints its anomalies.
     pub check: Option<CommandTemplate>,
-    /// A sequential specification.
+    /// A command that implements a sequential specification of the system.
     pub model: Option<CommandTemplate>,
-    /// Chooses the requests.
+    /// A command that chooses the requests.
     pub generator: Option<CommandTemplate>,
     /// How long the check, or one answer of model or generator, may take.
     pub timeout: Option<Duration>,
@@ -46,7 +46,7 @@ pub struct CustomOperation {
     pub fields: Vec<(String, Domain)>,
 }
 
-/// The values of a field.
+/// The values from which a request field is chosen.
 #[derive(Clone, Debug)]
 pub enum Domain {
     /// One of these numbers.
@@ -95,8 +95,8 @@ impl CustomWorkload {
         missing.map_or(Ok(workload), Err)
     }
 
-    /// The workload that a file has without defining it: `recovery` if it lists that, or `tests`, which has
-    /// no requests, if it has no client.
+    /// The workload that a file gets without defining it. A file that lists `recovery` gets that workload. A
+    /// file with `[tests]` and no client gets the workload `tests`, which sends no requests.
     pub(super) fn implied(mut file: Table) -> Result<Option<CustomWorkload>, ProgramError> {
         if !file.has("client") {
             if !file.has("tests") {

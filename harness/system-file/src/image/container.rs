@@ -21,7 +21,8 @@ pub const DIR: &str = "/rashomon/dir";
 /// How long a node may take to get ready, unless its health check allows more.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Docker's default capabilities, except `MKNOD`: no cgroup restricts the devices of a node.
+/// Docker's default capabilities, except `MKNOD`. Without Docker's device cgroup, a node could use `MKNOD` to
+/// reach the host's devices.
 pub const DEFAULT_CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FSETID)
@@ -42,13 +43,14 @@ pub const DEFAULT_CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
 pub struct Options {
     /// The image, if Compose has built it.
     pub(crate) built: Option<Arc<Image>>,
-    /// Whether nothing says if the service is a job or keeps running.
+    /// True if it is unknown whether the service runs to completion or keeps running.
     pub may_be_job: bool,
     pub mounts: Vec<Mount>,
     pub working_dir: Option<String>,
     pub(crate) groups: Vec<String>,
     pub(crate) health: HealthCheck,
-    /// The time until a service that does not stop is killed. Unlike `stop-timeout`, it promises nothing.
+    /// How long a service may take to stop before it is killed. Unlike with `stop-timeout`, exceeding this
+    /// time is not a violation.
     pub stop_grace_period: Option<Duration>,
     pub is_read_only: bool,
     /// The size of `/dev/shm` in bytes.
@@ -68,13 +70,14 @@ pub struct Options {
 pub struct Container {
     /// Its image.
     pub image: Arc<Image>,
-    /// The mounts include the image's volumes and `{dir}`, parents first.
+    /// The settings of the container. Their mounts also include the image's volumes and `{dir}`, and are
+    /// sorted with parents first.
     pub options: Options,
     /// The user of its commands.
     pub user: ImageUser,
     /// Replaces the entrypoint and the command of the image.
     entrypoint: Option<Vec<Template>>,
-    /// Whether the command is not the image's. The image's ports and health check may then not apply.
+    /// Whether the role replaces the image's command. The image's ports and health check may then not apply.
     pub has_own_command: bool,
 }
 
@@ -82,7 +85,7 @@ pub struct Container {
 pub struct MountUser<'a> {
     /// The node.
     pub node: NodeId,
-    /// False if the node runs once.
+    /// Whether the node keeps running, unlike a job such as a migration.
     pub stays: bool,
     /// The node's container.
     pub container: &'a Container,
@@ -130,7 +133,7 @@ impl Container {
         Ok(Container { image, options: Options { mounts, ..options }, user, entrypoint, has_own_command })
     }
 
-    /// Whether the health check is the image's, while the command is not.
+    /// Whether the role replaces the image's command but not its health check, which may then not fit.
     pub fn has_foreign_check(&self) -> bool {
         self.has_own_command && self.options.health.test.is_empty()
     }
@@ -144,8 +147,9 @@ impl Container {
         self.entrypoint.clone().unwrap_or_else(|| literal(self.image.config.entrypoint.as_deref()))
     }
 
-    /// The entrypoint, if it only prepares another program, as `docker-entrypoint.sh` does. Then the next
-    /// word of the `start` command is a program of the image. Otherwise the entrypoint is the server itself.
+    /// The entrypoint, if it is a wrapper that prepares and runs another program, as `docker-entrypoint.sh`
+    /// does. It counts as a wrapper if its first argument in `start` is a program of the image. Otherwise the
+    /// entrypoint is the server itself, and the result is empty.
     pub(crate) fn wrapper(&self, start: &CommandTemplate) -> Vec<Template> {
         let entrypoint = self.entrypoint();
         let Some(next) = start.words.get(entrypoint.len()).map(|word| word.expand(|_| "")) else {
@@ -183,7 +187,7 @@ impl Container {
         Ok(CommandTemplate::new(command.unwrap_or(image), words))
     }
 
-    /// The health check of the service, completed by that of the image.
+    /// The service's health check. Unset fields come from the image, or else from Docker's defaults.
     fn health(&self) -> HealthCheck {
         let (own, image) = (&self.options.health, self.image.config.healthcheck.clone().unwrap_or_default());
         let or = |own: u64, image: u64, default: u64| {

@@ -19,8 +19,8 @@ const VARIABLE: &str = "RASHOMON_ENGINE";
 /// Number of trailing output lines shown in an error.
 const LAST_LINES: usize = 20;
 
-/// Creates a container that never starts, and prints its files. The shell removes the container also if the
-/// reader is killed.
+/// A shell script that creates a container without starting it, and prints its files as a tar archive. The
+/// script removes the container even if the process that reads the archive is killed.
 const EXPORT: &str = r#"
 container=$("$0" create --network none --entrypoint /none "$1") || exit
 "$0" export "$container"
@@ -32,7 +32,7 @@ exit $status"#;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Engine(pub PathBuf);
 
-/// What the engine knows of an image.
+/// The output of `docker image inspect`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Description {
@@ -45,7 +45,7 @@ pub struct Description {
     architecture: String,
     #[serde(default)]
     pub(super) config: ImageConfig,
-    /// Podman has it outside `config`.
+    /// The health check, where Podman reports it. Docker reports it inside `config`.
     #[serde(default)]
     healthcheck: Option<HealthCheck>,
 }
@@ -100,7 +100,8 @@ impl Description {
             "aarch64" => "arm64",
             other => other,
         };
-        // The harness cannot control the clock and the syncs of an emulated program.
+        // An image for another architecture would need emulation, under which the harness cannot control
+        // clocks and syncs.
         if !["", own].contains(&image.architecture.as_str()) {
             return Err(io::Error::other(format!(
                 "it is for {}, but this machine is {own}",
@@ -113,7 +114,7 @@ impl Description {
     }
 }
 
-/// Runs a command and returns its standard output. An error has its last lines.
+/// Runs a command and returns its standard output. If the command fails, the error quotes its last lines.
 pub(crate) fn output(command: &mut Command) -> io::Result<String> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let shown = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
@@ -132,7 +133,7 @@ pub(crate) fn with_progress<T>(what: &str, work: impl FnOnce() -> T) -> T {
     let spinner = progress(ProgressBar::new_spinner(), what);
     spinner.enable_steady_tick(Duration::from_millis(100));
     let result = work();
-    // This joins the thread of the spinner, which would keep the process out of a user namespace.
+    // This joins the spinner's thread. A process with several threads could not enter a user namespace later.
     spinner.disable_steady_tick();
     spinner.finish_and_clear();
     result
@@ -142,7 +143,7 @@ pub(crate) fn with_progress<T>(what: &str, work: impl FnOnce() -> T) -> T {
 pub fn progress(bar: ProgressBar, what: &str) -> ProgressBar {
     let what = secrets::redact(what);
     if !io::stderr().is_terminal() {
-        // The work goes on without standard error.
+        // A failure to print the progress is no reason to stop.
         let _ = io::Write::write_all(&mut io::stderr(), format!("{what}\n").as_bytes());
     }
     bar.with_message(what)

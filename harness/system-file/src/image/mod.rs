@@ -1,4 +1,4 @@
-//! Container images: how they ask to be run, and what a role changes about that.
+//! Container images: their default configuration, and how a role overrides it.
 
 pub(crate) mod engine;
 
@@ -16,7 +16,7 @@ use serde::Deserialize;
 
 use engine::{Description, Engine};
 
-/// Puts the files of an image into a folder. Returns the folder, and a lock that keeps it.
+/// Exports the files of an image into a folder. Returns the folder, and a lock that prevents its removal.
 pub type ExportImage = fn(&Engine, &str, &Description) -> io::Result<(PathBuf, File)>;
 
 /// An [`ExportImage`] that refuses every image.
@@ -31,7 +31,7 @@ pub struct Image {
     pub name: String,
     /// `sha256:` and 64 hexadecimal digits.
     pub id: String,
-    /// How it asks to be run.
+    /// Its default user, command, environment and so on.
     pub config: ImageConfig,
     /// The folder with its files.
     pub root: PathBuf,
@@ -39,7 +39,7 @@ pub struct Image {
     _lock: File,
 }
 
-/// How an image asks to be run, in the format of `docker image inspect`.
+/// The default configuration of an image, in the format of `docker image inspect`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct ImageConfig {
@@ -67,14 +67,14 @@ pub struct HealthCheck {
 }
 
 impl Image {
-    /// The image of this name, which is pulled if the engine lacks it. A name keeps its meaning until this
-    /// process ends, so all runs of a search test the same image.
+    /// Looks up an image, and pulls it if necessary. The result is cached for this process, so all runs of a
+    /// search test the same image even if its tag moves.
     pub fn named(name: &str, export: ExportImage) -> io::Result<Arc<Image>> {
         static IMAGES: Memo<Arc<Image>> = Memo::new();
         IMAGES.get(name, || Image::load(name, export))
     }
 
-    /// The image that has this name now.
+    /// Like [`Image::named`], without the cache.
     pub(crate) fn load(name: &str, export: ExportImage) -> io::Result<Arc<Image>> {
         let engine = Engine::find()?;
         let description = engine.inspect_or_pull(name)?;
@@ -89,8 +89,8 @@ pub fn check_engine() -> io::Result<String> {
     Engine::find()?.version()
 }
 
-/// Results of an engine by key. A search reads its system file again for each seed, in a user namespace in
-/// which an engine may not work.
+/// A cache for the results of Docker or Podman. A search reads its system file again for each seed. By then
+/// the process may be in a user namespace, in which those programs may not work.
 pub(crate) struct Memo<T>(Mutex<BTreeMap<String, T>>);
 
 impl<T: Clone> Memo<T> {

@@ -1,8 +1,8 @@
-//! What a container has at a path, besides the files of its image.
+//! The volumes and other mounts of a container.
 
 use std::path::{Component, Path, PathBuf};
 
-/// A volume, a folder or file of the user, or memory.
+/// A volume, a bind mount, a generated file or a tmpfs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
     /// The absolute path in the container.
@@ -21,7 +21,7 @@ pub enum Source {
     Volume {
         /// `None` for a volume that only one node has.
         name: Option<String>,
-        /// Whether it does not get the image's files.
+        /// Whether the volume starts without the image's files.
         starts_empty: bool,
     },
     /// A folder or file of this machine. Changes go to a copy.
