@@ -55,6 +55,8 @@ mod excerpt;
 mod exit;
 mod parse_error;
 mod plain;
+#[cfg(feature = "schema")]
+mod schema;
 mod suggestion;
 
 mod fault_record;

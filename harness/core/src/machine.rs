@@ -9,6 +9,7 @@ use crate::ParseError;
 
 /// How the nodes of a run are connected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum FabricKind {
     /// By the loopback network of this machine. It needs no privileges.
@@ -46,6 +47,7 @@ impl FromStr for FabricKind {
 
 /// The file system of a program's data folder, if a fault needs one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskKind {
     /// FUSE. A power failure does what it may do on ext4 or XFS.

@@ -81,6 +81,7 @@ impl Config {
 
 /// Simulated latencies while no fault is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Timing {
     /// The one-way latency of a message between nodes.

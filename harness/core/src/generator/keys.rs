@@ -34,6 +34,7 @@ pub struct Keys {
 
 /// A plan's overrides for the keys of its workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct KeySizes {
     /// The number of ops after which a key retires.

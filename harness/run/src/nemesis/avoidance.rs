@@ -20,10 +20,12 @@ const NAMED: usize = 3;
 
 /// The faults after which known failures have ended runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Avoidance(Vec<Failure>);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Failure {
     fault: FaultKind,

@@ -15,6 +15,7 @@ use super::Avoidance;
 
 /// The observations of one or more runs with the adaptive nemesis.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Learned {
     /// The reaction to each kind of fault.
@@ -25,6 +26,7 @@ pub struct Learned {
     pub trials: BTreeMap<String, u32>,
     /// The crash points and message points, and how often each was tried.
     #[serde(with = "points", skip_serializing_if = "PointCoverage::is_empty")]
+    #[cfg_attr(feature = "live", schemars(with = "points::Listing"))]
     pub points: PointCoverage,
     /// The crash points that were seen only in a rare state, by the name of that state.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -41,11 +43,13 @@ mod points {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     #[derive(Serialize, Deserialize)]
-    struct Listing {
+    #[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+    pub(super) struct Listing {
         points: Vec<Row>,
     }
 
     #[derive(Serialize, Deserialize)]
+    #[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case", deny_unknown_fields)]
     struct Row {
         point: Point,
@@ -91,14 +95,23 @@ mod points {
 /// The result of waiting for the system to react to a fault. The order of the variants matters: when results
 /// are merged, the greater one is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Reaction {
     /// The fault blocked no write, so the system did not need to react.
     NotNeeded,
     /// Writes were still blocked after this time.
-    NotWithin(#[serde(with = "humantime_serde")] Duration),
+    NotWithin(
+        #[serde(with = "humantime_serde")]
+        #[cfg_attr(feature = "live", schemars(with = "String"))]
+        Duration,
+    ),
     /// Blocked writes succeeded again after this time.
-    After(#[serde(with = "humantime_serde")] Duration),
+    After(
+        #[serde(with = "humantime_serde")]
+        #[cfg_attr(feature = "live", schemars(with = "String"))]
+        Duration,
+    ),
 }
 
 impl Learned {

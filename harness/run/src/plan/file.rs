@@ -22,7 +22,7 @@ use crate::nemesis::Learned;
 /// Everything is optional, and only the types are checked. A field is also a flag unless it has `arg(skip)`,
 /// and its comment is the help text. A field that is not set must not be serialized.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(clap::Args))]
+#[cfg_attr(feature = "live", derive(clap::Args, schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct PlanFile {
     /// The version of the format: 1.
@@ -63,6 +63,7 @@ pub struct PlanFile {
         feature = "live",
         arg(long, short, value_name = "TIME", value_parser = parse_duration, help_heading = "Workload")
     )]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub time_limit: Option<Duration>,
     /// Operations per second over all clients; 0 is unlimited.
     ///
@@ -167,6 +168,7 @@ pub struct PlanFile {
 
 /// The properties of simulated machines and networks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Simulation {
     /// The latencies of the simulation.
@@ -183,11 +185,13 @@ pub struct Simulation {
     /// The time at which a run checks whether too few operations have succeeded to prove anything. If so,
     /// random faults stop for half of this time, and clients use longer timeouts for the rest of the run.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub backoff_at: Option<Duration>,
 }
 
 /// Which faults are injected, and when.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(try_from = "NemesisFile", into = "NemesisFile")]
 pub enum Nemesis {
     /// Random faults, each kind as often as the others.
@@ -219,6 +223,7 @@ impl Nemesis {
 
 /// A fault of another run, to be injected at the same time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecordedFault {
     /// The fault's id in the original run, which seeds its random decisions. The default is its index in the
@@ -227,9 +232,11 @@ pub struct RecordedFault {
     pub id: Option<u32>,
     /// When the fault starts.
     #[serde(with = "humantime_serde")]
+    #[cfg_attr(feature = "live", schemars(with = "String"))]
     pub at: Duration,
     /// When the fault is healed; by default at the end of the run.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub until: Option<Duration>,
     /// The point that a node must reach, after `at`, before the fault is injected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -249,16 +256,19 @@ pub struct Script {
 
 /// A nemesis as written: `kinds` with options, or a `script`, or `recorded` faults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a key of the file")]
 struct NemesisFile {
     #[serde(skip_serializing_if = "Option::is_none")]
     kinds: Option<Vec<FaultKind>>,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     interval: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     clients: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     late: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     triggered: bool,
@@ -271,6 +281,7 @@ struct NemesisFile {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     adaptive: bool,
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     at_least: Option<Duration>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     search: bool,
@@ -364,6 +375,7 @@ impl From<Nemesis> for NemesisFile {
 
 /// One fault of a script.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ScriptStep {
     /// The name by which other steps refer to it.
@@ -371,12 +383,14 @@ pub struct ScriptStep {
     pub name: Option<String>,
     /// Injects the fault at this time after the start.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub at: Option<Duration>,
     /// Injects the fault when a node emits this probe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<ProbeMatch>,
     /// The delay between the trigger and the injection.
     #[serde(default, with = "humantime_serde", skip_serializing_if = "is_zero")]
+    #[cfg_attr(feature = "live", schemars(with = "String"))]
     pub after: Duration,
     /// The steps that must all be injected before this step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -399,6 +413,7 @@ pub struct ScriptStep {
     pub heal: Vec<String>,
     /// How long the fault stays active; by default to the end of the run.
     #[serde(default, rename = "for", with = "humantime_serde", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub lasts: Option<Duration>,
     /// Whether the step waits for its trigger again after it is healed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -411,6 +426,7 @@ fn is_zero(duration: &Duration) -> bool {
 
 /// A pattern for probes that trigger a fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProbeMatch {
     /// The name of the probe.

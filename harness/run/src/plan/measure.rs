@@ -7,13 +7,14 @@ use serde::{Deserialize, Serialize};
 
 /// The field `measure` of a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "live", derive(clap::Args))]
+#[cfg_attr(feature = "live", derive(clap::Args, schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Measure {
     /// If set, the run is a measurement for `compare`. It begins with this much time without faults, and ends
     /// when the system has recovered from its faults.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub steady: Option<Duration>,
     /// Fail if no operation succeeds for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
@@ -21,6 +22,7 @@ pub struct Measure {
         feature = "live",
         arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
     )]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub max_outage: Option<Duration>,
     /// Fail if service returns later than this after the end of a fault.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
@@ -28,6 +30,7 @@ pub struct Measure {
         feature = "live",
         arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
     )]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub max_recovery: Option<Duration>,
     /// Fail if more than 1% of the requests take longer than this, from when they were due.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
@@ -35,6 +38,7 @@ pub struct Measure {
         feature = "live",
         arg(long, value_name = "TIME", value_parser = humantime::parse_duration, help_heading = "Limits")
     )]
+    #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub max_p99: Option<Duration>,
 }
 

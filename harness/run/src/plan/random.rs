@@ -85,6 +85,7 @@ pub struct AdaptiveOptions {
 
 /// How many nodes random faults may make unavailable at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum MaxDown {
     /// Any number.
