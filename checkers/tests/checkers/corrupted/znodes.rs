@@ -27,7 +27,8 @@ fn is_same_view(change: &Change<'_>) -> bool {
         })
     };
     let request = &change.invoke.value;
-    let last_seen = number(&request["client"]["zxid"]);
+    // A request without a session has seen no state, and has no watches.
+    let last_seen = request["client"]["zxid"].as_u64().unwrap_or(0);
     let triggers_watch = |path| is_written(path, earlier, later) && !is_written(path, last_seen, earlier);
     let watches = super::items(&request["client"]["watches"]);
     !is_written(&request["path"], earlier, later) && !watches.iter().any(triggers_watch)
