@@ -59,13 +59,16 @@ pub async fn http_status(
         }
         reply.as_mut().poll(cx)
     });
-    let error = match timeout(limit, exchange).await.map_err(timed_out)? {
-        Ok(reply) => return Ok(reply.status().as_u16()),
-        Err(error) => error,
+    let error = match timeout(limit, exchange).await {
+        Ok(Ok(reply)) => return Ok(reply.status().as_u16()),
+        Ok(Err(error)) => io::Error::other(ExchangeError::Protocol(error).to_string()),
+        Err(elapsed) => timed_out(elapsed),
     };
-    let reason = match String::from_utf8_lossy(first_bytes.filled()).lines().next() {
-        Some(line) if !line.starts_with("HTTP/") => format!("`{}` is not an HTTP reply", line.trim_end()),
-        _ => ExchangeError::Protocol(error).to_string(),
-    };
-    Err(io::Error::other(reason))
+    let text = String::from_utf8_lossy(first_bytes.filled());
+    let Some(line) = text.lines().next() else { return Err(error) };
+    if !line.starts_with("HTTP/") {
+        return Err(io::Error::other(format!("`{}` is not an HTTP reply", line.trim_end())));
+    }
+    // hyper needs complete headers, but a health endpoint made of `echo` and `nc` may send only its status.
+    line.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(error)
 }

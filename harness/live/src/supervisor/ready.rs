@@ -150,6 +150,9 @@ fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
 /// Sends a GET request and returns the status of the reply.
 fn get(url: &str, tls: Option<&Tls>) -> io::Result<u16> {
     let url = Url::parse(url).map_err(io::Error::other)?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(io::Error::other("a user or password in this URL is not supported"));
+    }
     let stream = connect(url.socket_addrs(|| None)?.as_slice())?;
     let host = &url[Position::BeforeHost..Position::AfterPort];
     let path = &url[Position::BeforePath..Position::AfterQuery];
@@ -207,6 +210,8 @@ mod tests {
         let check = |text| Ready::Http(format!("http://{}/health", answer(text))).check(Path::new("/"), "");
         assert_eq!(check("HTTP/1.1 204 No Content\r\n\r\n"), Ok(()));
         assert!(check("HTTP/1.0 503 Service Unavailable\r\n\r\n").unwrap_err().contains("status 503"));
+        assert_eq!(check("HTTP/1.1 200 OK\n"), Ok(()));
+        assert!(check("HTTP/1.1 503 Starting\n").unwrap_err().contains("status 503"));
         assert!(check("+PONG\r\n").unwrap_err().contains("`+PONG` is not an HTTP reply"));
     }
 
@@ -217,6 +222,12 @@ mod tests {
         let (mut server, _) = listener.accept().unwrap();
         server.write_all(b"HTTP/1.1 200 OK\nnot a header\nContent-Length: 100\n\n").unwrap();
         assert_eq!(status(client, None, "app", "/", Duration::from_mins(1)).unwrap(), 200);
+    }
+
+    #[test]
+    fn credentials_in_a_url_are_refused_instead_of_dropped() {
+        let error = get("http://user:secret@127.0.0.1:1/", None).unwrap_err();
+        assert_eq!(error.to_string(), "a user or password in this URL is not supported");
     }
 
     #[test]
