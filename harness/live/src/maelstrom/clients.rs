@@ -77,7 +77,7 @@ impl OpenCalls {
     /// valid reply.
     pub(super) fn reply(&self, message: &Message<'_>) -> Result<Option<(u64, Attempt)>, String> {
         let Some(process) = self.process(&message.dest) else { return Ok(None) };
-        let mut body = message.body();
+        let mut body = message.body()?;
         let id = match body.remove("in_reply_to") {
             Some(id) => {
                 id.as_u64().ok_or_else(|| format!("`in_reply_to` is {id}, not the `msg_id` of a request"))?

@@ -34,9 +34,10 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// The body as an object.
-    pub(super) fn body(&self) -> Body {
-        serde_json::from_str(self.body.get()).expect("the body was parsed and is an object")
+    /// Parses the body. Its syntax is known to be right, but a number may still be out of range, or the
+    /// nesting too deep.
+    pub(super) fn body(&self) -> Result<Body, String> {
+        serde_json::from_str(self.body.get()).map_err(|error| format!("its body cannot be read: {error}"))
     }
 
     /// The type of the body, for the journal.
@@ -76,7 +77,10 @@ mod tests {
         let text = br#"{"id":7,"dest":"n2","src":"n\u0031","body":{"type":"gossip","seen":[1]}}"#;
         let message = Message::parse(text).unwrap();
         assert_eq!((&*message.src, &*message.dest, message.kind()), ("n1", "n2", "gossip".to_owned()));
-        assert_eq!(Message::parse(&line("n1", "n2", &message.body())).unwrap().body(), message.body());
+        assert_eq!(
+            Message::parse(&line("n1", "n2", &message.body().unwrap())).unwrap().body(),
+            message.body()
+        );
         for (text, error) in [
             ("Starting...", "this is not JSON: "),
             ("", "this is not JSON: "),
@@ -86,6 +90,12 @@ mod tests {
             let found = Message::parse(text.as_bytes()).unwrap_err();
             assert!(found.starts_with(error), "{text}: {found}");
         }
+    }
+
+    #[test]
+    fn a_number_out_of_range_is_an_error() {
+        let message = Message::parse(br#"{"src":"n1","dest":"c1","body":{"value":1e999}}"#).unwrap();
+        assert!(message.body().unwrap_err().contains("number out of range"));
     }
 
     proptest! {

@@ -332,10 +332,14 @@ impl MaelstromWorld {
         let now = self.clock.now();
         let dest = &*message.dest;
         let to = if dest == HARNESS {
-            return self.handle_start(node, &message.body()).map_err(|reason| (reason, text));
+            let result = message.body().and_then(|reply| self.handle_start(node, &reply));
+            return result.map_err(|reason| (reason, text));
         } else if let Some(service) = Services::NAMES.iter().find(|name| **name == dest) {
             self.service_messages += 2;
-            let request = message.body();
+            let request = match message.body() {
+                Ok(request) => request,
+                Err(reason) => return Err((reason, text)),
+            };
             let msg_id = request.get("msg_id").cloned();
             let mut reply = self.services.answer(service, &message.src, request);
             reply.extend(msg_id.map(|id| ("in_reply_to".to_owned(), id)));
