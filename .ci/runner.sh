@@ -85,7 +85,8 @@ summary() {
     local name
     for name in $(failed); do
         printf '\n=== failures of %s\n' "$name"
-        grep -a -m 3 -B 8 -A 40 '^FAILED\|\.\.\. FAILED' "$CI_FOLDER/$name.log" || tail -n 40 "$CI_FOLDER/$name.log"
+        # Both `cargo test` and the runner of the cases print the reason for a failure below such a heading.
+        grep -a -A 10 '^ *---- .* ----$' "$CI_FOLDER/$name.log" || tail -n 40 "$CI_FOLDER/$name.log"
     done
     phase summary
     cat "$results" "$CI_RETRIES"

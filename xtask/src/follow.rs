@@ -5,9 +5,8 @@
 //! below are its output, with `...` for any text. A command that must fail ends with a comment:
 //! `# exit code 1`. Commands run in the order of the page, with the files above them.
 //!
-//! No command is repeated here. If [`xtask::retry`] allows another attempt, the exit code says so, and
-//! nextest repeats the whole page. A `rashomon test` without a seed gets the number of the attempt as its
-//! seed, so that a page is always tested with the same faults.
+//! A command is repeated by the rules of [`xtask::retry`]. A `rashomon test` without a seed gets the number
+//! of its attempt as the seed, so that a page is always tested with the same faults.
 
 use std::fs;
 use std::io::Write;
@@ -68,12 +67,18 @@ fn matches(expected: &str, line: &str) -> bool {
 
 /// Runs a command and returns all its output. An error describes how the result differs from the page.
 fn run(command: &str, code: i32, expected: &[&str], folder: &Path) -> Result<String> {
-    let seed =
-        if command.contains("--seed") { String::new() } else { format!("--seed {} ", retry::attempt()) };
-    let command = command.replace("rashomon test ", &format!("rashomon test {seed}"));
+    let log = std::env::var_os("CI_RETRIES").map(PathBuf::from);
+    retry::repeat(&command.replace('\n', " "), log.as_deref(), |attempt| {
+        let seed = if command.contains("--seed") { String::new() } else { format!("--seed {attempt} ") };
+        let command = command.replace("rashomon test ", &format!("rashomon test {seed}"));
+        run_once(&command, code, expected, folder)
+    })
+}
+
+fn run_once(command: &str, code: i32, expected: &[&str], folder: &Path) -> Result<String> {
     let earlier = EarlierVerdicts::below(folder);
     let output = Command::new("bash")
-        .args(["-c", &command])
+        .args(["-c", command])
         .current_dir(folder)
         .stdin(Stdio::null())
         .output()

@@ -17,11 +17,9 @@ mod shrink;
 mod startup;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
-use xtask::retry::{REPEATABLE_EXIT_CODE, Repeatable};
 
 #[derive(Debug, Parser)]
 #[command(about = "Benchmarks and tests of documentation; benchmarks need `cargo build --release` first")]
@@ -66,16 +64,8 @@ enum Command {
     TryIt { page: PathBuf },
 }
 
-fn main() -> ExitCode {
-    let Err(error) = run(Arguments::parse().command) else {
-        return ExitCode::SUCCESS;
-    };
-    eprintln!("Error: {error:?}");
-    if error.is::<Repeatable>() { REPEATABLE_EXIT_CODE.into() } else { ExitCode::FAILURE }
-}
-
-fn run(command: Command) -> Result<()> {
-    match command {
+fn main() -> Result<()> {
+    match Arguments::parse().command {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Bugs(arguments) => bugs::run(&arguments),
         Command::Nemeses(arguments) => nemeses::run(&arguments),

@@ -5,6 +5,7 @@
 //! particular, a second attempt must never hide a panic, an error or a false positive.
 
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{env, fmt, fs};
@@ -13,18 +14,16 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use walkdir::WalkDir;
 
-/// The exit code with which `xtask` reports a [`Repeatable`] failure to the runner: `EX_TEMPFAIL`.
-pub const REPEATABLE_EXIT_CODE: u8 = 75;
+/// How often a command of a page may run. `.config/nextest.toml` gives a case as many attempts.
+const MAX_ATTEMPTS: u32 = 3;
 
 /// Why a failure may be repeated. It is attached to the error as context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Repeatable {
+pub(crate) enum Repeatable {
     /// The verdict is unknown, and Rashomon measured that the machine or a node was starved.
     Starved,
     /// A run that must find a bug was valid or unknown.
     Missed,
-    /// `xtask` followed a page, and a command of the page failed in one of the two ways above.
-    InPage,
 }
 
 impl fmt::Display for Repeatable {
@@ -32,7 +31,6 @@ impl fmt::Display for Repeatable {
         formatter.write_str(match self {
             Repeatable::Starved => "may be repeated: the machine was starved",
             Repeatable::Missed => "may be repeated: the run missed the bug",
-            Repeatable::InPage => "may be repeated: a command of the page was starved or missed a bug",
         })
     }
 }
@@ -49,14 +47,13 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Marks the error of this command as [`Repeatable`], if the rules allow another attempt.
+    /// Marks the error of this command as repeatable, if the rules allow another attempt.
     pub fn classify(&self, error: anyhow::Error, must_find: bool) -> anyhow::Error {
         match self.code {
             // The panic of a thread or a subprocess may show nowhere but in the output.
             _ if self.output.contains("panicked") => error,
             Some(2) if self.was_starved() => error.context(Repeatable::Starved),
             Some(0 | 2) if must_find => error.context(Repeatable::Missed),
-            Some(code) if code == i32::from(REPEATABLE_EXIT_CODE) => error.context(Repeatable::InPage),
             _ => error,
         }
     }
@@ -98,8 +95,27 @@ impl EarlierVerdicts {
     }
 }
 
+/// Calls `command` with the number of each attempt, until it succeeds or its failure is final.
+///
+/// This is for the commands of a page, since repeating a whole page would take minutes. nextest cannot see
+/// these attempts, so each is added to the file `log`.
+pub fn repeat<T>(name: &str, log: Option<&Path>, mut command: impl FnMut(u32) -> Result<T>) -> Result<T> {
+    for attempt in 1..MAX_ATTEMPTS {
+        let result = command(attempt);
+        let Some(reason) = result.as_ref().err().and_then(anyhow::Error::downcast_ref::<Repeatable>) else {
+            return result;
+        };
+        let line = format!("RETRY attempt {attempt} {reason}: {name}\n");
+        eprint!("{line}");
+        if let Some(log) = log {
+            fs::File::options().append(true).open(log)?.write_all(line.as_bytes())?;
+        }
+    }
+    command(MAX_ATTEMPTS)
+}
+
 /// The number of nextest's current attempt, from 1. Without nextest, there is only one attempt.
-pub fn attempt() -> u32 {
+pub(crate) fn attempt() -> u32 {
     env::var("NEXTEST_ATTEMPT").ok().and_then(|number| number.parse().ok()).unwrap_or(1)
 }
 

@@ -12,7 +12,7 @@ use super::harness::repository;
 use super::load::{parse, read_all};
 use super::sandbox::Paths;
 use crate::leftovers;
-use crate::retry::{Repeatable, run_if_permitted};
+use crate::retry::{Repeatable, repeat, run_if_permitted};
 
 /// `sh fake CODE CAUSE OUTPUT` writes a verdict with a problem of that cause, prints the output and exits.
 const FIXTURE: &str = r#"
@@ -191,7 +191,6 @@ fn only_starvation_and_a_missed_bug_may_be_repeated() {
         ("0 none panicked", must_find, None),
         ("1 none", must_find, None),
         ("255 none", must_find, None),
-        ("75 none", "", Some(Repeatable::InPage)),
     ];
     for (arguments, keys, expected) in failures {
         let error = run(&format!("run = 'sh fake {arguments}'\n{keys}")).unwrap_err();
@@ -211,4 +210,15 @@ fn no_attempt_runs_after_a_final_failure() {
     run_if_permitted(1, &permit, starved).unwrap_err();
     run_if_permitted(2, &permit, || Err(anyhow!("a false positive"))).unwrap_err();
     run_if_permitted(3, &permit, || panic!("the case ran again")).unwrap_err();
+}
+
+#[test]
+fn a_command_of_a_page_has_three_attempts_and_each_retry_is_logged() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let misses = |attempt| Err::<(), _>(anyhow!("attempt {attempt}").context(Repeatable::Missed));
+    let fails = |attempt| Err::<(), _>(anyhow!("attempt {attempt}"));
+
+    assert_eq!(repeat("name", Some(log.path()), misses).unwrap_err().root_cause().to_string(), "attempt 3");
+    assert_eq!(repeat("name", Some(log.path()), fails).unwrap_err().to_string(), "attempt 1");
+    assert_eq!(fs::read_to_string(&log).unwrap().lines().count(), 2);
 }
