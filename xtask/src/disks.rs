@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Measures how many crashes a search of SQLite injects per minute. The time includes starts, checks and
+/// Measures how many crashes a search of `SQLite` injects per minute. The time includes starts, checks and
 /// reports.
 fn crashes_per_minute() -> Result<f64> {
     let out = tempfile::tempdir()?;
