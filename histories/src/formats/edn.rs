@@ -288,7 +288,13 @@ impl<'a> EdnReader<'a> {
     /// The longest run of characters that can stand in a bare word.
     fn word(&mut self) -> &'a str {
         let rest = self.rest();
-        let ends = |next: char| next.is_whitespace() || ",;\"()[]{}\\^`~".contains(next);
+        let ends = |next: char| {
+            next.is_whitespace()
+                || matches!(
+                    next,
+                    ',' | ';' | '"' | '(' | ')' | '[' | ']' | '{' | '}' | '\\' | '^' | '`' | '~'
+                )
+        };
         let length = rest.find(ends).unwrap_or(rest.len());
         self.at += length;
         &rest[..length]
