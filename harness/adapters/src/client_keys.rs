@@ -9,8 +9,9 @@ use crate::zookeeper::config as zookeeper;
 keys! {
     /// The keys of `[client]`.
     pub CLIENT {
-        "value-size": Either(&[Text, Number]) => "none", "sends each value as a string with [this number of \
-            bytes](#sizes-of-values), such as `\"1..65536\"`";
+        "value-size": Either(&[Text, Number]) => "none", "sends each value as a string with this number of \
+            bytes, such as `\"1..65536\"`",
+            link "this number of bytes" => "#sizes-of-values";
         "http": Table(&HTTP), "clients speak HTTP. The table has an entry for each type of request";
         "redis": Table(&REDIS), "clients speak the protocol of Redis. The table has an entry for each type \
             of request";
@@ -39,7 +40,8 @@ keys! {
     }
 
     SECURE {
-        "tls": Table(&TLS), "[certificates](#tls-and-passwords)";
+        "tls": Table(&TLS), "certificates",
+            link "certificates" => "#tls-and-passwords";
     }
 
     pub(crate) TLS {
@@ -53,13 +55,16 @@ keys! {
     pub(crate) HTTP: SECURE, TIMEOUT {
         "base": Text, "the beginning of every URL, such as `\"http://{ip}:8000\"`";
         "headers": Entries(&Text), "the headers of all requests";
-        "any-status": Flag => false, "for the workload [`recovery`](#recovery): `true` accepts any status \
-            below 500, unless the request had a better status before the first fault";
+        "any-status": Flag => false, "for the workload `recovery`: `true` accepts any status below 500, \
+            unless the request had a better status before the first fault",
+            link "`recovery`" => "#recovery";
         "fail": List(&Number), "the status codes which guarantee that a request had no effect";
-        "error-if": Entries(&Any), "the selectors and values that mark a reply as an [error despite status \
-            200](../guide/rest.md#errors-with-status-200)";
-        "login": Table(&HTTP_REQUEST), "the request that [logs in](../guide/rest.md#logins). Its field `token` selects \
-            `{login.token}`, and its cookies are sent back";
+        "error-if": Entries(&Any), "the selectors and values that mark a reply as an error despite status \
+            200",
+            link "error despite status 200" => "../guide/rest.md#errors-with-status-200";
+        "login": Table(&HTTP_REQUEST), "the request that logs in. Its field `token` selects `{login.token}`, \
+            and its cookies are sent back",
+            link "logs in" => "../guide/rest.md#logins";
         .. Table(&HTTP_REQUEST)
     }
 
@@ -74,8 +79,9 @@ keys! {
         "text": Text, "the body, as text";
         "form": Entries(&Any), "the body, as the fields of a URL-encoded form";
         "expect": Entries(&Any), "the selectors and values that show that the request took effect";
-        "eventually": Entries(&Any), "for `fetch`: the selectors and values that show that the \
-            [job](../guide/rest.md#jobs) has finished";
+        "eventually": Entries(&Any), "for `fetch`: the selectors and values that show that the job has \
+            finished",
+            link "job" => "../guide/rest.md#jobs";
         .. Text
     }
 

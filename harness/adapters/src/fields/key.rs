@@ -23,8 +23,10 @@ pub struct Key {
     pub shape: Shape,
     /// Its default as JSON, if that is a constant.
     pub default: Option<&'static str>,
-    /// The description, in Markdown. A default that is not a constant is given at its end, in brackets.
+    /// The description. A default that is not a constant is given at its end, in brackets.
     pub meaning: &'static str,
+    /// Words of the description that the reference turns into links, each with its target.
+    pub links: &'static [(&'static str, &'static str)],
 }
 
 /// The type of a value. A flag, number or choice may also be written as a setting, such as `"{replicas}"`.
@@ -73,13 +75,15 @@ pub fn names<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
 }
 
 /// Defines [`Keys`]. A table is `NAME: INCLUDED, ... { KEYS .. OTHERS }`, and a key is
-/// `"name": SHAPE => DEFAULT, "meaning";`. The included tables, the others and the default are optional.
+/// `"name": SHAPE => DEFAULT, "meaning", link "words" => "target";`. The included tables, the others, the
+/// default and the links are optional.
 #[macro_export]
 macro_rules! keys {
     (@some) => { None };
     (@some $value:expr) => { Some($value) };
     ($($(#[$doc:meta])* $vis:vis $table:ident $(: $($included:ident),+)? {
-        $($name:literal: $shape:expr $(=> $default:literal)?, $meaning:literal;)*
+        $($name:literal: $shape:expr $(=> $default:literal)?, $meaning:literal
+            $(, link $words:literal => $target:literal)*;)*
         $(.. $others:expr)?
     })*) => {$(
         $(#[$doc])*
@@ -90,6 +94,7 @@ macro_rules! keys {
                 shape: $shape,
                 default: $crate::keys!(@some $(stringify!($default))?),
                 meaning: $meaning,
+                links: &[$(($words, $target)),*],
             }),*],
             included: &[$($(&$included),+)?],
             others: $crate::keys!(@some $($others)?),

@@ -153,7 +153,12 @@ fn key_table(names: &[&str]) -> String {
         let owners = format!(" of {}", owners.collect::<Vec<_>>().join(", "));
         let owners = if names.len() > 1 { &owners } else { "" };
         let default = key.default.map(|json| format!(" [`{json}`]")).unwrap_or_default();
-        let row = format!("| `{}`{owners} | {}{default} |\n", key.name, key.meaning);
+        let mut meaning = key.meaning.to_owned();
+        for (words, target) in key.links {
+            assert!(meaning.contains(words), "the description of `{}` lacks `{words}`", key.name);
+            meaning = meaning.replacen(words, &format!("[{words}]({target})"), 1);
+        }
+        let row = format!("| `{}`{owners} | {meaning}{default} |\n", key.name);
         if !rows.contains(&row) {
             rows.push(row);
         }

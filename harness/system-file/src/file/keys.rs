@@ -18,52 +18,67 @@ keys! {
         "install": Text, "the command that installs the program. If the program is missing, the error \
             message suggests this command";
         "nodes": Number, "how many nodes run without `--nodes` [3]";
-        "workloads": TEXTS, "the [workloads](workloads.md) that the system supports. The first is the \
-            default";
-        "durable": Either(&[Flag, Text]) => true, "whether acknowledged writes must survive crashes. \
-            `false` is for nodes that keep nothing on disk. They get no faults that end processes, except \
-            from a script that hits only a part of the cluster. With `\"process-crash\"`, writes must \
-            survive a kill, but a power failure [may lose \
-            them](../guide/embedded.md#stores-that-may-lose-writes)";
-        "isolation": Text, "the [isolation level](isolation.md) that the system promises, such as \
-            `\"snapshot-isolation\"`. Anomalies that this level allows are not violations [strict \
-            serializability]";
+        "workloads": TEXTS, "the workloads that the system supports. The first is the default",
+            link "workloads" => "workloads.md";
+        "durable": Either(&[Flag, Text]) => true, "whether acknowledged writes must survive crashes. `false` \
+            is for nodes that keep nothing on disk. They get no faults that end processes, except from a \
+            script that hits only a part of the cluster. With `\"process-crash\"`, writes must survive a \
+            kill, but a power failure may lose them",
+            link "may lose them" => "../guide/embedded.md#stores-that-may-lose-writes";
+        "isolation": Text, "the isolation level that the system promises, such as `\"snapshot-isolation\"`. \
+            Anomalies that this level allows are not violations [strict serializability]",
+            link "isolation level" => "isolation.md";
         "promised": Text, "the former name of `isolation`";
         "settle": Text, "how long the nodes need to converge once all faults are healed, such as `\"5s\"`. \
-            The final reads wait this long, in addition to the wait for [queued work](recovery.md#backlogs) \
-            [0s]";
-        "tcp-retries": Number, "how often TCP repeats a packet [before it gives up](network.md#hangs): the \
-            sysctl `net.ipv4.tcp_retries2` of each node, on the `tun` fabric [15]";
-        "recovery-timeout": Text, "how long the system may take to serve its first request, and to \
-            [recover](recovery.md) from a fault [the largest of 90s, the `timeout` of any role, and twice \
-            the duration of the first start]";
+            The final reads wait this long, in addition to the wait for queued work [0s]",
+            link "queued work" => "recovery.md#backlogs";
+        "tcp-retries": Number, "how often TCP repeats a packet before it gives up: the sysctl \
+            `net.ipv4.tcp_retries2` of each node, on the `tun` fabric [15]",
+            link "before it gives up" => "network.md#hangs";
+        "recovery-timeout": Text, "how long the system may take to serve its first request, and to recover \
+            from a fault [the largest of 90s, the `timeout` of any role, and twice the duration of the first \
+            start]",
+            link "recover" => "recovery.md";
         "path": TEXTS, "folders to search for programs before `PATH`. A `*` in a path stands for the folder \
             with the highest version number";
-        "base": Text, "another system file or a built-in program, whose keys this file \
-            [inherits](#variants). In a variant, the name of another variant";
-        "settings": Entries(&SCALAR), "your own [placeholders](#placeholders), each with its value. `--set \
-            NAME=VALUE` overrides a value";
-        "explore": Table(&EXPLORE), "`[explore.settings]` lists [values of \
-            settings](#settings-of-a-search), from which `rashomon explore` chooses randomly";
-        "variants": Entries(&Table(&FILE)), "[other configurations](#variants), each of which may override \
-            any key";
-        "known": List(&Table(&KNOWN)), "[known findings](known.md), which do not fail a test. They add to \
-            those of `base`, and `false` removes the inherited ones";
+        "base": Text, "another system file or a built-in program, whose keys this file inherits. In a \
+            variant, the name of another variant",
+            link "inherits" => "#variants";
+        "settings": Entries(&SCALAR), "your own placeholders, each with its value. `--set NAME=VALUE` \
+            overrides a value",
+            link "placeholders" => "#placeholders";
+        "explore": Table(&EXPLORE), "`[explore.settings]` lists values of settings, from which `rashomon \
+            explore` chooses randomly",
+            link "values of settings" => "#settings-of-a-search";
+        "variants": Entries(&Table(&FILE)), "other configurations, each of which may override any key",
+            link "other configurations" => "#variants";
+        "known": List(&Table(&KNOWN)), "known findings, which do not fail a test. They add to those of \
+            `base`, and `false` removes the inherited ones",
+            link "known findings" => "known.md";
         "upgrade-to": Text, "the variant to which the fault `rolling-upgrade` switches the nodes";
-        "defaults": Entries(&Any), "default values for the keys of a [plan](plans.md), which plan files and \
-            flags override. `nemesis` and `nemesis-interval` also accept the same text as their flags";
-        "roles": Entries(&Table(&ROLE)), "the [roles](#roles), in the order in which their nodes are \
-            numbered. If there are several roles, `--nodes` cannot change their counts";
-        "compose": ONE_OR_MORE, "a Compose file, or a list of them. [Each service becomes a \
-            role](images.md#compose), and `roles` can add keys to it";
-        "node": Table(&ROLE), "instead of `roles`, if all nodes are alike: the keys of their [role](#roles)";
+        "defaults": Entries(&Any), "default values for the keys of a plan, which plan files and flags \
+            override. `nemesis` and `nemesis-interval` also accept the same text as their flags",
+            link "plan" => "plans.md";
+        "roles": Entries(&Table(&ROLE)), "the roles, in the order in which their nodes are numbered. If \
+            there are several roles, `--nodes` cannot change their counts",
+            link "roles" => "#roles";
+        "compose": ONE_OR_MORE, "a Compose file, or a list of them. Each service becomes a role, and `roles` \
+            can add keys to it",
+            link "Each service becomes a role" => "images.md#compose";
+        "node": Table(&ROLE), "instead of `roles`, if all nodes are alike: the keys of their role",
+            link "role" => "#roles";
         "restart": RESTART => "never", "the default for all roles";
         "fatal-log": Text, "the default for all roles";
-        "cluster": Table(&CLUSTER), "the [setup](#cluster) of the whole cluster";
-        "faults": Entries(&Table(&FAULT)), "[faults](#faults) of your own";
-        "workload": Entries(&Table(&WORKLOAD)), "[workloads](#workloads) of your own";
-        "client": Table(&CLIENT), "[how clients send requests](#clients)";
-        "tests": Table(&TESTS), "[your own test suite](#tests), instead of `client` or in addition to it";
+        "cluster": Table(&CLUSTER), "the setup of the whole cluster",
+            link "setup" => "#cluster";
+        "faults": Entries(&Table(&FAULT)), "faults of your own",
+            link "faults" => "#faults";
+        "workload": Entries(&Table(&WORKLOAD)), "workloads of your own",
+            link "workloads" => "#workloads";
+        "client": Table(&CLIENT), "how clients send requests",
+            link "how clients send requests" => "#clients";
+        "tests": Table(&TESTS), "your own test suite, instead of `client` or in addition to it",
+            link "your own test suite" => "#tests";
     }
 
     pub(crate) EXPLORE {
@@ -72,25 +87,29 @@ keys! {
 
     pub(crate) ROLE: PROCESS, CONTAINER {
         "count": Number, "how many nodes have this role [1; for a single role, `nodes`]";
-        "hosts": TEXTS, "instead of `command`: the names or addresses of [nodes that run \
-            already](../guide/clusters.md)";
+        "hosts": TEXTS, "instead of `command`: the names or addresses of nodes that run already",
+            link "nodes that run already" => "../guide/clusters.md";
         "clients": Flag, "`false` if clients send no requests to these nodes [true]";
         "serves": TEXTS, "the types of the requests that these nodes get, such as `[\"ledger\"]` [all]";
         "after": TEXTS, "the roles that must be ready before these nodes start. This applies to the first \
             start, and when they restart together";
         "env": Entries(&SCALAR), "environment variables for all commands of the role";
-        "aliases": TEXTS, "additional [host names](images.md#names) of a node";
+        "aliases": TEXTS, "additional host names of a node",
+            link "host names" => "images.md#names";
         "peer": Text, "how a node appears in lists such as `{all}`, for example `\"{ip}:6379\"`";
         "ready": Either(&[Text, Table(&CONDITION)]), "the condition that shows that a node has started: an \
             `\"http://...\"` or `\"https://...\"` URL answers with a status below 400, `\"tcp://...\"` \
-            accepts connections, a line of the output matches `{ log = \"REGEX\" }`, or `{ command = \
-            \"...\" }` exits with 0. An HTTP request or a command is repeated during the run, as the node's \
-            [health check](recovery.md)";
+            accepts connections, a line of the output matches `{ log = \"REGEX\" }`, or `{ command = \"...\" \
+            }` exits with 0. An HTTP request or a command is repeated during the run, as the node's health \
+            check",
+            link "health check" => "recovery.md";
         "timeout": Text, "how long a node may take to get ready, and how long `join` and `leave` may take \
-            [30s, or longer for a [first start](images.md#the-first-start) that makes progress]";
+            [30s, or longer for a first start that makes progress]",
+            link "first start" => "images.md#the-first-start";
         "leader": Either(&[Text, Table(&CONDITION)]), "the condition that shows that a node is the leader, \
             in the same forms as `ready`. If it holds for several nodes, the newest leader counts. Without \
-            this key, the leader is [inferred](search.md#the-leader)";
+            this key, the leader is inferred",
+            link "inferred" => "search.md#the-leader";
     }
 
     /// The keys of a role whose nodes the harness starts.
@@ -104,17 +123,19 @@ keys! {
         "restart-command": Text, "replaces `command` for every later start of any node";
         "init": ONE_OR_MORE, "a command, or a list of them, that prepares an empty `{dir}` before the node \
             starts";
-        "files": Entries(&Either(&[Text, Table(&TEMPLATE)])), "configuration files: a \
-            [template](#templates) for each path in `{dir}`. They are written before each start";
+        "files": Entries(&Either(&[Text, Table(&TEMPLATE)])), "configuration files: a template for each path \
+            in `{dir}`. They are written before each start",
+            link "template" => "#templates";
         "user": Text, "the user who owns `{dir}` and runs the commands of the role, if the harness is root: \
             a name in `/etc/passwd`, or a number";
         "restart": RESTART, "the restart policy of a program that exits on purpose. `\"on-failure\"` \
             restarts it after a signal or a status other than 0, and `\"always\"` after any exit. SIGSEGV, \
-            SIGILL, SIGFPE and [exits that no fault explains](verdicts.md#restart-policies) still count as \
-            crashes [the file's `restart`]";
+            SIGILL, SIGFPE and exits that no fault explains still count as crashes [the file's `restart`]",
+            link "exits that no fault explains" => "verdicts.md#restart-policies";
         "fatal-log": Text, "a regular expression. A line of output that matches it is a violation";
-        "events": Entries(&Text), "regular expressions by name. A line of output that matches is an \
-            [event](events.md), with the named groups as its fields";
+        "events": Entries(&Text), "regular expressions by name. A line of output that matches is an event, \
+            with the named groups as its fields",
+            link "event" => "events.md";
         "stop-signal": Text, "the signal that asks the program to stop [that of the image, or `\"SIGTERM\"`]";
         "stop-timeout": Text, "how soon the program promises to exit after `stop-signal`. Taking longer is \
             a violation. Without this key, the program is killed after 10 s or Compose's \
@@ -123,9 +144,10 @@ keys! {
         "leave": Text, "for the fault `membership`: a command that removes the node from the cluster";
         "faults": Flag, "`false` exempts these nodes from built-in faults, unless a plan names them. A \
             partition keeps such nodes connected to each other, but may cut other nodes off from them [true]";
-        "first-start-faults": Flag, "whether the program must survive crashes during its [first \
-            start](program-faults.md#the-first-start). With `false`, that start has no crash points, and \
-            the disk is synced before the first fault [false with an image, otherwise true]";
+        "first-start-faults": Flag, "whether the program must survive crashes during its first start. With \
+            `false`, that start has no crash points, and the disk is synced before the first fault [false \
+            with an image, otherwise true]",
+            link "first start" => "program-faults.md#the-first-start";
         "survives-wipes": Number, "how many of the role's nodes may lose their whole disk in one run, by \
             the fault `wipe`. With fewer `--nodes`, the number shrinks in proportion [a minority, or 1 of 2 \
             nodes]";
@@ -135,11 +157,13 @@ keys! {
 
     /// The keys of a role with an image.
     pub(crate) CONTAINER {
-        "image": Text, "the [container image](images.md) in which the role's commands run. Then `command` \
-            and `ready` are optional";
+        "image": Text, "the container image in which the role's commands run. Then `command` and `ready` are \
+            optional",
+            link "container image" => "images.md";
         "entrypoint": Text, "replaces the entrypoint of the image";
-        "volumes": TEXTS, "more [volumes and folders](images.md#files) for the image, such as `[\"/data\", \
-            \"./conf:/etc/db:ro\"]`";
+        "volumes": TEXTS, "more volumes and folders for the image, such as `[\"/data\", \
+            \"./conf:/etc/db:ro\"]`",
+            link "volumes and folders" => "images.md#files";
     }
 
     pub(crate) CONDITION {

@@ -2,7 +2,6 @@
 //! parser. There are no serde types from which it could be derived.
 
 use rashomon_adapters::fields::{Key, Keys, Shape};
-use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use super::keys::FILE;
@@ -27,10 +26,9 @@ pub fn tables() -> Vec<&'static Keys> {
 /// The JSON Schema of system files. The caller provides the schema of `[defaults]`, whose keys are those of
 /// plans.
 pub fn schema(defaults: &Value) -> Value {
-    let link = Regex::new(r"\[([^\]]*)\]\([^)]*\)").expect("the pattern is valid");
     let property = |key: &Key| {
         let mut schema = removable(&key.shape);
-        schema["description"] = link.replace_all(key.meaning, "$1").into();
+        schema["description"] = key.meaning.into();
         if let Some(default) = key.default {
             schema["default"] = default.parse().expect("a default is valid JSON");
         }
