@@ -2,7 +2,7 @@
 
 unsynced    it answers before a write is on disk
 wall-clock  it orders writes by the time of day, which can go back
-stalls      its third write blocks all requests for eleven seconds
+blocks      its third write blocks all requests for eleven seconds
 stuck       once its clock has jumped ahead, a thread blocks where no signal can stop it
 """
 
@@ -21,7 +21,7 @@ def store(key, written, value):
 
 def write(key, value):
     with lock:
-        if "stalls" in mistakes and next(writes) == 2:
+        if "blocks" in mistakes and next(writes) == 2:
             time.sleep(11)
         written = time.time() if "wall-clock" in mistakes else 0
         end = os.fstat(log).st_size
@@ -53,7 +53,7 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self):
-        with lock if "stalls" in mistakes else contextlib.nullcontext():
+        with lock if "blocks" in mistakes else contextlib.nullcontext():
             self.answer(200, values.get(self.path, (0, None))[1])
 
     def do_PUT(self):

@@ -66,7 +66,7 @@ keys! {
             can add keys to it",
             link "Each service becomes a role" => "images.md#compose";
         "node": Table(&ROLE), "instead of `roles`, if all nodes are alike: the keys of their role",
-            link "role" => "#roles";
+            link "their role" => "#roles";
         "restart": RESTART => "never", "the default for all roles";
         "fatal-log": Text, "the default for all roles";
         "cluster": Table(&CLUSTER), "the setup of the whole cluster",

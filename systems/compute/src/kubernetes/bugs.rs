@@ -22,7 +22,7 @@ pub(super) const ASSUMED_POD_EXPIRES: BugInfo = BugInfo {
               (kubernetes#106361)",
     anomaly: "overcommit: a kubelet rejects a pod",
     found_in: FoundIn::Live,
-    plan: Some(include_str!("plans/stalled-bindings.json")),
+    plan: Some(include_str!("plans/delayed-bindings.json")),
 };
 
 pub(super) const DELETION_BY_NAME: BugInfo = BugInfo {
