@@ -24,7 +24,7 @@ pub struct Election {
     /// Keeps the session and the watches of each client.
     sessions: Znodes,
     numbers: Numbers,
-    /// The clients that have a node.
+    /// The clients that have created a znode to stand for election, by client number.
     candidates: BTreeMap<usize, Candidate>,
     /// The client that got the latest successful reply, which is preferred for the next operation. A waiting
     /// client is not preferred. Nor is a primary that has just resigned, so that others see its end before it

@@ -71,7 +71,8 @@ struct Closing {
     deadline: Option<Time>,
     /// The ids of the last records that were sent so far, one per partition.
     last: Vec<u64>,
-    /// How many of the last records were acknowledged.
+    /// How many partitions have acknowledged their closing record, which is sent at the end of the run to
+    /// close all windows.
     acknowledged: usize,
     has_reread: bool,
 }

@@ -102,7 +102,8 @@ impl RemoteModel {
         self.steps.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Checks on one thread, since the model answers one question at a time.
+    /// Checks on one thread, since the user's model program answers one question at a time: which states can
+    /// follow this state and operation?
     fn check(&self, history: &History, max_questions: u64, budget: &Budget<'_>) -> Verdict {
         let expired = || {
             let steps = self.steps();

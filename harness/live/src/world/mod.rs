@@ -117,8 +117,8 @@ pub struct LiveWorld {
     port_forwarder: Option<job::Job>,
     suite: suite::Suite,
     name_server: Option<crate::net::names::Server>,
-    /// A container that has exited with status 0, and its role, if the system file does not say whether the
-    /// role is a one-off job.
+    /// A container that exited with status 0, and its role, for which `once` is not set. `check_jobs` then
+    /// returns an error that asks whether it is a one-off job.
     possible_job: Option<(NodeId, String)>,
     redactor: Option<Redactor>,
     operational: operational::OperationalFaults,

@@ -107,7 +107,8 @@ impl SimWorld {
         }
     }
 
-    /// Makes an attempt of an open call. Returns false if the node refused the connection.
+    /// Sends or resends the request of a client's unfinished operation to `node`. Returns false if the node
+    /// refused the connection because it is not running.
     fn send_request(&mut self, process: u64, node: NodeId, until: Time) -> bool {
         let attempt = self.clients.counter + 1;
         let link = Link { from: NodeId::CLIENTS, to: node };

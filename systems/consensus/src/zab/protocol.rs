@@ -252,7 +252,8 @@ pub enum Timer {
 pub enum Record {
     /// The latest epoch that the server has accepted. It follows no leader of an earlier epoch.
     Accepted(Epoch),
-    /// The server's current epoch: it has the history with which this epoch began.
+    /// The server's current epoch. The server has stored all transactions with which that epoch's leader
+    /// began.
     Current(Epoch),
     /// Transactions at the end of its history.
     Append(Vec<Transaction>),
@@ -265,7 +266,8 @@ pub enum Record {
 pub struct Stored {
     /// The latest epoch that the server has accepted. It follows no leader of an earlier epoch.
     pub accepted: Epoch,
-    /// The server's current epoch: it has the history with which this epoch began.
+    /// The server's current epoch. The server has stored all transactions with which that epoch's leader
+    /// began.
     pub current: Epoch,
     /// The last transaction of its history.
     pub last: Zxid,

@@ -30,7 +30,8 @@ impl Backend {
         backend
     }
 
-    /// Removes a connection, and returns the number of its last call.
+    /// Removes a connection, and returns the highest request number received on it, or 0 if it had no
+    /// request.
     fn take(&mut self, connection: u64) -> Option<u64> {
         let position = self.connections.iter().position(|(other, _)| *other == connection)?;
         Some(self.connections.remove(position)?.1)

@@ -138,7 +138,8 @@ pub enum Body {
     Op { tag: u64, op: Op },
     /// A primary asks for the state of a copy.
     Query,
-    /// The answer to `Query`. The sender has left all earlier intervals.
+    /// The answer to `Query`: the state of the sender's copy. The sender now ignores messages of earlier
+    /// intervals, so a replaced primary cannot commit.
     Notify { info: Info, lease_bound: u32 },
     /// A primary asks for the changes that its copy needs, from an offset on. It began to pull in the epoch
     /// `since`.

@@ -52,7 +52,8 @@ impl Syncs {
         self.disk_delay
     }
 
-    /// Counts a slow sync that a power failure interrupted before the process could report it.
+    /// Counts a sync that a power failure interrupted as slow, but only if a slow-disk fault is active and
+    /// has no slow sync counted yet.
     pub(crate) fn count_interrupted_sync(&mut self) {
         if self.disk_delay.is_some() && self.counters().slow_syncs == self.slow_syncs_before {
             self.past.slow_syncs += 1;

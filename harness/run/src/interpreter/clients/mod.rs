@@ -87,7 +87,8 @@ pub(super) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
     true
 }
 
-/// Turns the outcome of a call into a completion. For a malformed reply, also returns the reason.
+/// Turns a call's reply or error into the `ok`, `fail` or `info` event of the history. For a malformed reply,
+/// also returns what is wrong with it.
 pub(super) fn completion_of(
     workload: &dyn Workload,
     now: Time,

@@ -212,7 +212,7 @@ impl Interpreter<'_> {
         Ok(None)
     }
 
-    /// Passes a probe to the nemesis, the views and the invariants.
+    /// Passes a probe to the nemesis, the report's state views and the invariants.
     fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let now = self.world.now();
         self.faults.observe(now, node, probe);

@@ -13,7 +13,8 @@ fn time(seconds: u64) -> Time {
     Duration::from_secs(seconds).into()
 }
 
-/// The output of n1, with the second of each line. Lines with `FATAL` match `fatal-log`.
+/// The output of n1, as pairs of a time in seconds and a line. Lines with `FATAL` count as matches of the
+/// pattern `fatal-log`.
 struct Log<'a>(&'a [(u64, &'a str)]);
 
 impl Evidence for Log<'_> {
