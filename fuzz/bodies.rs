@@ -266,12 +266,19 @@ fn compose(bytes: &[u8]) {
     assert!(test.is_some() || bytes != COMPOSE.as_bytes(), "mutations must start from a valid project");
 }
 
-/// Schedules of shrunk runs.
-fn schedule(bytes: &[u8]) {
+/// Registers the built-in systems and system files. A process can extend the registry only once, so all its
+/// tests must use this function.
+pub(crate) fn register_builtin() {
     static REGISTER: Once = Once::new();
     REGISTER.call_once(|| {
-        extend(Extensions::default().systems(rashomon_systems::systems())).expect("the names are unique");
+        let systems = Extensions::default().systems(rashomon_systems::systems());
+        extend(systems.files(rashomon_systems::FILES)).expect("the names are unique");
     });
+}
+
+/// Schedules of shrunk runs.
+fn schedule(bytes: &[u8]) {
+    register_builtin();
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = rashomon_run::schedule::parse("shrunk.json", text);
     }

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 #[path = "../../../../fuzz/bodies.rs"]
-mod bodies;
+pub(crate) mod bodies;
 
 fn runner() -> TestRunner {
     TestRunner::new(Config { cases: crate::cases::cases(40), failure_persistence: None, ..Config::default() })

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rashomon_run::plan::{plan_schema, system_file_schema};
-use rashomon_run::registry::{Extensions, extend, read_program};
+use rashomon_run::registry::read_program;
 use serde_json::{Value, json};
 
 use crate::book::root;
@@ -33,7 +33,7 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn every_shipped_file_is_valid() {
     // Some files name a built-in system file as their `base`.
-    extend(Extensions::default().files(rashomon_systems::FILES)).unwrap();
+    crate::parsers::bodies::register_builtin();
     rashomon_system_file::secrets::define("PASSWORD", "planted-password");
     let (validate, mut count) = (validator(system_file_schema()), 0);
     let folders =
