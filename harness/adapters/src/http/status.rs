@@ -9,16 +9,12 @@ use std::time::Duration;
 use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::{CONNECTION, HOST};
-use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::ExchangeError;
 use super::stream::Stream;
 use crate::Tls;
-
-/// Maximum number of bytes that an error quotes from a reply that is not HTTP.
-const MAX_QUOTED: usize = 256;
 
 /// Sends `GET path` on a new connection, and returns the status of the reply without waiting for its body.
 ///
@@ -33,24 +29,17 @@ pub async fn http_status(
     let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no reply within {limit:?}"));
     let request = Request::get(path).header(HOST, host).header(CONNECTION, "close");
     let request = request.body(String::new()).map_err(io::Error::other)?;
-    let socket = Arc::new(socket);
-    let stream = timeout(limit, Stream::open(Arc::clone(&socket), tls)).await.map_err(timed_out)??;
+    let mut stream = timeout(limit, Stream::open(Arc::new(socket), tls)).await.map_err(timed_out)??;
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .ignore_invalid_headers_in_responses(true)
-        .handshake(stream)
+        .handshake(&mut stream)
         .await
         .map_err(io::Error::other)?;
 
     let mut connection = Some(connection);
     let mut reply = pin!(sender.send_request(request));
-    let mut buffer = [0; MAX_QUOTED];
-    let mut first_bytes = ReadBuf::new(&mut buffer);
     let exchange = poll_fn(|cx| {
-        // hyper does not return the bytes that it cannot parse, but they show which protocol a port speaks.
-        if tls.is_none() && first_bytes.filled().is_empty() {
-            let _ = socket.poll_peek(cx, &mut first_bytes);
-        }
         // If the connection fails, the reply has the error.
         if let Some(open) = &mut connection
             && Pin::new(open).poll(cx).is_ready()
@@ -64,7 +53,8 @@ pub async fn http_status(
         Ok(Err(error)) => io::Error::other(ExchangeError::Protocol(error).to_string()),
         Err(elapsed) => timed_out(elapsed),
     };
-    let text = String::from_utf8_lossy(first_bytes.filled());
+    drop(connection);
+    let text = String::from_utf8_lossy(&stream.first_bytes);
     let Some(line) = text.lines().next() else { return Err(error) };
     if !line.starts_with("HTTP/") {
         return Err(io::Error::other(format!("`{}` is not an HTTP reply", line.trim_end())));

@@ -12,20 +12,28 @@ use tokio::net::TcpStream;
 
 use crate::Tls;
 
+/// Maximum length of [`Stream::first_bytes`], which is enough for a status line.
+const MAX_FIRST_BYTES: usize = 256;
+
 trait Transport: AsyncRead + AsyncWrite + Debug + Send + Sync {}
 
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync> Transport for T {}
 
 /// Adapts a transport to the I/O traits of `hyper`.
 #[derive(Debug)]
-pub(super) struct Stream(Pin<Box<dyn Transport>>);
+pub(super) struct Stream {
+    transport: Pin<Box<dyn Transport>>,
+    /// The beginning of what the server has sent, since hyper does not return bytes that it cannot parse.
+    pub(super) first_bytes: Vec<u8>,
+}
 
 impl Stream {
     pub(super) async fn open(socket: Arc<TcpStream>, tls: Option<&Tls>) -> io::Result<Stream> {
-        Ok(match tls {
-            Some(tls) => Stream(Box::pin(Box::pin(tls.connect(Socket(socket))).await?)),
-            None => Stream(Box::pin(Socket(socket))),
-        })
+        let transport: Pin<Box<dyn Transport>> = match tls {
+            Some(tls) => Box::pin(Box::pin(tls.connect(Socket(socket))).await?),
+            None => Box::pin(Socket(socket)),
+        };
+        Ok(Stream { transport, first_bytes: Vec::new() })
     }
 }
 
@@ -38,22 +46,28 @@ impl hyper::rt::Read for Stream {
         let mut chunk = [0; 8 * 1024];
         let room = buffer.remaining().min(chunk.len());
         let mut chunk = ReadBuf::new(&mut chunk[..room]);
-        match ready!(self.0.as_mut().poll_read(cx, &mut chunk)) {
+        match ready!(self.transport.as_mut().poll_read(cx, &mut chunk)) {
             // Many servers close a connection without a TLS shutdown. That is safe to accept here, since the
             // HTTP layer detects incomplete replies.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
-            result => Poll::Ready(result.map(|()| buffer.put_slice(chunk.filled()))),
+            Err(error) => Poll::Ready(Err(error)),
+            Ok(()) => {
+                let wanted = MAX_FIRST_BYTES - self.first_bytes.len();
+                self.first_bytes.extend(chunk.filled().iter().take(wanted));
+                buffer.put_slice(chunk.filled());
+                Poll::Ready(Ok(()))
+            }
         }
     }
 }
 
 impl hyper::rt::Write for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.0.as_mut().poll_write(cx, bytes)
+        self.transport.as_mut().poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.0.as_mut().poll_flush(cx)
+        self.transport.as_mut().poll_flush(cx)
     }
 
     /// The socket is closed when the connection is dropped.

@@ -13,7 +13,7 @@
 //! that is still starting, and the report that it is ready can arrive during the pause.
 //!
 //! The state is the harness's own record. A process that dies stays `Running` until its world notices that
-//! and calls `end`. So any other transition is a bug of the harness and panics, but a program cannot cause it.
+//! and calls `end`. So any other transition is a bug of the harness and panics. A program cannot cause it.
 
 use rashomon_core::Time;
 

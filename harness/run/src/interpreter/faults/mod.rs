@@ -284,8 +284,8 @@ impl Faults {
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier leader for
-        // the successor.
+        // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier
+        // leader for the successor.
         let leader = self.leader(if self.scheduler.adaptive().is_some() { &self.nodes } else { &running });
         let is_settled = self.ending.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
