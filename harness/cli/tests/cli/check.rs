@@ -240,9 +240,11 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
         std::fs::write(folder.path().join(name), bytes).unwrap();
     }
     for name in ["h.edn", "h.edn.gz", "h.edn.zst", "-"] {
+        let mut check = crate::support::command(&folder, &format!("check {name} --json --budget 1h"));
+        // By default, the allocator keeps freed memory for a while, so the peak would depend on the speed.
+        check.env("MIMALLOC_PURGE_DELAY", "0");
         let object: Value =
-            feed(&folder, &format!("check {name} --json --budget 1h"), str::from_utf8(&history).unwrap())
-                .json();
+            crate::support::feed_command(&mut check, str::from_utf8(&history).unwrap()).json();
         assert_eq!(
             (&object["valid"], &object["totals"]["ops"]),
             (&"valid".into(), &153_000.into()),

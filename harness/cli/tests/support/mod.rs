@@ -47,7 +47,7 @@ pub(crate) fn feed(folder: impl AsRef<Path>, arguments: &str, input: &str) -> En
     feed_command(&mut command(&folder, arguments), input)
 }
 
-fn feed_command(command: &mut Command, input: &str) -> Ended {
+pub(crate) fn feed_command(command: &mut Command, input: &str) -> Ended {
     let mut child = command.spawn().unwrap();
     // A program that refuses its arguments does not read its input.
     let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
