@@ -250,7 +250,7 @@ fn a_large_history_needs_little_memory_wherever_it_comes_from() {
             (&"valid".into(), &153_000.into()),
             "{object}"
         );
-        // Read as a whole, the history would need 130 MB.
+        // Read as a whole, the history would need over 200 MB.
         assert!(object["peak_memory"].as_u64().unwrap() < 100 << 20, "{name}: {}", object["peak_memory"]);
     }
     std::fs::write(folder.path().join("cut.gz"), &files[1].1[..1000]).unwrap();
