@@ -209,7 +209,7 @@ impl Workload for Register {
         }
     }
 
-    /// Records a `cas` whose comparison failed as `false`, which tells the checker that the register had
+    /// Records a `cas` whose comparison failed as `false`, which shows the checker that the register had
     /// another value. A `cas` from `null` is an exception, because many systems never treat `null` as equal
     /// to a missing value.
     fn mismatch(&self, invocation: &Invocation) -> Option<Value> {

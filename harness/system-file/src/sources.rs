@@ -217,7 +217,7 @@ pub(crate) fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
         return Some(Vec::new());
     };
     let output = Command::new("git")
-        // Under `sudo`, the repository belongs to another user, so git must be told to trust it. `fsmonitor`
+        // Under `sudo`, the repository belongs to another user, so git needs a flag to trust it. `fsmonitor`
         // is turned off so that the repository's configuration cannot start a program.
         .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
         .args(["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", ":/"])

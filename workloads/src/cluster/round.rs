@@ -1,7 +1,7 @@
 //! Decides from one *round* of reads, of all lists and workers, whether the cluster has reached the goal of
 //! the current step in the closing phase.
 //!
-//! The result only tells the workload when to go on. The verdict comes from the checker, which examines the
+//! The result only decides when the workload goes on. The verdict comes from the checker, which examines the
 //! same replies independently.
 
 use rashomon_core::Value;

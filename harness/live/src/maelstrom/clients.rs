@@ -28,7 +28,7 @@ pub(super) struct OpenCalls {
     open: BTreeMap<u64, OpenCall>,
     deadlines: BTreeSet<(Time, u64)>,
     last_msg_id: u64,
-    /// The highest number of a client process so far, plus one. It tells which client names exist.
+    /// The highest number of a client process so far, plus one. It shows which client names exist.
     processes: u64,
 }
 

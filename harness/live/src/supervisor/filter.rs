@@ -1,6 +1,6 @@
 //! The seccomp filter that intercepts system calls of a program.
 //!
-//! The filter has three purposes. It tells a FUSE disk about calls that the kernel does not pass to FUSE,
+//! The filter has three purposes. It notifies a FUSE disk of calls that the kernel does not pass to FUSE,
 //! such as `syncfs`. It delays and fails syncs on other disks. And it reports when the program calls `exec`
 //! or reads a wrong clock.
 //!

@@ -16,7 +16,7 @@
 //!
 //! **Offers** (3.2). The master offers the free resources of an agent to one framework, which answers with
 //! the tasks to launch on them. Offered resources count as allocated, so the offer is *rescinded* (withdrawn)
-//! if the answer takes too long. With a *filter*, a framework tells the master in advance which offers it can
+//! if the answer takes too long. With a *filter*, a framework declares in advance which offers it can
 //! use (3.5). `master.rs`, `framework.rs`
 //!
 //! **Dominant resource fairness** (Ghodsi et al., 2011). The *dominant share* of a framework is the largest

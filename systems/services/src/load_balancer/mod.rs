@@ -55,7 +55,7 @@
 //! | `flows-stick`    | a tracked client keeps its backend while that stays available (3.3)     |
 //! | `all-healthy`    | after the faults, all backends are up and no call is left in a balancer |
 //!
-//! In addition, the checker `effects` compares the ledgers with what clients were told. It verifies that no
+//! In addition, the checker `effects` compares the ledgers with the replies to clients. It verifies that no
 //! acknowledged call is lost, that only idempotent calls run twice, and that the backends' shares follow
 //! their weights.
 //!

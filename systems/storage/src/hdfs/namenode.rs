@@ -17,7 +17,7 @@ use crate::servers::Journal;
 /// Maximum number of blocks in a file, so that their locations fit into one message. HDFS also limits the
 /// number of blocks.
 const MAX_BLOCKS: usize = 64;
-/// Maximum number of replicas of a block that a reader is told about, to keep the message small.
+/// Maximum number of replicas of a block that are listed for a reader, to keep the message small.
 const MAX_LOCATED: usize = 16;
 /// Maximum number of blocks that get another replica at a time.
 const COPIED_AT_ONCE: usize = 64;

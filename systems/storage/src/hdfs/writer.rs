@@ -317,7 +317,7 @@ impl Writer {
         }
     }
 
-    /// Fails the waiting appends because the file is full. Unlike other errors, this one tells the client not
+    /// Fails the waiting appends because the file is full. Unlike other errors, this one asks the client not
     /// to retry.
     pub(super) fn on_full(&mut self, cx: &mut Cx<'_>) {
         for queued in self.queue.drain(..) {

@@ -99,7 +99,7 @@
 //!
 //! - In MIT's exercise, clients fetch configurations. Here they ask any server, and follow the hint in its
 //!   refusal.
-//! - In MIT's exercise, the controller tells groups to freeze, install and delete shards. Here the groups do
+//! - In MIT's exercise, the controller asks groups to freeze, install and delete shards. Here the groups do
 //!   this by themselves.
 //!
 //! # Try it

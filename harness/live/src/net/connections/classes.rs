@@ -42,7 +42,7 @@ pub(super) struct Exchange {
     is_unfinished: [bool; 2],
     /// The name of the request that has no reply yet.
     request: Option<Arc<str>>,
-    /// A score that tells streaming from a request-reply protocol. It rises when one end sends twice in a
+    /// A score that separates streaming from request and reply. It rises when one end sends twice in a
     /// row, and falls when the ends take turns.
     disorder: u8,
     /// The number of messages so far, up to 255.

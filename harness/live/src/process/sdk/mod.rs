@@ -28,7 +28,7 @@ use crate::container::enter::Entry;
 use message::Message;
 use tail::Tail;
 
-/// The environment variable that tells an SDK which file to write to.
+/// The environment variable with the path of the file that an SDK writes.
 pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 
 /// Maximum number of assertions per node. Violations have a separate limit.
