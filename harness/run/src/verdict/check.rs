@@ -1,6 +1,7 @@
 //! Runs the checkers on a history.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -134,6 +135,32 @@ fn doubt_vanished_records(verdict: &mut Verdict) {
  If reads may be stale, as with a cache or replicas, set `settle`"
     );
     *verdict = Verdict { cause: Some(Cause::Inconclusive), ..Verdict::unknown(&verdict.checker, reason) };
+}
+
+/// Removes the lost elements that no final read has confirmed, for a system whose reads may lag.
+///
+/// The checker `set` takes the last read of a set for its final state. If a run ends before its final reads,
+/// an element that this read lacks may just be waiting in a queue. The verdict becomes unknown unless other
+/// anomalies remain.
+pub(crate) fn drop_unproven_losses(verdict: &mut Verdict, record: &Record) {
+    let is_final = |index: &u64| record.settled.is_some_and(|settled| *index >= settled);
+    let is_proven = |anomaly: &Anomaly| anomaly.name != "lost-element" || anomaly.events.iter().any(is_final);
+    if verdict.checker != "set" || !record.final_reads.is_empty() || verdict.anomalies.iter().all(is_proven) {
+        return;
+    }
+    let proven: Vec<Anomaly> = verdict.anomalies.drain(..).filter(is_proven).collect();
+    let Some(first) = proven.first() else {
+        let reason = "some elements were not visible yet, and no final read shows whether they are lost";
+        *verdict = Verdict::vacuous(&verdict.checker, reason);
+        return;
+    };
+    let summary = format!("{}: {}", first.name, first.because);
+    let mut counts = BTreeMap::<String, u64>::new();
+    for anomaly in &proven {
+        *counts.entry(anomaly.name.clone()).or_default() += 1;
+    }
+    *verdict =
+        Verdict::invalid(&verdict.checker, summary, proven).with_stat("anomalies", Value::from_iter(counts));
 }
 
 /// Whether a checker treats each key as an independent object.
@@ -324,6 +351,43 @@ mod tests {
 
     fn record(probes: u64, violations: Vec<(Time, Violation)>) -> Record {
         Record { violations, probes, ..Record::new([].into()) }
+    }
+
+    /// Adds an element to each of the sets `a` and `b`, and then reads them. The read of `a` begins at index
+    /// 4, and is empty. The read of `b` begins at index 6. Returns the validity and the anomalies.
+    fn check_lagging_sets(read_of_b: &[u64], settled: Option<u64>) -> (Validity, String) {
+        let mut ops = Vec::new();
+        for (f, key, value) in [
+            ("add", "a", Value::from(1)),
+            ("add", "b", Value::from(2)),
+            ("read", "a", Value::Array(Vec::new())),
+            ("read", "b", Value::from(read_of_b)),
+        ] {
+            for kind in ["invoke", "ok"] {
+                let op = serde_json::json!({
+                    "index": ops.len(), "time": ops.len(), "type": kind, "process": 0,
+                    "f": f, "key": key, "value": value,
+                });
+                ops.push(serde_json::from_value(op).unwrap());
+            }
+        }
+        let mut verdict = ask(&["set"], &[], None, &History::new(ops).unwrap(), Limits::default()).remove(0);
+        drop_unproven_losses(&mut verdict, &Record { settled, ..Record::new([].into()) });
+        let describe = |anomaly: &Anomaly| format!("{} in {}", anomaly.name, anomaly.key.as_ref().unwrap());
+        (verdict.valid, verdict.anomalies.iter().map(describe).collect::<Vec<_>>().join(", "))
+    }
+
+    #[test]
+    fn only_a_final_read_proves_a_loss_if_reads_may_lag() {
+        for (read_of_b, settled, valid, anomalies) in [
+            (vec![], None, Validity::Unknown, ""),
+            (vec![], Some(8), Validity::Unknown, ""),
+            (vec![], Some(6), Validity::Invalid, "lost-element in b"),
+            (vec![], Some(4), Validity::Invalid, "lost-element in a, lost-element in b"),
+            (vec![2, 2], None, Validity::Invalid, "duplicate-element in b"),
+        ] {
+            assert_eq!(check_lagging_sets(&read_of_b, settled), (valid, anomalies.to_owned()), "{settled:?}");
+        }
     }
 
     /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or

@@ -45,6 +45,13 @@ pub(crate) struct Late {
     pub(crate) damaged: Vec<NodeId>,
 }
 
+impl Late {
+    /// Whether the machine's delay is large enough to explain the missed deadline.
+    pub(crate) fn is_starved(&self) -> bool {
+        self.delay.is_some_and(|delay| !delay.is_zero() && delay >= self.deadline.margin())
+    }
+}
+
 /// The kind of deadline that a system has missed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Deadline {

@@ -46,8 +46,7 @@ pub(crate) fn tolerate(
                 .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }
         Symptom::Late(late) => late
-            .delay
-            .is_some_and(|delay| !delay.is_zero() && delay >= late.deadline.margin())
+            .is_starved()
             .then(|| without_fault(ToleranceRule::Starvation, Vec::new(), late.from, late.until)),
     };
     let of_faults = faults.iter().rev().flat_map(|fault| {

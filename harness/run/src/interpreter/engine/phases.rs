@@ -406,6 +406,7 @@ impl Interpreter<'_> {
         }
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
+        self.reporter.record.settled = Some(self.history.next_index());
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
         let first = self.history.next_index();

@@ -448,6 +448,55 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
     assert_eq!((anomalies(&starved).len(), verdict(&starved).problems[0].cause), (0, Cause::Starved));
 }
 
+/// Runs a queue that adds elements to a set, on a machine with this delay. The queue never finishes its first
+/// `skipped` jobs, and refuses jobs from the time `full`.
+fn run_queue(delay: Duration, skipped: usize, full: Time) -> Record {
+    let plan = plan(
+        r#"{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,"nemesis":{"script":[
+            {"at":"10s","for":"1s","do":{"fault":"pause","target":"one"}}]}}"#,
+    );
+    let mut added = Vec::new();
+    let mut world = FakeWorld::new(move |now, call| {
+        let element = call.body.get("element");
+        if element.is_some() && now >= full {
+            return Some((MS, Outcome::Fail("refused".into())));
+        }
+        added.extend(element.cloned());
+        let Outcome::Ok(node, mut body) = reply(call) else { unreachable!() };
+        body.insert("value".into(), added.iter().skip(skipped).cloned().collect());
+        Some((MS, Outcome::Ok(node, body)))
+    });
+    let mut workload = (rashomon_workloads::Set::INFO.make)();
+    workload.track_backlog(true);
+    let sink = &mut Memory::default();
+    let observer = &mut NoObserver;
+    let never = AtomicBool::new(false);
+    let monitor = crate::execute::starvation::MachineMonitor::with_delays(&[(0, delay)]);
+    let interpreter = Interpreter::new(&mut world, workload.as_mut(), &plan, vec![], sink, observer, &never);
+    interpreter.with_monitor(Some(Box::new(monitor))).run().0
+}
+
+fn assert_starved_without_final_reads(record: &Record) {
+    assert_eq!(record.settled, None);
+    assert_eq!((anomalies(record).len(), verdict(record).problems[0].cause), (0, Cause::Starved));
+}
+
+#[test]
+fn a_queue_with_missing_work_gets_final_reads_unless_it_was_starved() {
+    let quiet = run_queue(MS * 1000, 5, Time::MAX);
+    assert!(!quiet.final_reads.is_empty() && quiet.observations.is_empty());
+    assert_starved_without_final_reads(&run_queue(MS * 9000, 5, Time::MAX));
+}
+
+#[test]
+fn a_queue_that_has_not_recovered_gets_final_reads_unless_it_was_starved() {
+    let full = Time::ZERO + MS * 10_500;
+    let quiet = run_queue(MS * 1000, 0, full);
+    assert!(!quiet.final_reads.is_empty());
+    assert_eq!(anomalies(&quiet), ["slow-recovery"]);
+    assert_starved_without_final_reads(&run_queue(MS * 9000, 0, full));
+}
+
 #[test]
 fn a_failed_recovery_is_inconclusive_after_clocks_were_set_back() {
     let after = |kind: &str| {

@@ -146,6 +146,8 @@ pub struct Record {
     pub(crate) writes: Work,
     /// The number of messages between nodes, if it is known.
     pub(crate) messages: Option<u64>,
+    /// The length of the history when the `settle` time was over. `None` if the run ended before that.
+    pub(crate) settled: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub(crate) final_reads: std::ops::Range<u64>,
     /// Whether the final reads succeeded while every node ran.
@@ -243,6 +245,7 @@ impl Record {
             operations: Work::default(),
             writes: Work::default(),
             messages: None,
+            settled: None,
             final_reads: 0..0,
             is_complete: false,
             problems: Vec::new(),

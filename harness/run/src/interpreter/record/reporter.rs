@@ -121,6 +121,11 @@ impl<'a> Reporter<'a> {
         Late { deadline, from: until - period, until, delay, damaged }
     }
 
+    /// Whether the machine was so busy during the last `period` that a correct system may be late.
+    pub(crate) fn was_starved(&self, world: &dyn World, period: Duration) -> bool {
+        self.late(world, Deadline::Timeout(period), period).is_starved()
+    }
+
     /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is
     /// tolerated or may be known.
     pub(crate) fn observe(

@@ -11,6 +11,7 @@ use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
 use crate::nemesis::{AdaptiveNemesis, Observation};
+use crate::verdict::Symptom;
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
@@ -89,8 +90,8 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if a backlog
-    /// remains, which the final reads would mistake for lost data.
+    /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may
+    /// remain, which the final reads would mistake for lost data.
     pub(crate) fn await_backlog(&mut self) -> Step {
         if self.has_backlog() && !self.has_given_up() && self.recovery.status != Status::Undecided {
             self.open_timeline(Requests::None)?;
@@ -98,7 +99,21 @@ impl Interpreter<'_> {
             self.close_timeline()?;
             self.drain(&mut ())?;
         }
-        if self.has_backlog() { Err(Halt::Reported) } else { Ok(()) }
+        // A system that is too starved to recover can be behind although its backlog is empty: a replica may
+        // lag, and requests that timed out may still be queued.
+        let may_lag = self.workload.inner_mut().backlog().is_some();
+        if self.has_backlog() || may_lag && self.has_starved_recovery() {
+            Err(Halt::Reported)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether the last recovery has failed, and a starved machine may explain that.
+    fn has_starved_recovery(&self) -> bool {
+        let mut symptoms = self.record().observations.iter().map(|observation| &observation.symptom);
+        self.recovery.status == Status::Failed
+            && symptoms.any(|symptom| matches!(symptom, Symptom::Late(late) if late.is_starved()))
     }
 
     /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure

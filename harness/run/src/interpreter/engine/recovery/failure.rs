@@ -21,7 +21,11 @@ impl Interpreter<'_> {
         if self.check_nodes().is_err() {
             return;
         }
-        if outage.signal == Signal::Backlog && self.is_work_missing(timeline, judgement) {
+        // On a starved machine, missing work may just be late, so it counts as a missed deadline.
+        if outage.signal == Signal::Backlog
+            && self.is_work_missing(timeline, judgement)
+            && !self.reporter.was_starved(self.world, timeline.until.since(outage.since))
+        {
             self.leave_work_to_checkers();
             return;
         }
