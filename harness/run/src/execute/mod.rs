@@ -447,6 +447,9 @@ fn execute(
     observer.event(&Event::Phase(Phase::Checking));
     let (mut verdicts, history, is_excerpt) = check_history(&folder, &run, settings.limits(&run.plan))?;
     let Performed { plan, record, server_messages, .. } = &mut run;
+    if plan.system.kind.is_program() && !plan.system.settle.is_zero() {
+        check::doubt_unproven_losses(&mut verdicts, record);
+    }
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
     if record.violations.is_empty()
@@ -578,7 +581,7 @@ fn check_history(
     // The rules of a custom workload need the whole history.
     let in_memory = if plan.custom_workload().is_some() { u64::MAX } else { limits.in_memory };
     let long = HistoryFile::longer_than(in_memory, folder.history_file());
-    let (mut verdicts, history) = if let Some(file) = &long {
+    let (verdicts, history) = if let Some(file) = &long {
         let durability = check::durability(checkers, plan, record);
         let streamed = check::ask_file(
             checkers,
@@ -594,11 +597,6 @@ fn check_history(
         let history = folder.history()?.unwrap_or_default();
         (check::ask_run(checkers, plan, record, &history, limits), history)
     };
-    if plan.system.kind.is_program() && !plan.system.settle.is_zero() {
-        for verdict in &mut verdicts {
-            check::drop_unproven_losses(verdict, record);
-        }
-    }
     #[cfg(feature = "live")]
     let verdicts =
         run.rules.iter().flat_map(|rules| rules.verdicts(&history, limits)).chain(verdicts).collect();

@@ -1,7 +1,6 @@
 //! Runs the checkers on a history.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +13,9 @@ use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::{ExternalChecker, find};
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
-use rashomon_core::{Anomaly, Cause, Class, History, HistoryError, Map, Serves, Validity, Value, Verdict};
+use rashomon_core::{
+    Anomaly, Cause, Class, History, HistoryError, Map, Problem, Serves, Validity, Value, Verdict,
+};
 use rashomon_results::counted;
 
 use crate::interpreter::Record;
@@ -137,30 +138,35 @@ fn doubt_vanished_records(verdict: &mut Verdict) {
     *verdict = Verdict { cause: Some(Cause::Inconclusive), ..Verdict::unknown(&verdict.checker, reason) };
 }
 
-/// Removes the lost elements that no final read has confirmed, for a system whose reads may lag.
+/// For a system whose reads may lag, replaces the lost elements that no final read has confirmed with an
+/// inconclusive result.
 ///
 /// The checker `set` takes the last read of a set for its final state. If a run ends before its final reads,
-/// an element that this read lacks may just be waiting in a queue. The verdict becomes unknown unless other
-/// anomalies remain.
-pub(crate) fn drop_unproven_losses(verdict: &mut Verdict, record: &Record) {
-    let is_final = |index: &u64| record.settled.is_some_and(|settled| *index >= settled);
-    let is_proven = |anomaly: &Anomaly| anomaly.name != "lost-element" || anomaly.events.iter().any(is_final);
-    if verdict.checker != "set" || !record.final_reads.is_empty() || verdict.anomalies.iter().all(is_proven) {
+/// an element that this read lacks may just be on its way through a queue, or to a replica. It may also be
+/// lost, so a vacuous result alone would be wrong: searches and `[[known]]` entries ignore those.
+pub(crate) fn doubt_unproven_losses(verdicts: &mut [Verdict], record: &mut Record) {
+    const LOST: &str = "lost-element";
+    if !record.final_reads.is_empty() {
         return;
     }
-    let proven: Vec<Anomaly> = verdict.anomalies.drain(..).filter(is_proven).collect();
-    let Some(first) = proven.first() else {
-        let reason = "some elements were not visible yet, and no final read shows whether they are lost";
-        *verdict = Verdict::vacuous(&verdict.checker, reason);
+    let Some(verdict) = verdicts.iter_mut().find(|verdict| verdict.checker == "set") else { return };
+    let is_final = |index: &u64| record.settled.is_some_and(|settled| *index >= settled);
+    let is_unproven = |anomaly: &mut Anomaly| anomaly.name == LOST && !anomaly.events.iter().any(is_final);
+    let unproven: Vec<Anomaly> = verdict.anomalies.extract_if(.., is_unproven).collect();
+    let Some(example) = unproven.first() else { return };
+    let text = format!("inconclusive: {}. No final read shows whether it is lost or late", example.because);
+    record.problems.push(Problem::new(Cause::Inconclusive, text));
+
+    let Some(first) = verdict.anomalies.first() else {
+        *verdict = Verdict::vacuous(&verdict.checker, "the run ended before its final reads were complete");
         return;
     };
-    let summary = format!("{}: {}", first.name, first.because);
-    let mut counts = BTreeMap::<String, u64>::new();
-    for anomaly in &proven {
-        *counts.entry(anomaly.name.clone()).or_default() += 1;
+    verdict.summary = format!("{}: {}", first.name, first.because);
+    if let Some(Value::Object(counts)) = verdict.stats.get_mut("anomalies") {
+        let proven = verdict.anomalies.iter().filter(|anomaly| anomaly.name == LOST).count();
+        counts.insert(LOST.to_owned(), proven.into());
+        counts.retain(|_, count| *count != 0);
     }
-    *verdict =
-        Verdict::invalid(&verdict.checker, summary, proven).with_stat("anomalies", Value::from_iter(counts));
 }
 
 /// Whether a checker treats each key as an independent object.
@@ -354,8 +360,8 @@ mod tests {
     }
 
     /// Adds an element to each of the sets `a` and `b`, and then reads them. The read of `a` begins at index
-    /// 4, and is empty. The read of `b` begins at index 6. Returns the validity and the anomalies.
-    fn check_lagging_sets(read_of_b: &[u64], settled: Option<u64>) -> (Validity, String) {
+    /// 4, and is empty. The read of `b` begins at index 6. Returns the cause of any doubt, and the anomalies.
+    fn check_lagging_sets(read_of_b: &[u64], settled: Option<u64>) -> (Option<Cause>, String) {
         let mut ops = Vec::new();
         for (f, key, value) in [
             ("add", "a", Value::from(1)),
@@ -371,22 +377,26 @@ mod tests {
                 ops.push(serde_json::from_value(op).unwrap());
             }
         }
-        let mut verdict = ask(&["set"], &[], None, &History::new(ops).unwrap(), Limits::default()).remove(0);
-        drop_unproven_losses(&mut verdict, &Record { settled, ..Record::new([].into()) });
+        let mut verdicts = ask(&["set"], &[], None, &History::new(ops).unwrap(), Limits::default());
+        let mut record = Record { settled, ..Record::new([].into()) };
+        doubt_unproven_losses(&mut verdicts, &mut record);
+        assert_eq!(verdicts[0].valid == Validity::Unknown, verdicts[0].anomalies.is_empty());
         let describe = |anomaly: &Anomaly| format!("{} in {}", anomaly.name, anomaly.key.as_ref().unwrap());
-        (verdict.valid, verdict.anomalies.iter().map(describe).collect::<Vec<_>>().join(", "))
+        let anomalies: Vec<_> = verdicts[0].anomalies.iter().map(describe).collect();
+        (record.problems.first().map(|problem| problem.cause), anomalies.join(", "))
     }
 
     #[test]
     fn only_a_final_read_proves_a_loss_if_reads_may_lag() {
-        for (read_of_b, settled, valid, anomalies) in [
-            (vec![], None, Validity::Unknown, ""),
-            (vec![], Some(8), Validity::Unknown, ""),
-            (vec![], Some(6), Validity::Invalid, "lost-element in b"),
-            (vec![], Some(4), Validity::Invalid, "lost-element in a, lost-element in b"),
-            (vec![2, 2], None, Validity::Invalid, "duplicate-element in b"),
+        let doubt = Some(Cause::Inconclusive);
+        for (read_of_b, settled, cause, anomalies) in [
+            (vec![], None, doubt, ""),
+            (vec![], Some(8), doubt, ""),
+            (vec![], Some(6), doubt, "lost-element in b"),
+            (vec![], Some(4), None, "lost-element in a, lost-element in b"),
+            (vec![2, 2], None, doubt, "duplicate-element in b"),
         ] {
-            assert_eq!(check_lagging_sets(&read_of_b, settled), (valid, anomalies.to_owned()), "{settled:?}");
+            assert_eq!(check_lagging_sets(&read_of_b, settled), (cause, anomalies.to_owned()), "{settled:?}");
         }
     }
 

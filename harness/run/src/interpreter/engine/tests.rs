@@ -448,13 +448,13 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
     assert_eq!((anomalies(&starved).len(), verdict(&starved).problems[0].cause), (0, Cause::Starved));
 }
 
+const ONE_PAUSE: &str = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,
+    "nemesis":{"script":[{"at":"10s","for":"1s","do":{"fault":"pause","target":"one"}}]}}"#;
+
 /// Runs a queue that adds elements to a set, on a machine with this delay. The queue never finishes its first
 /// `skipped` jobs, and refuses jobs from the time `full`.
-fn run_queue(delay: Duration, skipped: usize, full: Time) -> Record {
-    let plan = plan(
-        r#"{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,"nemesis":{"script":[
-            {"at":"10s","for":"1s","do":{"fault":"pause","target":"one"}}]}}"#,
-    );
+fn run_queue(plan_text: &str, delay: Duration, skipped: usize, full: Time) -> Record {
+    let plan = plan(plan_text);
     let mut added = Vec::new();
     let mut world = FakeWorld::new(move |now, call| {
         let element = call.body.get("element");
@@ -464,7 +464,8 @@ fn run_queue(delay: Duration, skipped: usize, full: Time) -> Record {
         added.extend(element.cloned());
         let Outcome::Ok(node, mut body) = reply(call) else { unreachable!() };
         body.insert("value".into(), added.iter().skip(skipped).cloned().collect());
-        Some((MS, Outcome::Ok(node, body)))
+        let latency = MS * (1 + added.len() as u32 % 20);
+        Some((latency, Outcome::Ok(node, body)))
     });
     let mut workload = (rashomon_workloads::Set::INFO.make)();
     workload.track_backlog(true);
@@ -482,19 +483,28 @@ fn assert_starved_without_final_reads(record: &Record) {
 }
 
 #[test]
+fn clients_add_no_work_between_the_last_wait_for_a_backlog_and_the_final_reads() {
+    // The rate changes the latency of the last reads, and so the moment at which the wait ends.
+    for rate in 100..110 {
+        let record = run_queue(&CALM.replace("200", &rate.to_string()), Duration::ZERO, 5, Time::MAX);
+        assert!(!record.final_reads.is_empty(), "{rate}");
+    }
+}
+
+#[test]
 fn a_queue_with_missing_work_gets_final_reads_unless_it_was_starved() {
-    let quiet = run_queue(MS * 1000, 5, Time::MAX);
+    let quiet = run_queue(ONE_PAUSE, MS * 1000, 5, Time::MAX);
     assert!(!quiet.final_reads.is_empty() && quiet.observations.is_empty());
-    assert_starved_without_final_reads(&run_queue(MS * 9000, 5, Time::MAX));
+    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, MS * 9000, 5, Time::MAX));
 }
 
 #[test]
 fn a_queue_that_has_not_recovered_gets_final_reads_unless_it_was_starved() {
     let full = Time::ZERO + MS * 10_500;
-    let quiet = run_queue(MS * 1000, 0, full);
+    let quiet = run_queue(ONE_PAUSE, MS * 1000, 0, full);
     assert!(!quiet.final_reads.is_empty());
     assert_eq!(anomalies(&quiet), ["slow-recovery"]);
-    assert_starved_without_final_reads(&run_queue(MS * 9000, 0, full));
+    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, MS * 9000, 0, full));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use rashomon_core::{TestCommand, Time};
 use super::backlog::ClientState;
 use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
+use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Halt, Load, Report, Step, health};
 use crate::nemesis::{AdaptiveNemesis, Observation};
 use crate::verdict::Symptom;
@@ -111,9 +112,9 @@ impl Interpreter<'_> {
 
     /// Whether the last recovery has failed, and a starved machine may explain that.
     fn has_starved_recovery(&self) -> bool {
-        let mut symptoms = self.record().observations.iter().map(|observation| &observation.symptom);
+        let last = self.record().observations.iter().rfind(|observation| observation.check == RECOVERY_CHECK);
         self.recovery.status == Status::Failed
-            && symptoms.any(|symptom| matches!(symptom, Symptom::Late(late) if late.is_starved()))
+            && last.is_some_and(|last| matches!(&last.symptom, Symptom::Late(late) if late.is_starved()))
     }
 
     /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure

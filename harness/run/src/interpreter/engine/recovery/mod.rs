@@ -24,7 +24,7 @@ use rashomon_results::measurement::Recovery;
 
 use super::Interpreter;
 use crate::interpreter::Fallible;
-use backlog::BacklogReader;
+use backlog::{BacklogReader, ClientState};
 use baseline::SignalBaseline;
 
 /// The shortest time between two judgements.
@@ -248,7 +248,11 @@ impl Interpreter<'_> {
     fn end_timeline(&mut self, judgement: Judgement) -> Fallible {
         let timeline = self.recovery.timeline.take().expect("a timeline was judged");
         self.recovery.judgement = None;
-        self.recovery.backlog.release();
+        // If a recovery check has stopped the clients, only that check releases them. Work that they sent
+        // before it returns would be a new backlog, and prevent the final reads.
+        if self.recovery.backlog.clients != ClientState::Stopped {
+            self.recovery.backlog.release();
+        }
         if timeline.healed >= timeline.until {
             return Ok(());
         }
