@@ -448,7 +448,7 @@ fn execute(
     let (mut verdicts, history, is_excerpt) = check_history(&folder, &run, settings.limits(&run.plan))?;
     let Performed { plan, record, server_messages, .. } = &mut run;
     if plan.system.kind.is_program() && !plan.system.settle.is_zero() {
-        check::doubt_unproven_losses(&mut verdicts, record);
+        check::doubt_unproven_losses(&mut verdicts, record, &history, plan.system.settle);
     }
     verdicts
         .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));

@@ -14,7 +14,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::{ExternalChecker, find};
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
 use rashomon_core::{
-    Anomaly, Cause, Class, History, HistoryError, Map, Problem, Serves, Validity, Value, Verdict,
+    Anomaly, Cause, Class, History, HistoryError, Kind, Map, Problem, Serves, Validity, Value, Verdict,
 };
 use rashomon_results::counted;
 
@@ -138,35 +138,53 @@ fn doubt_vanished_records(verdict: &mut Verdict) {
     *verdict = Verdict { cause: Some(Cause::Inconclusive), ..Verdict::unknown(&verdict.checker, reason) };
 }
 
-/// For a system whose reads may lag, replaces the lost elements that no final read has confirmed with an
-/// inconclusive result.
+/// For a system whose reads may lag by `settle`, replaces lost elements with an inconclusive result if all of
+/// them may just be late.
 ///
 /// The checker `set` takes the last read of a set for its final state. If a run ends before its final reads,
 /// an element that this read lacks may just be on its way through a queue, or to a replica. It may also be
 /// lost, so a vacuous result alone would be wrong: searches and `[[known]]` entries ignore those.
-pub(crate) fn doubt_unproven_losses(verdicts: &mut [Verdict], record: &mut Record) {
+pub(crate) fn doubt_unproven_losses(
+    verdicts: &mut [Verdict],
+    record: &mut Record,
+    history: &History,
+    settle: Duration,
+) {
     const LOST: &str = "lost-element";
     if !record.final_reads.is_empty() {
         return;
     }
     let Some(verdict) = verdicts.iter_mut().find(|verdict| verdict.checker == "set") else { return };
-    let is_final = |index: &u64| record.settled.is_some_and(|settled| *index >= settled);
-    let is_unproven = |anomaly: &mut Anomaly| anomaly.name == LOST && !anomaly.events.iter().any(is_final);
-    let unproven: Vec<Anomaly> = verdict.anomalies.extract_if(.., is_unproven).collect();
-    let Some(example) = unproven.first() else { return };
-    let text = format!("inconclusive: {}. No final read shows whether it is lost or late", example.because);
+    let losses: Vec<&Anomaly> = verdict.anomalies.iter().filter(|anomaly| anomaly.name == LOST).collect();
+    if losses.is_empty() || losses.iter().any(|loss| is_proven_loss(loss, record, history, settle)) {
+        return;
+    }
+    let text = format!("inconclusive: {}. No final read shows whether it is lost or late", losses[0].because);
     record.problems.push(Problem::new(Cause::Inconclusive, text));
 
+    verdict.anomalies.retain(|anomaly| anomaly.name != LOST);
     let Some(first) = verdict.anomalies.first() else {
         *verdict = Verdict::vacuous(&verdict.checker, "the run ended before its final reads were complete");
         return;
     };
     verdict.summary = format!("{}: {}", first.name, first.because);
     if let Some(Value::Object(counts)) = verdict.stats.get_mut("anomalies") {
-        let proven = verdict.anomalies.iter().filter(|anomaly| anomaly.name == LOST).count();
-        counts.insert(LOST.to_owned(), proven.into());
-        counts.retain(|_, count| *count != 0);
+        counts.remove(LOST);
     }
+}
+
+/// Whether a final read lacks the element, or the element was visible and has then been gone for more than
+/// `settle` without a fault. An element that was visible is no longer waiting in a queue.
+fn is_proven_loss(loss: &Anomaly, record: &Record, history: &History, settle: Duration) -> bool {
+    if record.settled.is_some_and(|settled| loss.events.iter().any(|index| *index >= settled)) {
+        return true;
+    }
+    let events = loss.events.iter().filter_map(|index| history.op(*index));
+    let reads: Vec<_> = events.filter(|op| op.kind == Kind::Invoke && op.f == "read").collect();
+    let [.., shown, missing] = reads[..] else { return false };
+    let earlier_faults = record.faults.iter().filter(|fault| fault.from <= missing.time);
+    let healed = earlier_faults.map(|fault| fault.until).max().unwrap_or_default();
+    missing.time.since(shown.time.max(healed)) > settle
 }
 
 /// Whether a checker treats each key as an independent object.
@@ -351,53 +369,51 @@ pub(crate) fn is_stuck(verdict: &Verdict) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{Time, Violation};
+    use rashomon_core::{FaultKind, Time, Violation};
 
     use super::*;
+    use crate::verdict::InjectedFault;
 
     fn record(probes: u64, violations: Vec<(Time, Violation)>) -> Record {
         Record { violations, probes, ..Record::new([].into()) }
     }
 
-    /// Adds an element to each of the sets `a` and `b`, and then reads them. The read of `a` begins at index
-    /// 4, and is empty. The read of `b` begins at index 6. Returns the cause of any doubt, and the anomalies.
-    fn check_lagging_sets(read_of_b: &[u64], settled: Option<u64>) -> (Option<Cause>, String) {
+    /// Checks a set with a `settle` of 5 s. The element 1 is added at the start. Each read is a time in
+    /// seconds and a result. Returns the cause of any doubt, and the anomalies.
+    fn check_lagging_set(reads: &[(u64, &[u64])], mut record: Record) -> (Option<Cause>, String) {
+        let reads = reads.iter().map(|(second, result)| (*second, "read", Value::from(*result)));
         let mut ops = Vec::new();
-        for (f, key, value) in [
-            ("add", "a", Value::from(1)),
-            ("add", "b", Value::from(2)),
-            ("read", "a", Value::Array(Vec::new())),
-            ("read", "b", Value::from(read_of_b)),
-        ] {
+        for (second, f, value) in [(0, "add", Value::from(1))].into_iter().chain(reads) {
             for kind in ["invoke", "ok"] {
                 let op = serde_json::json!({
-                    "index": ops.len(), "time": ops.len(), "type": kind, "process": 0,
-                    "f": f, "key": key, "value": value,
+                    "index": ops.len(), "time": second * 1_000_000_000, "type": kind, "process": 0,
+                    "f": f, "key": "a", "value": value,
                 });
                 ops.push(serde_json::from_value(op).unwrap());
             }
         }
-        let mut verdicts = ask(&["set"], &[], None, &History::new(ops).unwrap(), Limits::default());
-        let mut record = Record { settled, ..Record::new([].into()) };
-        doubt_unproven_losses(&mut verdicts, &mut record);
+        let history = History::new(ops).unwrap();
+        let mut verdicts = ask(&["set"], &[], None, &history, Limits::default());
+        doubt_unproven_losses(&mut verdicts, &mut record, &history, Duration::from_secs(5));
         assert_eq!(verdicts[0].valid == Validity::Unknown, verdicts[0].anomalies.is_empty());
-        let describe = |anomaly: &Anomaly| format!("{} in {}", anomaly.name, anomaly.key.as_ref().unwrap());
-        let anomalies: Vec<_> = verdicts[0].anomalies.iter().map(describe).collect();
-        (record.problems.first().map(|problem| problem.cause), anomalies.join(", "))
+        let names: Vec<&str> = verdicts[0].anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
+        (record.problems.first().map(|problem| problem.cause), names.join(", "))
     }
 
     #[test]
-    fn only_a_final_read_proves_a_loss_if_reads_may_lag() {
-        let doubt = Some(Cause::Inconclusive);
-        for (read_of_b, settled, cause, anomalies) in [
-            (vec![], None, doubt, ""),
-            (vec![], Some(8), doubt, ""),
-            (vec![], Some(6), doubt, "lost-element in b"),
-            (vec![], Some(4), None, "lost-element in a, lost-element in b"),
-            (vec![2, 2], None, doubt, "duplicate-element in b"),
-        ] {
-            assert_eq!(check_lagging_sets(&read_of_b, settled), (cause, anomalies.to_owned()), "{settled:?}");
-        }
+    fn an_element_that_may_be_late_is_not_lost() {
+        let late = (Some(Cause::Inconclusive), String::new());
+        let lost = (None, "lost-element".to_owned());
+        let calm = || Record::new([].into());
+        assert_eq!(check_lagging_set(&[(60, &[])], calm()), late);
+        assert_eq!(check_lagging_set(&[(60, &[])], Record { settled: Some(4), ..calm() }), late);
+        assert_eq!(check_lagging_set(&[(60, &[])], Record { settled: Some(2), ..calm() }), lost);
+        assert_eq!(check_lagging_set(&[(60, &[7])], calm()).1, "phantom-element");
+
+        assert_eq!(check_lagging_set(&[(1, &[1]), (5, &[])], calm()), late);
+        assert_eq!(check_lagging_set(&[(1, &[1]), (7, &[])], calm()), lost);
+        let faults = vec![InjectedFault::new(FaultKind::Partition, Time::ZERO)];
+        assert_eq!(check_lagging_set(&[(1, &[1]), (7, &[])], Record { faults, ..calm() }), late);
     }
 
     /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or
