@@ -11,7 +11,7 @@ use rashomon_checkers::formats::{
 };
 use rashomon_checkers::{Budget, Question, check, check_stream, checker_for};
 use rashomon_core::rpc::{self, Body};
-use rashomon_run::registry::{Extensions, Folder, Program, Selection, extend};
+use rashomon_plan::registry::{Extensions, Folder, Program, Selection, extend};
 
 /// The name of a parser, its function, and valid inputs.
 pub(crate) type Parser = (&'static str, fn(&[u8]), &'static [&'static str]);
@@ -209,7 +209,7 @@ fn check_with(recording: &Recording, model: Option<&str>) {
 /// Plan files.
 fn plan(bytes: &[u8]) {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = rashomon_run::plan::parse("plan.json", text);
+        let _ = rashomon_plan::parse("plan.json", text);
     }
 }
 
@@ -280,7 +280,7 @@ pub(crate) fn register_builtin() {
 fn schedule(bytes: &[u8]) {
     register_builtin();
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = rashomon_run::schedule::parse("shrunk.json", text);
+        let _ = rashomon_plan::schedule::parse("shrunk.json", text);
     }
 }
 

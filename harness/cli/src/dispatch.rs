@@ -20,7 +20,7 @@ pub fn main_with(extensions: Extensions) -> ExitCode {
         return std::panic::catch_unwind(run).unwrap_or(Exit::Harness).into();
     }
     rashomon_results::store::set_redactor(rashomon_system_file::secrets::redact_file);
-    if let Err(error) = rashomon_run::registry::extend(with_builtin(extensions)) {
+    if let Err(error) = rashomon_plan::registry::extend(with_builtin(extensions)) {
         return fail(Exit::Usage, &error).into();
     }
     let exit = match Arguments::read() {

@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rashomon_core::FabricKind;
+use rashomon_plan::{Environment, Plan};
 use rashomon_results::RunInfo;
-use rashomon_run::plan::Environment;
 use rashomon_run::progress::{NoObserver, Observer};
-use rashomon_run::{FinishedRun, Plan, RunError, Settings, side_by_side};
+use rashomon_run::{FinishedRun, RunError, Settings};
+use rashomon_search::side_by_side;
 
 use crate::exit::CommandError;
 use crate::output::flags::OutputArguments;

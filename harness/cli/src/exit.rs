@@ -2,8 +2,9 @@
 
 use std::process::ExitCode;
 
+use rashomon_plan::PlanError;
 use rashomon_results::Status;
-use rashomon_run::{PlanError, RunError};
+use rashomon_run::RunError;
 
 /// How the program ends, from good to bad: of several runs the worst decides.
 ///

@@ -42,13 +42,14 @@ pub mod functions;
 #[cfg(feature = "cli")]
 mod input;
 
+pub use rashomon_plan::registry::{Extensions, ExternalChecker};
+pub use rashomon_search::testing::{
+    Driver, Failure, RequestError, Service, Simulation, TestError, TestOutcome, drive, simulate,
+};
+pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
+
 #[cfg(feature = "cli")]
 pub use dispatch::main_with;
 pub use rashomon_checkers as checkers;
 pub use rashomon_core as core;
-pub use rashomon_run::registry::{Extensions, ExternalChecker};
-pub use rashomon_run::testing::{
-    Driver, Failure, RequestError, Service, Simulation, TestError, TestOutcome, drive, simulate,
-};
 pub use rashomon_workloads as workloads;
-pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};

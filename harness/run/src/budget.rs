@@ -26,7 +26,7 @@ impl TimeBudget {
     }
 
     /// The time until the deadline, or zero after it. `None` without a deadline.
-    pub(crate) fn left(self) -> Option<Duration> {
+    pub fn left(self) -> Option<Duration> {
         Some(self.length.saturating_sub(self.start?.elapsed()))
     }
 

@@ -1,35 +1,23 @@
-//! Runs a plan, from the first process to the verdict.
+//! One run of a plan, from the first process to the report.
 //!
-//! [`plan`] turns flags and files into a validated [`Plan`]. [`registry`] finds systems, workloads and
-//! checkers by name. [`nemesis`] decides which faults to inject and when. [`interpreter`] runs clients and
-//! nemesis in a world and records the history. [`verdict`] runs the checkers on it and decides. [`live`] does
-//! all of this against real processes, and [`simulated`] in virtual time; both are in `execute`. [`search`]
-//! makes many runs, and [`shrink`] reduces a failing run to a small [`Schedule`] that can be repeated.
-//! [`testing`] offers all this to `cargo test`.
+//! [`interpreter`] runs clients and nemesis in a world, and records what happens. [`live`] does this against
+//! real processes, and [`simulated`] in virtual time; both are in `execute`.
 //!
-//! Everything that starts a process or reads a system file is behind the feature `live`. The interpreter and
-//! the nemesis are the same without it.
+//! Everything that starts a process or reads a system file is behind the feature `live`. The interpreter is
+//! the same without it.
 
 #![cfg_attr(
     not(feature = "live"),
-    expect(dead_code, reason = "only real processes use some parts of plans and of the interpreter")
+    expect(dead_code, reason = "only real processes use some parts of the interpreter")
 )]
 
-pub mod plan;
 mod budget;
-pub mod registry;
+mod experience;
 #[cfg(feature = "live")]
 pub mod custom;
-pub mod nemesis;
 pub mod interpreter;
-pub mod verdict;
 mod execute;
 pub mod progress;
-pub mod search;
-pub mod schedule;
-pub mod shrink;
-pub mod testing;
-mod secrets;
 
 #[cfg(test)]
 #[path = "../../../checkers/tests/checkers/cases.rs"]
@@ -37,14 +25,21 @@ mod cases;
 
 pub use budget::TimeBudget;
 pub use execute::{
-    Finished, FinishedRun, RunError, RunWorld, Settings, Threads, in_memory, info, scheduled, scheduled_in,
-    side_by_side, simulated,
+    Finished, FinishedRun, RunError, RunWorld, Settings, SimulatedRun, Source, in_memory, in_world, info,
+    not_run, scheduled, scheduled_in, simulate, simulated,
 };
 #[cfg(feature = "live")]
 pub use execute::{MaelstromTest, live, maelstrom, shell};
-pub use plan::replay::replay;
-pub use plan::system::{System, SystemKind};
-pub use plan::{Nemesis, Plan, PlanError};
+pub use experience::{Experience, SearchRun};
 #[cfg(feature = "live")]
 pub use rashomon_live::{Access, acquire_tun, check_tun, try_tun};
-pub use schedule::Schedule;
+
+/// Makes the reference systems available to a unit test.
+#[cfg(test)]
+fn register_systems() {
+    use rashomon_plan::registry::{Extensions, extend};
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    let builtin =
+        || Extensions::default().systems(rashomon_systems::systems()).files(rashomon_systems::FILES);
+    ONCE.call_once(|| extend(builtin()).unwrap());
+}

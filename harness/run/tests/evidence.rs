@@ -7,11 +7,11 @@ use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{
     BootError, Cause, Context, Node, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_run::plan::{Faults, Plan, parse};
+use rashomon_plan::registry::{Extensions, extend};
+use rashomon_plan::{Faults, Plan, parse};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::registry::{Extensions, extend};
-use rashomon_run::search::sweep::is_vacuous;
 use rashomon_run::{Settings, simulated};
+use rashomon_verdict::is_vacuous;
 use serde::Deserialize;
 use serde_json::json;
 

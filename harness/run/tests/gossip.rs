@@ -9,10 +9,10 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{
     BootError, Context, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
+use rashomon_plan::registry::{Extensions, extend};
+use rashomon_plan::{Faults, Plan, parse};
 use rashomon_run::in_memory;
-use rashomon_run::plan::{Faults, Plan, parse};
-use rashomon_run::registry::{Extensions, extend};
-use rashomon_run::verdict::check::Limits;
+use rashomon_verdict::check::Limits;
 use serde_json::json;
 
 /// What was added, by the node that accepted it and its number there. So an amount that arrives twice counts

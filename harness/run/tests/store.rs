@@ -9,11 +9,11 @@ use rashomon_core::{
     BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket,
     Validity, Value,
 };
+use rashomon_plan::registry::{Extensions, extend};
+use rashomon_plan::{Faults, Plan, parse};
 use rashomon_results::RunVerdict;
 use rashomon_run::in_memory;
-use rashomon_run::plan::{Faults, Plan, parse};
-use rashomon_run::registry::{Extensions, extend};
-use rashomon_run::verdict::check::Limits;
+use rashomon_verdict::check::Limits;
 use serde_json::json;
 
 /// One durable node, whose log is the list of requests that changed something.

@@ -7,12 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::ProgressBar;
 use rashomon_core::{Cause, FabricKind, FaultKind};
+use rashomon_plan::draw::describe;
+use rashomon_plan::{Environment, Plan};
 use rashomon_results::{Case, Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
-use rashomon_run::plan::Environment;
-use rashomon_run::search::sweep::{
-    Capacity, Experience, MAX_CLUSTERS, SearchRun, describe, not_run, seed_name, swept_case, workload_order,
-};
-use rashomon_run::{FinishedRun, Plan, RunError, Settings, TimeBudget};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget, not_run};
+use rashomon_search::sweep::{Capacity, MAX_CLUSTERS, seed_name, swept_case, workload_order};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};

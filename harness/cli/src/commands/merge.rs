@@ -121,7 +121,7 @@ fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
         return Ok(Suite::new("several commands", RunInfo::default(), 0, Vec::new(), vec![problem]));
     };
     verdict.info.run = Some(run.path().display().to_string());
-    let name = verdict.info.seed.map_or_else(|| run.id(), rashomon_run::search::sweep::seed_name);
+    let name = verdict.info.seed.map_or_else(|| run.id(), rashomon_search::sweep::seed_name);
     let system = verdict.info.system.clone().unwrap_or_default();
     let case = Case::new(name, &verdict);
     Ok(Suite::new(format!("run {system}"), verdict.info, 1, vec![case], Vec::new()))

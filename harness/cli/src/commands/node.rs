@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rashomon_live::reference_node;
-use rashomon_run::registry;
+use rashomon_plan::registry;
 use rashomon_sim::with_node_log;
 
 use crate::exit::{Exit, fail};

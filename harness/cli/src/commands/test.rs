@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use clap::Args;
 use indicatif::ProgressBar;
 use rashomon_core::FabricKind;
+use rashomon_nemesis::select_trials;
+use rashomon_plan::{Environment, Plan, PlanError, Schedule};
 use rashomon_results::{Case, Suite, counted};
-use rashomon_run::plan::{Environment, PlanError};
 use rashomon_run::progress::Observer;
-use rashomon_run::search::sweep::seed_name;
-use rashomon_run::{Plan, Schedule};
+use rashomon_search::sweep::seed_name;
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
@@ -176,7 +176,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let flags = &arguments.plan;
     let full_length = if arguments.full_length { " --full-length" } else { "" };
     if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
-        let mut plan = scheduled(&schedule).select_trials(&arguments.only)?;
+        let mut plan = select_trials(scheduled(&schedule), &arguments.only)?;
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
         let command = plan::command_as_given("test", &plan, flags) + full_length;
         return Ok(repeated(arguments, plan, &command));
@@ -185,7 +185,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let request = PlanRequest::read(flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
-    let plan_of = |seed| request.plan(None, seed)?.select_trials(&arguments.only);
+    let plan_of = |seed| select_trials(request.plan(None, seed)?, &arguments.only);
     let command = |plan: &Plan| {
         plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
     };

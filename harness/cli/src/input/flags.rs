@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Arg, Args, Command};
+use rashomon_plan::PlanFile;
 use rashomon_results::Shard;
-use rashomon_run::plan::PlanFile;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_run::plan::{self, Environment, PlanError, PlanFile};
-use rashomon_run::{Plan, Schedule, System, registry, schedule};
+use rashomon_plan::{Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
 
 use super::flags::PlanArguments;
 
@@ -14,7 +13,7 @@ use super::flags::PlanArguments;
 pub(crate) struct PlanRequest {
     flags: PlanFile,
     file: Option<(PlanFile, String, String)>,
-    faults: plan::Faults,
+    faults: rashomon_plan::Faults,
     /// The system, if it is a program. Its file is read once for all seeds.
     program: Option<Arc<System>>,
     /// The seed in the `[defaults]` of a system file.
@@ -35,15 +34,16 @@ impl PlanRequest {
         if path.is_some_and(schedule::is_schedule) {
             return Err(wrong("--plan", "only `sim` and `test` can repeat a shrunk simulation".to_owned()));
         }
-        let read = path.map(plan::read_with_names).transpose()?;
-        let replayed = replay.map(rashomon_run::replay).transpose()?.map(|file| (file, String::new()));
+        let read = path.map(rashomon_plan::read_with_names).transpose()?;
+        let replayed =
+            replay.map(rashomon_plan::replay::replay).transpose()?.map(|file| (file, String::new()));
         let origin = path.or(replay).map(|path| path.display().to_string()).unwrap_or_default();
         let mut file = read.or(replayed).map(|(file, text)| (file, origin, text));
         if let Some((file, ..)) = &mut file
             && let Some(path) = path.map(Path::to_owned).or(replay.map(|run| run.join("plan.json")))
             && arguments.fields.system.as_deref().is_none_or(|system| !registry::is_program(system))
         {
-            for note in rashomon_run::plan::portable::locate(file, &resolved(&path))? {
+            for note in rashomon_plan::portable::locate(file, &resolved(&path))? {
                 errln!("note: {note}");
             }
         }
@@ -64,22 +64,22 @@ impl PlanRequest {
         let system = named_program(&flags, file.as_ref().map(|(file, ..)| file))?;
         if let Some((file, origin, text)) = file.as_mut().filter(|_| path.is_some()) {
             let names = system.as_ref().map(|system| system.names()).unwrap_or_default();
-            plan::resolve_names(file, origin, text, names)?;
+            rashomon_plan::resolve_names(file, origin, text, names)?;
         }
         let program = system.as_ref().and_then(|system| system.kind.program());
         let custom = program.map(registry::Program::custom_faults).unwrap_or_default();
-        let kinds = arguments.nemesis.as_ref().map(|text| plan::parse_kinds(text, &custom));
+        let kinds = arguments.nemesis.as_ref().map(|text| rashomon_plan::parse_kinds(text, &custom));
         let kinds = kinds.transpose().map_err(|error| wrong("--nemesis", error.to_string()))?;
         let default_seed = program
             .and_then(|program| program.defaults.iter().find(|field| field.name == "seed")?.value.as_u64());
-        let faults = plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
+        let faults = rashomon_plan::Faults { kinds, interval: arguments.nemesis_interval, environment };
         Ok(PlanRequest { flags, file, faults, program: system, default_seed, preferred_workload: None })
     }
 
     /// Returns this request with the faults of `nemesis`, which override those of the flags and the plan
     /// file.
-    pub(crate) fn under(self, nemesis: plan::Nemesis) -> PlanRequest {
-        let faults = plan::Faults { kinds: None, interval: None, ..self.faults };
+    pub(crate) fn under(self, nemesis: rashomon_plan::Nemesis) -> PlanRequest {
+        let faults = rashomon_plan::Faults { kinds: None, interval: None, ..self.faults };
         PlanRequest { flags: PlanFile { nemesis: Some(nemesis), ..self.flags }, faults, ..self }
     }
 
@@ -116,7 +116,7 @@ impl PlanRequest {
     /// Like [`PlanRequest::drawn`], but does not vary the `[settings]` of a system file, and so need not read
     /// that file again.
     pub(crate) fn with_profile(&self, seed: u64) -> Result<Plan, PlanError> {
-        let mut drawn = rashomon_run::search::sweep::draw_for(
+        let mut drawn = rashomon_plan::draw::draw_for(
             &self.plan(None, seed)?,
             self.faults.environment,
             self.time_limit(),

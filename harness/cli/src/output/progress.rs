@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rashomon_core::{DiskKind, FabricKind, FaultId, Kind, Time};
+use rashomon_plan::Plan;
 use rashomon_results::counted;
 use rashomon_results::trials::TrialStatus;
-use rashomon_run::Plan;
 use rashomon_run::progress::{Event, Observer, Phase};
 
 use super::terminal::is_terminal;

@@ -3,8 +3,8 @@
 use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{render, render_suite, wrap};
 use rashomon_results::{Case, Note, NoteKind, Status, Suite, index, junit, markdown};
-use rashomon_run::search::sweep::seed_name;
 use rashomon_run::{FinishedRun, RunError};
+use rashomon_search::sweep::seed_name;
 
 use super::flags::{FileArguments, OutputArguments};
 use super::terminal;

@@ -12,7 +12,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value, unknown};
 use rashomon_live::command::{LineProtocol, Task};
 use rashomon_system_file::{CustomOperation, CustomWorkload, Domain, plain};
-use rashomon_workloads::{Field, Request, Syntax, Workload};
+use rashomon_workloads::{Request, Workload};
 use serde_json::json;
 
 use super::redactions::Redactions;
@@ -155,24 +155,6 @@ impl Clients {
             (_, written) => written.into_iter().flatten().cloned().collect(),
         }
     }
-}
-
-/// How the operations are typed in a shell.
-pub(crate) fn syntax(workload: &CustomWorkload) -> Vec<Syntax> {
-    let syntax = |operation: &CustomOperation| {
-        let fields = operation.fields.iter().map(|(name, domain)| match domain {
-            Domain::Range(range) => {
-                (name.clone(), json!(0), Field::required("").within(*range.start(), *range.end()))
-            }
-            Domain::Unique if workload.reads.contains(&operation.name) => {
-                (name.clone(), json!(0), Field::required(""))
-            }
-            Domain::Unique => (name.clone(), json!(0), Field::unique("")),
-            Domain::Choice(_) => (name.clone(), Value::Null, Field::required("")),
-        });
-        Syntax::object(&operation.name, fields)
-    };
-    workload.operations.iter().map(syntax).collect()
 }
 
 fn invocation(operation: &CustomOperation, fields: Body) -> Invocation {

@@ -12,14 +12,12 @@ use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
 use rashomon_live::command::{LineProtocol, Task, TaskError};
+use rashomon_plan::Plan;
 use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
+use rashomon_verdict::check::Limits;
 use rashomon_workloads::Workload;
 
-use crate::Plan;
-use crate::verdict::check::Limits;
 use redactions::Redactions;
-
-pub(crate) use clients::syntax;
 
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,8 +7,7 @@ use rashomon_core::{Anomaly, Assertion, AssertionStatus, Cause, Class, Map, Node
 use rashomon_live::{FalseAssertion, LogFindings, SdkFindings};
 use rashomon_results::assertions::{CHECK, listed};
 use rashomon_results::{Note, NoteKind, counted};
-
-use crate::interpreter::Record;
+use rashomon_verdict::Record;
 
 /// Records the violated assertions, those that never held, and unreadable input.
 pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {

@@ -10,16 +10,15 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rashomon_core::{Cause, Problem, Seed, Time};
+use rashomon_nemesis::{can_select, select_trials};
+use rashomon_plan::{Learned, Nemesis, Pacing, Plan};
 use rashomon_results::services::ServiceTable;
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{RunVerdict, Status};
+use rashomon_verdict::{add_run, is_vacuous};
 
 use super::{FinishedRun, RunError, Settings, write_results};
-use crate::nemesis::Learned;
-use crate::plan::{Nemesis, Pacing, Plan};
 use crate::progress::{Event, Logged, Observer};
-use crate::search::sweep::is_vacuous;
-use crate::verdict::add_run;
 
 /// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
 /// each control run removes one.
@@ -118,8 +117,8 @@ impl Remainder {
         if names.is_empty() && !is_settled {
             names = &std::mem::take(&mut self.unread) - &self.failed;
         }
-        let names: Vec<String> = names.into_iter().filter(|name| plan.can_select(name)).collect();
-        if names.is_empty() { None } else { plan.clone().select_trials(&names).ok() }
+        let names: Vec<String> = names.into_iter().filter(|name| can_select(plan, name)).collect();
+        if names.is_empty() { None } else { select_trials(plan.clone(), &names).ok() }
     }
 }
 

@@ -7,12 +7,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, Target, Time, ToleranceRule};
+use rashomon_plan::{Nemesis, Plan};
 use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_verdict::trials::TrialSpan;
 
 use super::Settings;
-use crate::plan::{Nemesis, Plan};
 use crate::progress::{Event, NoObserver, Observer, Phase};
-use crate::verdict::trials::TrialSpan;
 
 /// The factor by which a control run lengthens the recovery timeout, if the machine was overloaded.
 const MORE_TIME: u32 = 3;
@@ -67,7 +67,7 @@ pub(super) fn run(
     let settings = Settings { out: folder.path().join("control-run"), ..settings.clone() };
     Ok(match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
         Ok(outcome) => outcome.verdict,
-        Err(error) => crate::search::sweep::not_run(plan, error.to_string()),
+        Err(error) => crate::not_run(plan, error.to_string()),
     })
 }
 
@@ -84,7 +84,7 @@ fn without(
             plan.system.recovery.timeout.saturating_mul(MORE_TIME);
     }
     let tested = span.end.since(span.start);
-    let mut faults = crate::plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
+    let mut faults = rashomon_plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
     faults.retain_mut(|recorded| {
         let kind = recorded.disruption.kind();
         let is_suspect = kind.spec().tolerances.iter().any(|tolerance| suspects.contains(tolerance));
@@ -105,11 +105,11 @@ fn without(
 #[cfg(test)]
 mod tests {
     use rashomon_core::{FaultId, FaultKind, NodeId};
+    use rashomon_plan::{Faults, parse};
     use rashomon_results::{ScheduleEvent, ToleratedFailure, Totals};
 
     use super::*;
     use crate::TimeBudget;
-    use crate::plan::{Faults, parse};
 
     fn at(second: u32) -> Time {
         Duration::from_secs(second.into()).into()
@@ -117,6 +117,7 @@ mod tests {
 
     #[test]
     fn a_control_run_begins_with_the_suspected_trial_and_needs_time() {
+        crate::register_systems();
         let out = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(out.path(), "run").unwrap();
         let mut schedule = folder.schedule_writer().unwrap();

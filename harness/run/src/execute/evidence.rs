@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::{History, NodeId, Time, Verdict};
 use rashomon_live::LogFindings;
+use rashomon_plan::Plan;
 use rashomon_results::logs;
+use rashomon_verdict::check::{self, Limits};
+use rashomon_verdict::{Evidence, MAX_MATCHED};
 use regex_lite::Regex;
 
-use crate::Plan;
 use crate::custom::CustomTest;
-use crate::verdict::check::{self, Limits};
-use crate::verdict::{Evidence, MAX_MATCHED};
 
 /// Maximum length of a fatal line in a verdict, in characters.
 const MAX_LINE: usize = 1000;

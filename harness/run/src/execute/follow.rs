@@ -9,9 +9,9 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::process_crash::is_power_failure;
 use rashomon_checkers::registry::find;
 use rashomon_core::{History, Op, Process, Validity};
+use rashomon_verdict::check::{self, Limits};
 
 use crate::progress::{Event, Observer};
-use crate::verdict::check::{self, Limits};
 
 /// Minimum pause between two checks of the history.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -10,15 +10,14 @@ use rashomon_core::{
 };
 use rashomon_live::logging::{self, OrLog};
 use rashomon_live::{Config, LiveWorld, Traps};
+use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
-use crate::SystemKind;
 use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
 use crate::interpreter::shell::language::{Console, Language};
-use crate::plan::{Nemesis, Plan};
 use crate::progress::{Logged, Observer};
 
 /// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_core::{Class, NodeId};
 use rashomon_live::{LogFindings, LogMatches};
 use rashomon_results::{Note, NoteKind};
-
-use crate::interpreter::{Failure, Record};
+use rashomon_verdict::{Failure, Record};
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
 pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {

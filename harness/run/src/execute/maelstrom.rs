@@ -3,12 +3,12 @@
 use std::sync::atomic::AtomicBool;
 
 use rashomon_live::maelstrom::{MaelstromConfig, MaelstromWorld};
+use rashomon_plan::Plan;
 use rashomon_results::RunFolder;
 use rashomon_workloads::Workload;
 
 use super::live::{fresh_id, start_log};
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
-use crate::plan::Plan;
 use crate::progress::{Logged, Observer};
 
 /// A test of a program that speaks Maelstrom's protocol.

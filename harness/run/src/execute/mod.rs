@@ -23,7 +23,6 @@ mod settings;
 mod simulated;
 #[cfg(feature = "live")]
 pub(crate) mod starvation;
-mod threads;
 #[cfg(feature = "live")]
 mod triage;
 mod watchdog;
@@ -44,23 +43,21 @@ use rashomon_core::{
 };
 #[cfg(feature = "live")]
 use rashomon_live::LogFindings;
+use rashomon_plan::schedule::Schedule;
+use rashomon_plan::{Learned, Nemesis, Plan, SystemKind, secrets};
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
-use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
+use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, StoreError, Totals, UntestedFault, index};
+use rashomon_verdict::check::{self, HistoryFile, Limits};
+use rashomon_verdict::{Guarantees, Record, services, trials};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
 #[cfg(feature = "live")]
 use crate::custom::CustomTest;
 use crate::interpreter::shell::language::SCRIPT_FILE;
-use crate::interpreter::{Files, Interpreter, InterpreterError, Record, Shell, StateRecorder, event_view};
-use crate::nemesis::Learned;
-use crate::plan::{Nemesis, Plan};
+use crate::interpreter::{Files, Interpreter, InterpreterError, Shell, StateRecorder, event_view};
 use crate::progress::{Event, Observer, Phase};
-use crate::schedule::Schedule;
-use crate::verdict::check::{self, HistoryFile, Limits};
-use crate::verdict::{Guarantees, services, trials};
-use crate::{SystemKind, secrets};
 #[cfg(feature = "live")]
 pub use clusters::live;
 #[cfg(feature = "live")]
@@ -68,9 +65,7 @@ pub use live::shell;
 #[cfg(feature = "live")]
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub use settings::Settings;
-pub(crate) use simulated::{SimulatedRun, simulate};
-pub use simulated::{in_memory, scheduled, scheduled_in, simulated};
-pub use threads::{Threads, side_by_side};
+pub use simulated::{SimulatedRun, in_memory, scheduled, scheduled_in, simulate, simulated};
 pub use world::{Finished, RunWorld};
 
 /// The result of a run.
@@ -158,7 +153,7 @@ impl RunError {
 
 /// Where the operations and faults of a run come from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Source<'a> {
+pub enum Source<'a> {
     /// They are generated from a plan and its seed.
     Plan(&'a Plan),
     /// They are listed in a schedule.
@@ -273,7 +268,8 @@ impl Subject {
             keys.resize(sizes);
         }
         let checkers = if plan.may_lose_writes() {
-            check::allowing_rollbacks(workload.checkers, plan.nodes).unwrap_or(workload.checkers)
+            rashomon_plan::registry::allowing_rollbacks(workload.checkers, plan.nodes)
+                .unwrap_or(workload.checkers)
         } else {
             workload.checkers
         };
@@ -326,7 +322,7 @@ fn perform(
     let command = command(settings, &plan, folder, shell.is_some());
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     #[cfg(feature = "live")]
-    crate::plan::portable::store(&plan, folder)?;
+    rashomon_plan::portable::store(&plan, folder)?;
     let history = folder.history_writer()?;
     let schedule = folder.schedule_writer()?;
     let mut sink =
@@ -463,7 +459,7 @@ fn execute(
     }
     let guarantees = Guarantees { availability, ..Guarantees::of(plan) };
     #[cfg(not(feature = "live"))]
-    let mut verdict = crate::verdict::decide(verdicts, run.record.clone(), guarantees, None);
+    let mut verdict = rashomon_verdict::decide(verdicts, run.record.clone(), guarantees, None);
     #[cfg(feature = "live")]
     let mut verdict = triage::Checked { verdicts, history: &history, is_excerpt, guarantees }.decide(
         &mut run,
@@ -486,7 +482,8 @@ fn execute(
     };
     if plan.system.kind.is_program() {
         verdict.services = services::table(&record, &plan, &roles, &connections, &verdict.findings);
-        verdict.trials = trials::conclude(&record, &plan, &verdict.findings, observer);
+        verdict.trials =
+            trials::conclude(&record, &plan, &verdict.findings, |trial| observer.event(&Event::Trial(trial)));
         for trial in verdict.trials.iter_mut().filter(|trial| trial.status == TrialStatus::Failed) {
             trial.command = settings.trial_command(&plan, &folder, &trial.name);
         }
@@ -501,7 +498,7 @@ fn execute(
 }
 
 /// Runs the plan in a world that has already started.
-pub(crate) fn in_world(
+pub fn in_world(
     plan: &Plan,
     world: Box<dyn RunWorld>,
     settings: &Settings,
@@ -519,7 +516,7 @@ fn untested_faults(plan: &Plan, record: &mut Record, world: &mut dyn RunWorld) -
     if let Nemesis::Random(random) = &plan.nemesis {
         untested.extend(random.learned.avoided.untested());
     }
-    untested.extend(crate::verdict::untested_data(record, !plan.system.names().is_empty(), world));
+    untested.extend(notes::untested_data(record, !plan.system.names().is_empty(), world));
     untested
 }
 
@@ -533,7 +530,7 @@ fn state_recorder(plan: &Plan, nodes: &[NodeId]) -> StateRecorder {
 
 /// Stores a plan with the command that repeats it.
 fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, StoreError> {
-    let file = crate::plan::PlanFile { command: Some(command.to_owned()), ..plan.to_file() };
+    let file = rashomon_plan::PlanFile { command: Some(command.to_owned()), ..plan.to_file() };
     let stored = serde_json::to_value(file).expect("a plan is plain data");
     folder.write_plan(&stored).map(|()| stored)
 }
@@ -541,7 +538,7 @@ fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, S
 /// The plan that injects the faults of a finished run at their times, and lasts as long.
 fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
     let entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
-    let faults = crate::plan::replay::recorded_since(&entries, record.totals.start.since(Time::ZERO));
+    let faults = rashomon_plan::replay::recorded_since(&entries, record.totals.start.since(Time::ZERO));
     let time_limit = Duration::from_secs(record.totals.tested.since(Time::ZERO).as_secs() + 1);
     Ok(Plan { nemesis: Nemesis::Recorded(faults), time_limit, ..plan })
 }
@@ -636,5 +633,14 @@ pub fn info(plan: &Plan) -> RunInfo {
         bugs: plan.bugs.clone(),
         images: plan.system.images(),
         ..RunInfo::default()
+    }
+}
+
+/// The verdict on a run that could not take place: `unknown`, with the reason.
+pub fn not_run(plan: &Plan, reason: String) -> RunVerdict {
+    let problems = vec![Problem::new(Cause::Harness, reason)];
+    RunVerdict {
+        info: info(plan),
+        ..RunVerdict::new(Vec::new(), Vec::new(), problems, Totals::default(), Ended::Failed)
     }
 }

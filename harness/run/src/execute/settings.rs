@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
+use rashomon_nemesis::can_select;
+use rashomon_plan::{KnownAnomaly, Plan};
 use rashomon_results::RunFolder;
 #[cfg(feature = "live")]
 use rashomon_system_file::KnownEntry;
+use rashomon_verdict::MAX_MATCHED;
+use rashomon_verdict::check::Limits;
 
-use crate::plan::KnownAnomaly;
-use crate::search::sweep::SearchRun;
-use crate::verdict::MAX_MATCHED;
-use crate::verdict::check::Limits;
-use crate::{Plan, TimeBudget};
+use crate::{SearchRun, TimeBudget};
 
 /// The settings of a run that are not stored in its plan.
 #[derive(Clone, Debug, Default)]
@@ -59,7 +59,7 @@ impl Settings {
     /// For a search, the command names the stored plan. The seed is not enough, since the earlier runs of a
     /// search decide which trials a run has.
     pub(super) fn trial_command(&self, plan: &Plan, folder: &RunFolder, trial: &str) -> Option<String> {
-        if !plan.can_select(trial) {
+        if !can_select(plan, trial) {
             return None;
         }
         self.command_for(&[trial.to_owned()]).or_else(|| {

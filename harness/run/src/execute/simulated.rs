@@ -8,18 +8,17 @@ use rashomon_core::client::Policy;
 use rashomon_core::{History, Op, Time, Trace, WorldError};
 #[cfg(feature = "seeded-entropy")]
 use rashomon_entropy::seeded;
+use rashomon_plan::schedule::Schedule;
+use rashomon_plan::{Learned, Plan};
 use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
 use rashomon_sim::Config;
+use rashomon_verdict::check::{self, Limits};
+use rashomon_verdict::{Guarantees, decide};
 
 use super::watchdog::watch;
-use super::{FinishedRun, RunError, Settings, Source, Subject, execute, write_plan, write_results};
+use super::{FinishedRun, RunError, RunWorld, Settings, Source, Subject, execute, write_plan, write_results};
 use crate::interpreter::{Interpreter, Sink};
-use crate::nemesis::Learned;
-use crate::plan::Plan;
 use crate::progress::{NoObserver, Observer};
-use crate::schedule::Schedule;
-use crate::verdict::check::{self, Limits};
-use crate::verdict::{Guarantees, decide};
 
 /// The maximum number of events in a trace.
 const MAX_TRACE_EVENTS: usize = 60_000;
@@ -35,7 +34,7 @@ pub fn simulated(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path| plan.system.simulate(Config { logs: true, ..config(source) });
+    let start = |_: &Path| start(plan, Config { logs: true, ..config(source) });
     seeded(plan.seed, || {
         execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
     })
@@ -65,7 +64,7 @@ pub fn scheduled_in(
     seeded(schedule.plan.seed, || {
         let subject = Subject::of(&schedule.script(), true);
         execute(source, subject, folder, settings, observer, interrupted, |_| {
-            schedule.plan.system.simulate(Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })
+            start(&schedule.plan, Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })
         })
     })
 }
@@ -77,22 +76,22 @@ pub fn in_memory(plan: &Plan, limits: Limits, interrupted: &AtomicBool) -> Resul
 
 /// The result of a simulated run that wrote no files.
 #[derive(Debug)]
-pub(crate) struct SimulatedRun {
+pub struct SimulatedRun {
     /// The verdict.
-    pub(crate) verdict: RunVerdict,
+    pub verdict: RunVerdict,
     /// The history of the clients' operations.
-    pub(crate) history: History,
+    pub history: History,
     /// The faults that the nemesis injected.
-    pub(crate) schedule: Vec<ScheduleEntry>,
+    pub schedule: Vec<ScheduleEntry>,
     /// The trace of events, empty unless tracing was on.
-    pub(crate) trace: Trace,
+    pub trace: Trace,
     /// The counters of the network.
-    pub(crate) network: Network,
+    pub network: Network,
 }
 
 impl SimulatedRun {
     /// Writes the folder of this run without running its plan again.
-    pub(crate) fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
+    pub fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
         let SimulatedRun { mut verdict, history, schedule, network, .. } = self;
         let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
         let plan = write_plan(plan, &settings.command, &folder)?;
@@ -110,7 +109,7 @@ impl SimulatedRun {
 
 /// Runs `source` in virtual time and checks it, without writing files. Traces events from `trace_from` on, if
 /// given.
-pub(crate) fn simulate(
+pub fn simulate(
     source: Source<'_>,
     limits: Limits,
     trace_from: Option<Time>,
@@ -136,7 +135,7 @@ fn simulate_in_this_thread(
     let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
-    let mut world = plan.system.simulate(config)?;
+    let mut world = start(&plan, config)?;
     let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
@@ -157,6 +156,10 @@ fn simulate_in_this_thread(
     }
     let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
     Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
+}
+
+fn start(plan: &Plan, config: Config) -> Result<Box<dyn RunWorld>, WorldError> {
+    Ok(Box::new(plan.system.simulate(config)?))
 }
 
 fn config(source: Source<'_>) -> Config {
@@ -213,13 +216,14 @@ impl Sink for Memory {
 mod tests {
 
     use rashomon_core::Validity;
+    use rashomon_plan::{Faults, PlanFile};
 
     use super::*;
-    use crate::plan::{Faults, PlanFile};
     use crate::progress::NoObserver;
 
     /// Simulates a seed, and checks a history in memory only if its file is at most this long.
     fn checked(bugs: &[&str], in_memory: u64) -> FinishedRun {
+        crate::register_systems();
         let bugs = bugs.iter().map(|bug| (*bug).to_owned()).collect();
         let system = Some("raft".to_owned());
         let workload = Some("register".to_owned());

@@ -20,11 +20,12 @@ use std::time::{Duration, Instant};
 
 use rashomon_linux::usage::thread_times;
 use rashomon_live::FILTER_THREAD;
+use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::RunFolder;
+use rashomon_verdict::Deadline;
 
+use crate::RunWorld;
 use crate::interpreter::Monitor;
-use crate::verdict::Deadline;
-use crate::{Plan, RunWorld, SystemKind};
 
 /// The length of one sleep.
 const INTERVAL: Duration = Duration::from_millis(10);

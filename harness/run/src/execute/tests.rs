@@ -4,20 +4,22 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::{Counter, FaultKind, Time, Validity};
+use rashomon_plan::{Faults, Plan};
+use rashomon_verdict::check::Limits;
 use serde_json::json;
 
 use super::{SimulatedRun, Source, simulate};
 use crate::cases::cases;
-use crate::plan::{self, Faults, Plan};
 use crate::progress::NoObserver;
-use crate::verdict::check::Limits;
 
 fn plan(system: &str, seed: u64, kinds: &[FaultKind], interval: &str) -> Plan {
+    crate::register_systems();
     let file = json!({
         "version": 1, "system": system, "time-limit": "20s", "rate": 50, "seed": seed,
         "nemesis": {"kinds": kinds, "interval": interval},
     });
-    Plan::assemble(plan::parse("test", &file.to_string()).unwrap(), None, None, Faults::default(), 0).unwrap()
+    Plan::assemble(rashomon_plan::parse("test", &file.to_string()).unwrap(), None, None, Faults::default(), 0)
+        .unwrap()
 }
 
 /// A plan with all faults that Raft can have in a simulation.
@@ -53,6 +55,7 @@ fn the_correct_system_is_valid_under_faults() {
 
 #[test]
 fn a_wipe_hits_the_first_node_of_a_role_but_no_more_nodes_than_it_survives() {
+    crate::register_systems();
     // These are the first two OSDs, and Ceph survives the loss of one.
     let wipe =
         |node| json!({"at": "1s", "do": {"fault": "wipe", "target": {"nodes": [node]}}, "for": "100ms"});
@@ -60,7 +63,7 @@ fn a_wipe_hits_the_first_node_of_a_role_but_no_more_nodes_than_it_survives() {
         "version": 1, "system": "ceph", "time-limit": "2s", "rate": 50, "seed": 1,
         "nemesis": {"script": [wipe("n6"), wipe("n7")]},
     });
-    let file = plan::parse("test", &file.to_string()).unwrap();
+    let file = rashomon_plan::parse("test", &file.to_string()).unwrap();
     let history = run(&Plan::assemble(file, None, None, Faults::default(), 0).unwrap(), None).history;
     let wipes = history.ops().iter().filter(|op| op.f == "start-wipe");
     assert_eq!(wipes.filter_map(|op| op.value.as_str()).collect::<BTreeSet<_>>(), ["n6"].into());

@@ -3,14 +3,14 @@
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::{FaultKind, History, Time, Verdict};
+use rashomon_plan::Avoidance;
 use rashomon_results::{RunFolder, RunVerdict};
 use rashomon_system_file::KnownEntry;
+use rashomon_verdict::{Guarantees, InjectedFault, Triage, decide};
 
 use super::evidence::RunEvidence;
 use super::{Performed, RunError, Settings, control_run};
-use crate::nemesis::Avoidance;
 use crate::progress::Observer;
-use crate::verdict::{Guarantees, Triage, decide};
 
 /// The results of the checkers of a run.
 pub(super) struct Checked<'a> {
@@ -66,8 +66,18 @@ impl Checked<'_> {
                 |entry: &&KnownEntry| verdict.unused_known.iter().all(|unused| unused.place != entry.place);
             let kinds: Vec<FaultKind> =
                 entries.iter().filter(is_used).filter_map(|entry| entry.fault).collect();
-            run.learned.avoided = Avoidance::of_run(&record.faults, &kinds);
+            run.learned.avoided = to_avoid(&record.faults, &kinds);
         }
         Ok(verdict)
     }
+}
+
+/// Selects the fault to avoid after a known failure has ended a run. This is the last fault of a kind
+/// that the matching entries of known failures have `named`, or else the last fault of the run.
+fn to_avoid(faults: &[InjectedFault], named: &[FaultKind]) -> Avoidance {
+    // Slow disks and restarts usually only prepare or follow another fault, so they are unlikely causes.
+    let is_main = |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
+    let last = faults.iter().rfind(|fault| named.contains(&fault.kind));
+    let fault = last.or(faults.iter().rfind(is_main)).or(faults.last());
+    fault.map(|fault| Avoidance::of(fault.kind, fault.point.as_ref())).unwrap_or_default()
 }

@@ -9,8 +9,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use rashomon_core::Time;
+use rashomon_plan::Plan;
 
-use crate::plan::Plan;
 use crate::progress::{Event, Observer};
 
 /// How long a simulation may need from one tick to the next. It usually needs less than a millisecond.

@@ -10,9 +10,10 @@ use rashomon_sim::SimWorld;
 
 /// The statistics of a world after its nodes have stopped.
 pub struct Finished {
-    pub(crate) network: Network,
+    /// The counters of the network.
+    pub network: Network,
     /// The messages to and from Maelstrom's services, in a world that has them.
-    pub(crate) service_messages: Option<u64>,
+    pub service_messages: Option<u64>,
 }
 
 /// A world in which a run can take place.

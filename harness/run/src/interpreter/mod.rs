@@ -32,20 +32,15 @@ pub use engine::Interpreter;
 use engine::interface::{Clients, Watcher, until};
 pub use measure::STEADY_MARGIN;
 pub(crate) use observation::events::event_view;
-pub(crate) use record::failure::Failure;
-#[cfg(feature = "live")]
-pub(crate) use record::failure::RECOVERY_CHECK;
 use record::failure::{Halt, Step};
 pub(crate) use record::reporter::Monitor;
 use record::reporter::Report;
 pub use record::state::StateRecorder;
-pub use record::{Files, Record, Sink};
+pub use record::{Files, Sink};
 pub(crate) use shell::Shell;
 
 /// The interval at which the interpreter flushes the history and checks for an interruption.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
-/// Maximum number of violations kept per check.
-pub(crate) const MAX_KEPT: usize = 20;
 
 /// Why a run could not go on.
 #[derive(Debug, Error)]
@@ -65,6 +60,7 @@ pub enum InterpreterError {
 /// The result of an action whose error ends the run without being a violation of the system.
 type Fallible<T = ()> = Result<T, InterpreterError>;
 
-pub(crate) fn names(nodes: &[NodeId]) -> String {
+/// The ids of nodes, separated by spaces.
+pub fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }

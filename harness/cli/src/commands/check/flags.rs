@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry;
-use rashomon_run::registry::unknown;
+use rashomon_plan::registry::unknown;
 
 use crate::output::flags::FileArguments;
 

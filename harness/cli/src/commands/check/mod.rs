@@ -17,7 +17,8 @@ use rashomon_checkers::{
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
 use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, Totals, report};
-use rashomon_run::{Threads, custom};
+use rashomon_run::custom;
+use rashomon_verdict::Threads;
 
 use self::flags::{CheckArguments, EventOrder, Nil};
 use crate::exit::{Exit, fail};

@@ -1,10 +1,9 @@
 //! Builds a plan for every system, value and fault. All plans are validated before the first runs.
 
 use rashomon_core::{DiskKind, FabricKind, NodeId, Roles};
+use rashomon_plan::{Environment, Plan, PlanError};
 use rashomon_results::comparison::Condition;
 use rashomon_results::{counted, untested};
-use rashomon_run::plan::Environment;
-use rashomon_run::{Plan, PlanError};
 
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::flags::CompareArguments;

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{Fault, FaultKind, Map, Value};
+use rashomon_plan::{Nemesis, Plan, PlanError, Random, Script, ScriptStep};
 use rashomon_run::interpreter::STEADY_MARGIN;
-use rashomon_run::plan::{Random, Script, ScriptStep};
-use rashomon_run::{Nemesis, Plan, PlanError};
 use serde_json::json;
 
 use super::vary::{Variant, named_once};

@@ -8,11 +8,12 @@ mod vary;
 use std::ops::ControlFlow;
 
 use rashomon_core::{Seed, Validity};
+use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
 use rashomon_results::{RunVerdict, Status};
+use rashomon_run::RunError;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{Plan, PlanError, RunError};
 
 use self::flags::CompareArguments;
 use crate::driver::Driver;

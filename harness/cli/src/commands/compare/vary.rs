@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use rashomon_core::{Map, Value};
-use rashomon_run::PlanError;
+use rashomon_plan::PlanError;
 
 use super::flags::CompareArguments;
 use super::wrong;

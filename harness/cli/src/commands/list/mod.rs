@@ -7,8 +7,8 @@ use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
 use rashomon_core::{AnySystem, FaultKind, FoundIn, RoleInfo, Serves};
+use rashomon_plan::registry::systems as all_systems;
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::registry::systems as all_systems;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -126,7 +126,7 @@ fn by_system<T: Serialize>(
 }
 
 fn workloads() -> Listing {
-    list(&["workload", "what clients request"], &rashomon_run::registry::workloads(), |info| {
+    list(&["workload", "what clients request"], &rashomon_plan::registry::workloads(), |info| {
         let cells =
             vec![info.name.into(), format!("{} (checked by {})", info.summary, info.checkers.join(", "))];
         (
@@ -201,7 +201,7 @@ fn scenarios() -> Listing {
         summary: &'static str,
     }
     let rows = |system: &AnySystem| {
-        let scenarios = rashomon_run::interpreter::scenarios::supported(&(*system).into()).into_iter();
+        let scenarios = rashomon_plan::scenarios::supported(&(*system).into()).into_iter();
         scenarios.map(|scenario| Row { scenario: scenario.name(), summary: scenario.summary() }).collect()
     };
     by_system(&["scenario", "the system"], rows, |row: &Row| vec![row.scenario.into(), row.summary.into()])

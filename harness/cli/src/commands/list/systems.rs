@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{OptionInfo, Unit};
+use rashomon_plan::System;
+use rashomon_plan::registry::{self, Program};
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::System;
-use rashomon_run::registry::{self, Program};
 use serde_json::{Value, json};
 
 use super::ListArguments;

@@ -10,9 +10,9 @@ use rashomon_core::{
     DiskKind, FabricKind, Family, FaultKind, Map, Need, NodeId, Recovery, RunId, Seed, SystemInfo,
 };
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
-use rashomon_run::plan::{self, Environment, Random, Simulation, Timed};
-use rashomon_run::registry::{self, unknown};
-use rashomon_run::{MaelstromTest, Nemesis, Plan, System, SystemKind};
+use rashomon_plan::registry::{self, unknown};
+use rashomon_plan::{Environment, Nemesis, Plan, Random, Simulation, System, SystemKind, Timed};
+use rashomon_run::MaelstromTest;
 use rashomon_workloads::{Contention, Register, Transactions, Workload};
 
 use self::flags::{Distribution, MaelstromTestArguments, Shape};
@@ -211,7 +211,7 @@ fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Optio
 /// Parses the value of `--nemesis`. Fails with the reason if one of the faults cannot be injected in this
 /// test.
 fn faults(text: &str, nodes: usize) -> Result<Vec<FaultKind>, String> {
-    let list = plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
+    let list = rashomon_plan::parse_kinds(text, &[]).map_err(|reason| format!("--nemesis: {reason}"))?;
     let mut kinds = list.kinds;
     kinds.retain(|kind| !(kind.is_operational() && list.implied.contains(kind)));
     for kind in &kinds {

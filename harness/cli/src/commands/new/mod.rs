@@ -102,7 +102,7 @@ fn text(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_run::registry;
+    use rashomon_plan::registry;
 
     use super::*;
 
@@ -112,7 +112,7 @@ mod tests {
         let path = folder.path().join("new.toml");
         std::fs::write(&path, text.replace("./my-program", "sh")).unwrap();
         let system = registry::read_program(path.to_str().unwrap(), &[].into());
-        let installed = |system: rashomon_run::System| {
+        let installed = |system: rashomon_plan::System| {
             system.kind.program().unwrap().installed()?;
             Ok(system.workloads)
         };

@@ -6,9 +6,9 @@ mod script;
 use std::io::{self, IsTerminal};
 
 use clap::Args;
+use rashomon_plan::Environment;
 use rashomon_results::{NoteKind, counted};
 use rashomon_run::interpreter::shell::{Console, no_faults};
-use rashomon_run::plan::Environment;
 use rashomon_run::progress::{Event, Observer, Phase};
 
 use crate::driver::Driver;

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use rashomon_core::Class;
 use rashomon_live::command::Recipe;
+use rashomon_plan::portable::SHRUNK_PLAN;
+use rashomon_plan::{Plan, registry};
 use rashomon_results::RunFolder;
 use rashomon_results::report::BugReport;
-use rashomon_run::plan::portable::SHRUNK_PLAN;
-use rashomon_run::shrink::live::{history, sentence};
-use rashomon_run::{Plan, registry};
+use rashomon_search::shrink::live::{history, sentence};
 
 use super::{Summary, repeat_command};
 use crate::input::plan::quoted;

@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_plan::{Environment, Nemesis, Plan};
 use rashomon_results::counted;
-use rashomon_run::plan::Environment;
-use rashomon_run::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
-use rashomon_run::{Nemesis, Plan};
+use rashomon_search::shrink::live::{Budget, Original, Reduction, Runner, sentence, shrink};
 use serde_json::{Value, json};
 
 use crate::driver::Driver;
@@ -59,7 +58,7 @@ pub(crate) fn run(arguments: &ShrinkArguments) -> Result<Exit, CommandError> {
     let original = Original::read(&run, |note| errln!("note: {note}"))?;
     let system = &original.plan.system;
     let out = arguments.out.clone().unwrap_or_else(|| run.join("shrunk"));
-    let file = out.join(rashomon_run::plan::portable::SHRUNK_PLAN);
+    let file = out.join(rashomon_plan::portable::SHRUNK_PLAN);
     let mut driver =
         Driver::start(Environment::Processes, [&original.plan], &out)?.with_jobs(arguments.jobs.into());
     driver.shared.use_known = original.use_known;

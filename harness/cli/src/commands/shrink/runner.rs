@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use rashomon_live::logging::OrLog;
+use rashomon_plan::Plan;
 use rashomon_results::{RunFolder, RunVerdict, index};
 use rashomon_run::interpreter::InterpreterError;
 use rashomon_run::progress::NoObserver;
-use rashomon_run::shrink::live::{AttemptOutcome, Original, Runner, sentence};
-use rashomon_run::{FinishedRun, Plan, RunError};
+use rashomon_run::{FinishedRun, RunError};
+use rashomon_search::shrink::live::{AttemptOutcome, Original, Runner, sentence};
 
 use super::{Size, command};
 use crate::driver::Driver;

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_core::Validity;
-use rashomon_run::plan::Environment;
+use rashomon_plan::draw::describe;
+use rashomon_plan::{Environment, Plan};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::search::sweep::{Difference, SeedResults, SeedRun, SweepOutcome, describe};
-use rashomon_run::shrink::sim::NotShrunk;
-use rashomon_run::{FinishedRun, Plan, RunError, Settings};
+use rashomon_run::{FinishedRun, RunError, Settings};
+use rashomon_search::shrink::sim::NotShrunk;
+use rashomon_search::sweep::{Difference, SeedResults, SeedRun, SweepOutcome};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};

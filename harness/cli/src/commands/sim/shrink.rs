@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_run::shrink::sim::{Effort, Kept, NotShrunk, Progress, keep, shrink};
-use rashomon_run::{FinishedRun, Plan, RunError, Settings};
+use rashomon_plan::Plan;
+use rashomon_run::{FinishedRun, RunError, Settings};
+use rashomon_search::shrink::sim::{Effort, Kept, NotShrunk, Progress, keep, shrink};
 
 use super::SimArguments;
 use crate::driver::Driver;

@@ -7,10 +7,9 @@ use std::time::Instant;
 
 use clap::Args;
 use rashomon_core::Map;
+use rashomon_plan::{Environment, registry};
 use rashomon_results::{Case, RunInfo, Shard, Suite, index};
-use rashomon_run::plan::Environment;
-use rashomon_run::registry;
-use rashomon_run::search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
+use rashomon_search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
 use crate::driver::{Driver, stop_if};
 use crate::exit::{CommandError, Exit, fail};
@@ -195,9 +194,9 @@ fn suite(
             (Some(seed), _) => ("sim", format!("--seed {seed}")),
             (None, Some(seed)) if arguments.black_box => {
                 // The first seed of a search draws no workload by itself.
-                let entry = rashomon_run::registry::system(system).ok();
-                let workload = entry
-                    .and_then(|entry| rashomon_run::search::sweep::draw(seed, &entry.into(), None).workload);
+                let entry = rashomon_plan::registry::system(system).ok();
+                let workload =
+                    entry.and_then(|entry| rashomon_plan::draw::draw(seed, &entry.into(), None).workload);
                 ("explore", format!("--workload {} --seed {seed} --seeds 1", workload.unwrap_or_default()))
             }
             (None, Some(seed)) => ("test", format!("--seed {seed}")),

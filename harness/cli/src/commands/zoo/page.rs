@@ -1,6 +1,6 @@
 //! The results of the zoo as a page of the documentation.
 
-use rashomon_run::search::zoo::{Effort, Examination, Variant, ZooOutcome};
+use rashomon_search::zoo::{Effort, Examination, Variant, ZooOutcome};
 
 use super::table;
 use crate::input::plan;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_results::terminal::{Align, Table};
-use rashomon_run::search::zoo::{Examination, SearchResult, Variant, ZooOutcome};
+use rashomon_search::zoo::{Examination, SearchResult, Variant, ZooOutcome};
 
 /// The columns of results: their titles, and which of them are numbers.
 const COLUMNS: [(&str, Align); 7] = [
@@ -155,8 +155,8 @@ fn found_by(examination: &Examination) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_run::registry;
-    use rashomon_run::search::zoo::Subject;
+    use rashomon_plan::registry;
+    use rashomon_search::zoo::Subject;
 
     use super::*;
 

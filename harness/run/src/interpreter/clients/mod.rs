@@ -10,10 +10,9 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::SampleResult;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Outcome, Process, ReasonKind, Time, Value};
+use rashomon_plan::{Plan, secrets};
 use rashomon_workloads::Workload;
 
-use crate::plan::Plan;
-use crate::secrets;
 use pool::Open;
 
 /// Temporary changes to how clients send requests, for a scenario or a check. The default changes nothing.

@@ -6,8 +6,7 @@ use std::ops::Range;
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::Body;
 use rashomon_core::{NodeId, Outcome, Reason, Time, Value};
-
-use crate::nemesis::Write;
+use rashomon_nemesis::Write;
 
 /// The field of a reply that a process sends back with its next request for the same key.
 const CONTEXT: &str = "context";

@@ -13,11 +13,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{FaultId, FaultKind, Link, NodeId, ReasonKind, Serves, TestCommand, Time};
+use rashomon_plan::ExternalProgram;
 use rashomon_results::services::Observed;
 
 use super::Interpreter;
 use crate::interpreter::{Completed, Step};
-use crate::plan::ExternalProgram;
 
 /// A sample is blocked if it takes this much longer than the slowest one before the first fault.
 const BLOCKED: Duration = Duration::from_millis(500);

@@ -6,9 +6,9 @@
 //! runs are not affected.
 
 use rashomon_core::Time;
+use rashomon_verdict::Work;
 
 use super::Interpreter;
-use crate::verdict::Work;
 
 /// A run backs off if nodes executed fewer than one in this many of its operations, or of its writes.
 const MIN_EXECUTED: u64 = 5;

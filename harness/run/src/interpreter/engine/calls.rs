@@ -4,7 +4,9 @@ use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::{
     AnyProbe, Call, Cause, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
 };
+use rashomon_nemesis::Observation;
 use rashomon_results::measurement::min_outage;
+use rashomon_verdict::Failure;
 
 use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
@@ -12,8 +14,7 @@ use crate::interpreter::clients::router::route;
 use crate::interpreter::faults::separate;
 use crate::interpreter::health::request_line;
 use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
-use crate::interpreter::{Completed, Failure, Fallible, clients, serving};
-use crate::nemesis::Observation;
+use crate::interpreter::{Completed, Fallible, clients, serving};
 
 impl Interpreter<'_> {
     pub(super) fn call(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Fallible {

@@ -6,15 +6,14 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Cause, Class, Cluster, Event as WorldEvent, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
+use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Observation};
 use rashomon_results::Ended;
+use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK, Symptom};
 
 use super::Interpreter;
 use super::absence::Source;
-use crate::interpreter::record::failure::RECOVERY_CHECK;
-use crate::interpreter::{Completed, Failure, Fallible, Halt, Step, TICK, Watcher};
-use crate::nemesis::{AdaptiveNemesis, FaultCommand, Observation};
+use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
 use crate::progress::Event;
-use crate::verdict::{Deadline, Symptom};
 
 /// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
 /// served a request. A process may look ready while it still reads its files.

@@ -10,15 +10,16 @@ use rashomon_core::{
     AnyProbe, Call, Cause, Cluster, Disruption, Event, Fallback, Fault, FaultId, NodeId, Outcome, Roles,
     Time, Violation, World, WorldError,
 };
+use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
+use rashomon_plan::Plan;
 use rashomon_results::Ended;
+use rashomon_verdict::{Failure, Record};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
 use crate::interpreter::clients::mean_interval;
 use crate::interpreter::health::{Baseline, RECOVERY};
-use crate::interpreter::{Completed, Failure, Fallible, Halt, Load, Record, Report, Step, TICK};
-use crate::nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
-use crate::plan::Plan;
+use crate::interpreter::{Completed, Fallible, Halt, Load, Report, Step, TICK};
 
 /// Observes completions and probes while clients run, and may end the wait early. `()` is a watcher that does
 /// nothing.

@@ -20,6 +20,8 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, Invocation, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{AnyProbe, Invariant, NodeId, Rng, Roles, Time, World};
+use rashomon_nemesis::{FaultScheduler, Timeouts};
+use rashomon_plan::{KnownAnomaly, Plan};
 use rashomon_workloads::Workload;
 
 use super::clients::pool::ClientPool;
@@ -33,11 +35,8 @@ use super::observation::outages::Outages;
 use super::record::HistoryLog;
 use super::record::reporter::Reporter;
 use super::{Load, Monitor, Sink};
-use crate::TimeBudget;
-use crate::nemesis::{FaultScheduler, Timeouts};
-use crate::plan::{KnownAnomaly, Plan};
 use crate::progress::Observer;
-use crate::search::sweep::SearchRun;
+use crate::{SearchRun, TimeBudget};
 
 /// Runs one plan.
 pub struct Interpreter<'a> {

@@ -9,7 +9,11 @@ use std::time::Duration;
 use rashomon_core::{
     Cause, Connections, NodeId, Point, Problem, Scenario, Time, Usage, Validity, WorldError,
 };
+use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Seen};
+use rashomon_plan::scenarios::{Stage, stage};
+use rashomon_plan::{ExternalProgram, Measure};
 use rashomon_results::Ended;
+use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
 use super::recovery::Status;
@@ -18,15 +22,9 @@ use crate::interpreter::faults::breakpoints::seen_instead_of;
 use crate::interpreter::faults::first_start::FirstStarts;
 use crate::interpreter::measure::{CALM, MAX_WARM_UP, Meter, RECONNECT, limits};
 use crate::interpreter::observation::invariants::Invariants;
-use crate::interpreter::record::failure::RECOVERY_CHECK;
-use crate::interpreter::scenarios::{self, Context, Stage, stage};
-use crate::interpreter::{
-    Failure, Fallible, Halt, InterpreterError, Load, Record, Shell, Step, TICK, health, until,
-};
-use crate::nemesis::{AdaptiveNemesis, FaultCommand, Seen};
-use crate::plan::{ExternalProgram, Measure};
+use crate::interpreter::scenarios::{self, Context};
+use crate::interpreter::{Fallible, Halt, InterpreterError, Load, Shell, Step, TICK, health, until};
 use crate::progress::{Event, Phase};
-use crate::verdict::Deadline;
 
 /// Polling interval while nodes start.
 const POLL: Duration = Duration::from_millis(10);

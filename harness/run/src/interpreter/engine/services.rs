@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Time};
+use rashomon_nemesis::{AdaptiveNemesis, Observation};
+use rashomon_plan::ExternalProgram;
 use rashomon_results::{Note, NoteKind};
 
 use super::Interpreter;
 use crate::interpreter::{Report, Step};
-use crate::nemesis::{AdaptiveNemesis, Observation};
-use crate::plan::ExternalProgram;
 
 impl Interpreter<'_> {
     /// Passes the calls between roles to the adaptive nemesis.

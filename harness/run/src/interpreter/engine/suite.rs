@@ -9,9 +9,10 @@ use std::time::Duration;
 use rashomon_core::TestCommand::{self, Load, Verify};
 use rashomon_core::{Cause, Class, Kind, Op, Process, TestFailure, Time, Value, Verdict, excerpt};
 use rashomon_results::{Ended, Note, NoteKind, VERIFY_FAILED, counted, failed_test};
+use rashomon_verdict::Failure;
 
 use super::Interpreter;
-use crate::interpreter::{Failure, Fallible, Halt, InterpreterError, Report, Step};
+use crate::interpreter::{Fallible, Halt, InterpreterError, Report, Step};
 
 /// The name of this check in the verdict.
 const CHECK: &str = "tests";

@@ -10,15 +10,16 @@ use rashomon_core::{
     Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection, Instrumentation,
     Kind, Link, Op, Outcome, Problem, Usage, Value, WorldError,
 };
+use rashomon_plan::Faults as FaultFlags;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_results::measurement::{Metric, Reading};
 use rashomon_results::{Ended, ScheduleEntry, StoreError};
 use rashomon_systems::raft;
+use rashomon_verdict::Record;
 use rashomon_workloads::Register;
 
 use super::*;
-use crate::interpreter::{Record, health};
-use crate::plan::Faults as FaultFlags;
+use crate::interpreter::health;
 use crate::progress::NoObserver;
 
 const MS: Duration = Duration::from_millis(1);
@@ -179,7 +180,8 @@ impl Sink for Memory {
 }
 
 fn plan(text: &str) -> Plan {
-    let file = crate::plan::parse("test", text).unwrap();
+    crate::register_systems();
+    let file = rashomon_plan::parse("test", text).unwrap();
     Plan::assemble(file, None, None, FaultFlags::default(), 1).unwrap()
 }
 
@@ -209,8 +211,8 @@ fn interpret(plan: &Plan, world: &mut FakeWorld, invariants: Vec<Invariant<AnyPr
 }
 
 fn verdict(record: &Record) -> rashomon_results::RunVerdict {
-    let guarantees = crate::verdict::Guarantees { is_black_box: true, ..Default::default() };
-    crate::verdict::decide(Vec::new(), record.clone(), guarantees, None)
+    let guarantees = rashomon_verdict::Guarantees { is_black_box: true, ..Default::default() };
+    rashomon_verdict::decide(Vec::new(), record.clone(), guarantees, None)
 }
 
 /// The names of the violations that the interpreter has found itself.
@@ -303,10 +305,10 @@ fn recorded_faults_count_from_the_moment_at_which_clients_begin() {
     let faults = |plan: &Plan, start: Duration| {
         let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
         world.now = Time::ZERO + start;
-        crate::plan::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
+        rashomon_plan::replay::recorded(&interpret(plan, &mut world, vec![]).1.schedule)
     };
     let first = faults(&plan, Duration::ZERO);
-    plan.nemesis = crate::plan::Nemesis::Recorded(first.clone());
+    plan.nemesis = rashomon_plan::Nemesis::Recorded(first.clone());
     assert_eq!(faults(&plan, MS * 3000)[0].at, first[0].at + MS * 3000);
 }
 
@@ -723,7 +725,7 @@ fn the_measurement_and_the_table_of_services_both_count_a_relapse() {
     });
     let (record, _) = interpret(&plan, &mut world, vec![]);
     let roles = Roles::assign(&plan.system.roles, &world.nodes).unwrap();
-    let table = crate::verdict::services::table(&record, &plan, &roles, &[], &[]);
+    let table = rashomon_verdict::services::table(&record, &plan, &roles, &[], &[]);
     let length = table.cells[0].recovery.unwrap().since(Time::ZERO);
     assert_eq!(record.measurement.unwrap().readings[&Metric::Recovery], Reading::time(length));
     assert!((MS * 5500..MS * 7000).contains(&length), "{length:?}");

@@ -1,11 +1,11 @@
 //! Records when the trials of a program begin and end.
 
 use rashomon_core::Time;
+use rashomon_nemesis::Observation;
+use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
-use crate::nemesis::Observation;
 use crate::progress::Event;
-use crate::verdict::trials::TrialSpan;
 
 impl Interpreter<'_> {
     /// Records the trial that the adaptive nemesis has just begun, if any.

@@ -1,12 +1,13 @@
 //! Keeps the breakpoints of the world equal to those that the nemesis waits for, and counts points.
 
 use rashomon_core::{Breakpoint, Disruption, MessagePoint, NodeId, Point, Time, World};
+use rashomon_nemesis::{FaultCommand, Observation};
+use rashomon_plan::{Plan, takes_crash_point};
 use rashomon_results::{Note, NoteKind, Tries};
+use rashomon_verdict::Record;
 
 use super::Faults;
-use crate::interpreter::{Fallible, Record};
-use crate::nemesis::{FaultCommand, Observation};
-use crate::plan::{Plan, takes_crash_point};
+use crate::interpreter::Fallible;
 
 #[derive(Default)]
 pub(crate) struct Breakpoints {

@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use rashomon_core::{Cause, Cluster, Disruption, FaultId, NodeId, Point, Rng, Roles, Target, Time};
+use rashomon_nemesis::{Attempt, FaultScheduler, Moment, planned};
+use rashomon_plan::Plan;
 
 use super::breakpoints::seen_instead_of;
 use crate::interpreter::record::reporter::Reporter;
-use crate::nemesis::{Attempt, FaultScheduler, Moment, planned};
-use crate::plan::Plan;
 
 /// For how long a search repeats the first start, but at most a quarter of the time limit. The time is
 /// doubled while most points of the first start have had no crash.

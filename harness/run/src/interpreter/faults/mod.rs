@@ -11,16 +11,15 @@ use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, FaultKind, Impact, Kind, Link, NodeId,
     Op, Outcome, Point, Process, Roles, Skew, TestCommand, Time, Value, World,
 };
+use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, FaultScheduler, Observation, leaves_majority};
+use rashomon_plan::{MaxDown, System, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
+use rashomon_verdict::{InjectedFault, Record};
 
 use super::record::reporter::Reporter;
-use super::{Fallible, Record, Sink};
-use crate::System;
-use crate::nemesis::{AdaptiveNemesis, FaultCommand, FaultScheduler, Observation, leaves_majority};
-use crate::plan::{MaxDown, is_first_start};
+use crate::interpreter::{Fallible, Sink};
 use crate::progress::Event;
-use crate::verdict::InjectedFault;
 use breakpoints::Breakpoints;
 use membership::Membership;
 

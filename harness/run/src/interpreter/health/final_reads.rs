@@ -6,10 +6,11 @@ use std::time::Duration;
 use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Phase, Time};
+use rashomon_verdict::Failure;
 
 use super::{after, evidence, of_operation, report_rate_limit};
 use crate::interpreter::record::failure::timeout_key;
-use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, serving};
+use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, serving};
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);

@@ -16,10 +16,11 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::{Doubt, Judgement};
 use rashomon_core::{Cause, Fallback, NodeId, Op, Recovery, Time, Value};
+use rashomon_plan::Plan;
+use rashomon_verdict::Failure;
 
 use super::record::failure::node_of;
-use super::{Failure, Halt, Interpreter, Load, Report, Step, TICK, names};
-use crate::plan::Plan;
+use crate::interpreter::{Halt, Interpreter, Load, Report, Step, TICK, names};
 pub(super) use final_reads::{count_final_reads, final_reads};
 use selectors::Selectors;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
@@ -143,7 +144,7 @@ fn report_rate_limit(run: &mut Interpreter<'_>, judgement: &Judgement, symptom: 
 pub(super) fn request_line(run: &Interpreter<'_>, invocation: &Invocation) -> String {
     let request = Value::Object(run.workload().request(invocation).body);
     let form = if run.plan().value_size().is_some() { ", with values as strings (`value-size`)" } else { "" };
-    crate::secrets::redact(&format!("request: {request}{form}"))
+    rashomon_plan::secrets::redact(&format!("request: {request}{form}"))
 }
 
 /// The request and the error of an operation that did not succeed, and the last output at its node.
@@ -163,7 +164,7 @@ pub(super) fn of_operation(mut failure: Failure, run: &Interpreter<'_>, invocati
     let body = run.workload().request(invocation).body;
     let name =
         run.plan().system.kind.external().and_then(|program| program.describe(body.get("type")?.as_str()?));
-    let name = crate::secrets::redact(name.as_deref().unwrap_or(&invocation.f));
+    let name = rashomon_plan::secrets::redact(name.as_deref().unwrap_or(&invocation.f));
     let details = [("operation".into(), (*invocation.f).into()), ("request".into(), name.into())];
     failure.anomaly.details.extend(details);
     failure

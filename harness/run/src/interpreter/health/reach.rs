@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, TestCommand, Value};
+use rashomon_plan::{ExternalProgram, secrets};
 use rashomon_results::{Note, NoteKind};
 
 use super::evidence;
 use super::warm_up::await_open;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
-use crate::plan::ExternalProgram;
-use crate::secrets;
 
 /// Waits until every request succeeds, and notes the replies.
 pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgram) -> Step {

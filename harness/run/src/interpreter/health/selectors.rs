@@ -9,11 +9,10 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Outcome, Value};
+use rashomon_verdict::Failure;
 
 use super::request_line;
-use crate::interpreter::{
-    Failure, Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving,
-};
+use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
 
 /// The system file counts as wrong after this many malformed replies to an operation whose selector has never
 /// matched.
@@ -59,7 +58,7 @@ impl Selectors {
 
 pub(crate) fn wrong_file(reason: &str) -> InterpreterError {
     let text = format!("the system file does not fit the program: {}", reason.replace('\n', "\n  "));
-    InterpreterError::NoService(crate::secrets::redact(&text))
+    InterpreterError::NoService(rashomon_plan::secrets::redact(&text))
 }
 
 /// Whether the file has selectors for the reply to this operation.

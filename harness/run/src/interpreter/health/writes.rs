@@ -6,11 +6,12 @@ use std::time::Duration;
 use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Kind, Op};
+use rashomon_plan::Plan;
+use rashomon_verdict::Failure;
 
 use super::{evidence, of_operation, report_rate_limit};
 use crate::interpreter::record::failure::timeout_key;
-use crate::interpreter::{Completed, Failure, Interpreter, Load, Step, Watcher};
-use crate::plan::Plan;
+use crate::interpreter::{Completed, Interpreter, Load, Step, Watcher};
 
 /// The mean time between two operations while the final check waits for a write.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use rashomon_core::{Class, Verdict, World};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
+use rashomon_verdict::{Deadline, Failure};
 
+use crate::interpreter::Fallible;
 use crate::interpreter::record::reporter::Reporter;
-use crate::interpreter::{Failure, Fallible};
-use crate::verdict::Deadline;
 
 pub(crate) fn check(
     reporter: &mut Reporter<'_>,

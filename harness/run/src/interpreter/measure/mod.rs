@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage};
+use rashomon_nemesis::{FaultCommand, hit};
+use rashomon_plan::Plan;
 use rashomon_results::measurement::{Observations, Recovery, Request, min_outage};
 use rashomon_workloads::Workload;
 
 use super::Completed;
-use crate::nemesis::{FaultCommand, hit};
-use crate::plan::Plan;
 use returns::Returns;
 
 /// The longest warm-up under load before the measurement begins.

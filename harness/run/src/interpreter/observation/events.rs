@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{AnyProbe, ProbeRecord, StateView};
-
-use crate::plan::ProbeMatch;
+use rashomon_plan::ProbeMatch;
 
 /// Maximum number of field names kept per event.
 const MAX_FIELDS: usize = 256;

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{AnyProbe, Control, Invariant, NodeId, Time, Violation};
-
-use crate::interpreter::Record;
+use rashomon_verdict::Record;
 
 #[derive(Default)]
 pub(crate) struct Invariants {

@@ -1,7 +1,7 @@
 //! Black-box observation of a system, and the clients that support it.
 //!
 //! Clients that follow a leader all end up on one side of a partition, or blocked at a paused node. So with
-//! [`both_sides`](crate::Plan::both_sides), half of them stay on the side of their own node. And each node
+//! [`both_sides`](rashomon_plan::Plan::both_sides), half of them stay on the side of their own node. And each node
 //! has a *reader*, which reads back from that node the writes that another node has just acknowledged.
 
 pub(super) mod events;
@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Instrumentation, Kind, NodeId, Serves, Time, World};
+use rashomon_nemesis::{Observation, Reached};
+use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, counted};
 use rashomon_workloads::Workload;
 
@@ -20,8 +22,6 @@ use super::clients::pool::ClientPool;
 use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
 use super::record::reporter::Reporter;
-use crate::nemesis::{Observation, Reached};
-use crate::plan::Plan;
 use leader::{Evidence, Inference};
 
 /// Minimum interval between a reader's reads during a fault and shortly after it.

@@ -8,12 +8,14 @@ use std::time::Duration;
 use rashomon_core::{
     Anomaly, Cause, Class, Diagnostics, Problem, ProcessExit, Time, Verdict, Violation, World,
 };
+use rashomon_plan::{KnownAnomaly, Plan};
 use rashomon_results::Note;
+use rashomon_verdict::{
+    Deadline, Failure, Guarantees, Late, MAX_KEPT, MAX_MATCHED, Observation, Record, Symptom, tolerate,
+};
 
-use crate::interpreter::{Failure, Fallible, Halt, MAX_KEPT, Record, Step};
-use crate::plan::{KnownAnomaly, Plan};
+use crate::interpreter::{Fallible, Halt, Step};
 use crate::progress::{Event, Observer};
-use crate::verdict::{Deadline, Guarantees, Late, MAX_MATCHED, Observation, Symptom, tolerate};
 
 /// After this many exits in a row without serving a request, a node stays down.
 const MAX_FAILED_STARTS: usize = 3;

@@ -11,9 +11,10 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Class, Rng, Scenario, Value};
+use rashomon_verdict::Failure;
 
 use crate::interpreter::health::await_answers;
-use crate::interpreter::{Failure, Halt, Interpreter, Report, Step, serving};
+use crate::interpreter::{Halt, Interpreter, Report, Step, serving};
 
 /// The number of bad requests in one run.
 const REQUESTS: usize = 40;

@@ -4,11 +4,11 @@
 
 use rand::RngExt;
 use rashomon_core::Rng;
+use rashomon_nemesis::up_to;
 
 use super::faults::{LONGEST_GAP, await_repair, kill, remove};
 use super::service::await_service;
 use crate::interpreter::{Interpreter, Step};
-use crate::nemesis::up_to;
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     await_repair(run)?;

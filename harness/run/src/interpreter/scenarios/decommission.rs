@@ -9,12 +9,12 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::{NodeId, Rng};
+use rashomon_nemesis::up_to;
 
 use super::faults::{LONGEST_GAP, await_repair, kill, remove, restart, restart_others};
 use super::service::await_service;
 use crate::interpreter::health::{after, check_recovery, final_reads};
 use crate::interpreter::{Interpreter, Step};
-use crate::nemesis::up_to;
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     await_repair(run)?;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_core::{AnyProbe, FaultKind, NodeId, Rng, Scenario, Seed};
+use rashomon_nemesis::{FaultScheduler, REACTION, up_to};
+use rashomon_plan::{Nemesis, Random, Timed};
 
 use super::faults::{
     LONGEST_FAULTS, LONGEST_GAP, await_repair, kill, maybe_leader, next_victim, restart_others,
@@ -15,8 +17,6 @@ use super::faults::{
 use super::service::await_service;
 use crate::interpreter::health::{after, check_recovery};
 use crate::interpreter::{Halt, Interpreter, Step, Watcher};
-use crate::nemesis::{FaultScheduler, REACTION, up_to};
-use crate::plan::{Nemesis, Random, Timed};
 
 /// The number of failovers under load in one run.
 const ROUNDS: u64 = 4;

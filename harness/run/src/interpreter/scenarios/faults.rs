@@ -8,9 +8,10 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{
     Class, Disruption, Fault, FaultId, NodeId, Outcome, Reconfiguration, Rng, Target, Tolerance, Value,
 };
+use rashomon_verdict::Failure;
 
 use crate::interpreter::health::check_recovery;
-use crate::interpreter::{Clients, Failure, Interpreter, Step, names};
+use crate::interpreter::{Clients, Interpreter, Step, names};
 
 /// The time that a system gets to restore its replicas before nodes fail for good.
 const REPAIR: Duration = Duration::from_secs(5);

@@ -4,11 +4,11 @@
 
 use rashomon_core::switch::LinkRule;
 use rashomon_core::{Direction, Disruption, Fault, FaultKind, Link, Rng, Target};
+use rashomon_nemesis::up_to;
 
 use super::faults::{LONGEST_GAP, await_repair, maybe_leader, next_victim, restart_others};
 use super::service::await_service;
 use crate::interpreter::{Interpreter, Load, Step, names};
-use crate::nemesis::up_to;
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     await_repair(run)?;

@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use rashomon_core::NodeId;
+use rashomon_verdict::Failure;
 
 use crate::interpreter::health::{RECOVERY, after};
-use crate::interpreter::{Failure, Interpreter, Step, TICK};
+use crate::interpreter::{Interpreter, Step, TICK};
 
 /// For how long there must be no election and no disk write. This is longer than the timeouts of a reference
 /// system.

@@ -8,12 +8,12 @@
 use std::time::Duration;
 
 use rashomon_core::Rng;
+use rashomon_nemesis::up_to;
 
 use super::faults::LONGEST_FAULTS;
 use super::service::await_service;
 use crate::interpreter::health::{RECOVERY, after, await_answers, check_recovery};
 use crate::interpreter::{Interpreter, Load, Step};
-use crate::nemesis::up_to;
 
 /// How often faults are repeated.
 const ROUNDS: usize = 8;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::{Cause, Kind, NodeId, Op, Time};
+use rashomon_verdict::{Deadline, Failure};
 
-use crate::interpreter::{Completed, Failure, Halt, Interpreter, Report, Step, Watcher};
-use crate::verdict::Deadline;
+use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, Watcher};
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
 const GRACE: Duration = Duration::from_secs(6);

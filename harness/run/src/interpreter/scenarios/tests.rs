@@ -5,21 +5,21 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Class, CustomScenario, MembershipChange, ScenarioStep, Tolerance};
+use rashomon_plan::{Faults, Plan, PlanError};
 use rashomon_results::{Finding, RunVerdict};
+use rashomon_verdict::check::Limits;
 
 use super::*;
 use crate::execute::{SimulatedRun, Source, simulate};
-use crate::plan::{Faults, PlanError};
 use crate::progress::NoObserver;
-use crate::shrink::sim::{Effort, shrink};
-use crate::verdict::check::Limits;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A short run with these fields.
 fn try_plan(system: &str, fields: &str) -> Result<Plan, PlanError> {
+    crate::register_systems();
     let text = format!(r#"{{"version": 1, "system": "{system}", "time-limit": "2s", "rate": 50, {fields}}}"#);
-    Plan::assemble(crate::plan::parse("plan", &text)?, None, None, Faults::default(), 1)
+    Plan::assemble(rashomon_plan::parse("plan", &text)?, None, None, Faults::default(), 1)
 }
 
 /// A run with only this scenario, whether the system supports it or not.
@@ -131,17 +131,4 @@ fn scenarios_that_cannot_run_are_refused() {
     ] {
         assert!(try_plan(system, fields).unwrap_err().reason.contains(reason), "{fields}");
     }
-}
-
-#[test]
-fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
-    // In this network, clients wait so long for the lock that many give up.
-    let fields = r#""simulation": {"timing": {"message": {"at-least": "30ms", "at-most": "35ms"}}},
-        "scenarios": ["repeated-faults", "liveness"]"#;
-    let plan = try_plan("lock", fields).unwrap();
-    let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
-    let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
-    assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));
-    let schedule = crate::schedule::parse("shrunk.json", &schedule.to_text()).unwrap();
-    assert_eq!(simulated(Source::Schedule(&schedule)).verdict.class, Some(Class::Liveness));
 }

@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{Cause, FaultId, NodeId, Time};
+use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind, counted};
 
 use super::{Completed, Halt, Interpreter, Report, Step};
-use crate::plan::Plan;
 use language::{Command, Language, RequestResult, describe};
 pub use language::{Console, Input, no_faults};
 
@@ -40,7 +40,7 @@ pub(crate) struct Shell {
     /// A node that the last fault hit.
     target: Option<NodeId>,
     /// The fault that waits for a message.
-    attempt: Option<crate::nemesis::Attempt>,
+    attempt: Option<rashomon_nemesis::Attempt>,
     line: String,
     /// The lines so far, as a script.
     pub(crate) script: String,

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
 use rashomon_core::{TestCommand, Time};
+use rashomon_nemesis::{AdaptiveNemesis, Observation};
+use rashomon_verdict::{RECOVERY_CHECK, Symptom};
 
 use super::backlog::ClientState;
 use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
-use crate::interpreter::record::failure::RECOVERY_CHECK;
 use crate::interpreter::{Halt, Load, Report, Step, health};
-use crate::nemesis::{AdaptiveNemesis, Observation};
-use crate::verdict::Symptom;
 
 /// The mean time between two requests of a check that needs only one success of each operation.
 const BRIEF_INTERVAL: Duration = Duration::from_millis(20);

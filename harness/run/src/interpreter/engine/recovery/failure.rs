@@ -3,13 +3,13 @@
 use rashomon_checkers::recovery::{Doubt, Judgement, Outage, Signal, Tally, Timeline};
 use rashomon_core::{Cause, Problem};
 use rashomon_results::{Note, NoteKind, counted};
+use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK};
 
 use super::{Interpreter, LastError, Status};
+use crate::interpreter::Report;
 use crate::interpreter::engine::suite;
 use crate::interpreter::health::{RATE_LIMIT, evidence, of_operation};
-use crate::interpreter::record::failure::{RECOVERY_CHECK, timeout_key};
-use crate::interpreter::{Failure, Report};
-use crate::verdict::Deadline;
+use crate::interpreter::record::failure::timeout_key;
 
 /// The anomalies that checkers report for missing work.
 const LOSSES: [&str; 3] = ["lost-element", "lost-record", "unfinished-job"];

@@ -103,7 +103,7 @@ impl Interpreter<'_> {
         // A `Service` in a Rust test injects its own faults at unknown times, so it has no fault-free
         // baseline.
         !self.is_by_hand
-            && !matches!(self.plan.system.kind, crate::SystemKind::Service)
+            && !matches!(self.plan.system.kind, rashomon_plan::SystemKind::Service)
             && (self.plan.system.kind.is_black_box() || self.plan.nemesis.adaptive().is_some())
     }
 

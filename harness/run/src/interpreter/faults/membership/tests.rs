@@ -145,10 +145,11 @@ fn the_latest_fault_wins() {
 }
 
 fn verdict(plan: &str) -> rashomon_results::RunVerdict {
-    let file = crate::plan::parse("plan", plan).unwrap();
-    let plan = crate::Plan::assemble(file, None, None, crate::plan::Faults::default(), 1).unwrap();
+    crate::register_systems();
+    let file = rashomon_plan::parse("plan", plan).unwrap();
+    let plan = rashomon_plan::Plan::assemble(file, None, None, rashomon_plan::Faults::default(), 1).unwrap();
     let never = std::sync::atomic::AtomicBool::new(false);
-    crate::in_memory(&plan, crate::verdict::check::Limits::default(), &never).unwrap()
+    crate::in_memory(&plan, rashomon_verdict::check::Limits::default(), &never).unwrap()
 }
 
 #[test]

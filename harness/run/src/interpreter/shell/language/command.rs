@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fault, FaultKind, NodeId, Point, closest_name, unknown};
+use rashomon_plan::{Plan, registry};
 
 use super::{Language, faults};
-use crate::plan::{self, Plan};
-use crate::registry;
 
 /// Maximum number of repetitions of a request.
 const MAX_TIMES: u32 = 10_000;
@@ -74,7 +73,7 @@ impl Destination {
     fn parse(name: &str, plan: &Plan) -> Result<Destination, String> {
         let nodes = plan.nodes;
         if let Ok(node) = plan.system.names().parse(name) {
-            return plan::exists(node, nodes).map(|()| Destination::Node(node));
+            return rashomon_plan::exists(node, nodes).map(|()| Destination::Node(node));
         }
         let named =
             Destination::NAMED.iter().find(|(own, _)| *own == name).map(|(_, destination)| *destination);

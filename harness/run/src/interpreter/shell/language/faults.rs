@@ -1,9 +1,8 @@
 //! Parses a fault as it is typed in a shell: its name, its target, and its other fields as `name=value`.
 
 use rashomon_core::{Fault, FaultKind, Map, MessagePoint, NodeId, Point, Shape, Value, unknown};
+use rashomon_plan::{Plan, plain};
 use serde_json::json;
-
-use crate::plan::{Plan, plain};
 
 /// The names of targets, besides nodes and roles.
 pub(super) const TARGETS: [&str; 7] = ["leader", "follower", "one", "minority", "majority", "all", "clients"];

@@ -1,13 +1,12 @@
 //! The help of a shell, made from what the workload and the faults declare.
 
 use rashomon_core::{FaultKind, NodeId, Value};
+use rashomon_plan::{Plan, registry};
 use rashomon_results::terminal::{Align, Table, wrap};
 use rashomon_workloads::Syntax;
 
 use super::command::COMMANDS;
 use super::{Destination, Language, faults};
-use crate::plan::Plan;
-use crate::registry;
 
 /// The width that the help reserves for examples, in characters. The usage is wrapped to fit beside them.
 const MAX_SAMPLE: usize = 30;

@@ -11,10 +11,9 @@ mod output;
 use std::collections::BTreeSet;
 
 use rashomon_core::{FaultKind, NodeNames};
+use rashomon_plan::{Nemesis, Plan, registry};
 use rashomon_workloads::Syntax;
 
-use crate::plan::{Nemesis, Plan};
-use crate::registry;
 pub(crate) use command::{Command, Destination, Request};
 pub(crate) use output::{RequestResult, describe};
 

@@ -48,7 +48,11 @@ pub(crate) fn describe(op: &Op, reply: Option<Body>, took: Duration) -> RequestR
     let node = if op.kind == Kind::Ok { op.node.as_ref().map(|node| format!("{node}, ")) } else { None };
     let rows: String = rows.iter().flat_map(|row| ["\n  ", row]).collect();
     let shown = format!("{result} ({}{} ms){rows}", node.unwrap_or_default(), took.as_millis());
-    RequestResult { is_success, text: format!("{result}{rows}"), shown: crate::secrets::redact(&shown) }
+    RequestResult {
+        is_success,
+        text: format!("{result}{rows}"),
+        shown: rashomon_plan::secrets::redact(&shown),
+    }
 }
 
 /// A value in one line, with `name=value` for its fields. Moves lists of objects to `rows`, and leaves

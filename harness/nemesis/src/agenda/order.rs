@@ -1,0 +1,173 @@
+//! The required trials of a run, and their order.
+//!
+//! The most common faults come first: each service in turn is killed, cut off, paused and stopped. Faults at
+//! message points and power failures follow. A search adds trials with rare states and long waits, and leaves
+//! out the trials that its earlier runs have already done.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::{Cluster, FaultKind, Time};
+use rashomon_plan::MaxDown;
+
+use super::{Agenda, LAST, gives_turn};
+use crate::states::RareState;
+use crate::trials::{self, Trial};
+
+/// Minimum number of power failures in a run. If the system can lose its last write, one power failure shows
+/// that only about half of the time. A system with a single node has few other trials, so it gets twice as
+/// many.
+const POWER_FAILURES: usize = 4;
+/// Minimum length of a run that has a long outage and a quiet minute. In a shorter run, these two trials
+/// would leave no time for faults at message points.
+const RUN_WITH_LONG_WAITS: Duration = Duration::from_mins(3);
+/// The number of freely chosen trials that follow the required trials in each run of a search.
+const FURTHER_TRIALS: u32 = 3;
+/// Replaces [`FURTHER_TRIALS`] for a replicated system, where every second such trial is a storm.
+const FURTHER_CLUSTER_TRIALS: u32 = 5;
+
+impl Agenda {
+    /// Queues the trials that are known before the run.
+    pub(super) fn queue_ordinary(&mut self, nodes: usize) {
+        let mut wanted = self.ordinary.clone();
+        let mut power = wanted.clone();
+        power.retain(|trial| trial.kind() == Some(FaultKind::PowerOff));
+        let failures = POWER_FAILURES * if nodes == 1 { 2 } else { 1 };
+        for _ in 1..failures.div_ceil(power.len().max(1)) {
+            wanted.extend_from_slice(&power);
+        }
+        self.queue = self.untried(&wanted);
+        for kind in self.kinds.clone() {
+            if !self.plans(kind) {
+                self.queue_least_tried(kind);
+            }
+        }
+        // The `blackhole` round is normally kept for the end of the run: see `LAST`. It is also queued here
+        // if earlier runs of the search ended with a failure before they reached it.
+        let mut rounds: Vec<Trial> = self.rounds.iter().copied().map(Trial::Round).collect();
+        rounds.sort_by_key(|round| self.count(round));
+        let is_overdue = rounds.get(1).is_some_and(|round| self.count(round) > 0);
+        rounds.retain(|round| *round != LAST || is_overdue && self.count(round) == 0);
+        self.insert_behind(Trial::is_basic, rounds);
+    }
+
+    /// Adds the trials that only a search has. They depend on the leader and on the calls between services,
+    /// which are not known before the first recovery check.
+    pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
+        let nodes = cluster.roles.fault_targets().len();
+        let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
+        self.is_cluster = nodes > 1 && is_replicated && !self.patterns.storm_kinds.is_empty();
+        self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
+        if self.is_cluster {
+            self.queue_cluster(nodes);
+        }
+        // Failovers show most bugs of a cluster, so its first run does not begin with minutes of waiting.
+        let has_better_trials = self.is_cluster && self.count(&Trial::Storm) == 0;
+        if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS && !has_better_trials {
+            self.queue_long_waits();
+        }
+        self.queue_actions(nodes);
+    }
+
+    /// Drops the queued trials that are specific to replicated systems, except those that test a kind of
+    /// fault for the first time in this run.
+    pub(super) fn leave_rest_to_next_run(&mut self) {
+        self.further = 0;
+        self.queue.retain(|trial| {
+            let can_wait = matches!(
+                trial,
+                Trial::Storm | Trial::Shape(_) | Trial::Minority(_) | Trial::CrashDuring(RareState::CatchUp)
+            );
+            !can_wait || self.pending.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
+        });
+    }
+
+    /// Returns the `wanted` trials that are still to do. A trial that is listed three times and has run twice
+    /// remains once.
+    fn untried(&self, wanted: &[Trial]) -> Vec<Trial> {
+        let is_due = |(position, trial): &(usize, &Trial)| {
+            wanted[..*position].iter().filter(|other| other == trial).count() >= self.count(trial) as usize
+        };
+        wanted.iter().enumerate().filter(is_due).map(|(_, trial)| trial.clone()).collect()
+    }
+
+    /// Inserts `trials` into the queue, behind the leading trials for which `is_first` holds.
+    pub(super) fn insert_behind(
+        &mut self,
+        is_first: fn(&Trial) -> bool,
+        trials: impl IntoIterator<Item = Trial>,
+    ) {
+        let position = self.queue.iter().take_while(|trial| is_first(trial)).count();
+        self.queue.splice(position..position, trials);
+    }
+
+    /// Moves the basic trials of all called services to the front of the queue, followed by a long outage and
+    /// the quiet minute.
+    ///
+    /// These waits look for lasting damage in callers, which a restart of the caller would repair. So a
+    /// caller has its own trials either before the services that it calls, or after the quiet minute.
+    fn queue_long_waits(&mut self) {
+        if self.count(&Trial::Quiet) > 0 {
+            return;
+        }
+        let callers = |trial: &Trial| match trial {
+            Trial::Alone(_, Some(role)) if trial.is_basic() => count_callers(&self.calls, role),
+            Trial::Long(_, role) => count_callers(&self.calls, role),
+            _ => 0,
+        };
+        let mut first: Vec<Trial> = self.queue.extract_if(.., |trial| callers(trial) > 0).collect();
+        if !first.is_empty() {
+            first.sort_by_key(callers);
+            first.extend(self.long_outages().max_by_key(callers));
+            first.push(Trial::Quiet);
+            self.queue.splice(..0, first);
+        }
+    }
+
+    fn queue_cluster(&mut self, nodes: usize) {
+        // Drop repeated trials of the kinds of fault that storms inject many times anyway.
+        for trial in std::mem::take(&mut self.queue) {
+            let is_repeated = self.count(&trial) > 0 || self.queue.contains(&trial);
+            let is_in_storms = trial.kind().is_some_and(|kind| self.patterns.storm_kinds.contains(&kind));
+            if !(is_repeated && is_in_storms) {
+                self.queue.push(trial);
+            }
+        }
+        let own = trials::of_cluster(&self.kinds, nodes, self.max_down);
+        let mut early = self.untried(&own).chunks(2).collect::<Vec<_>>().join(&Trial::Storm);
+        early.push(Trial::Storm);
+        // Storms come after the basic trials, which measure the failover time that storms need.
+        self.insert_behind(Trial::is_basic, early);
+        self.rare.extend(own.into_iter().filter(|trial| trial.kind().is_none()));
+    }
+
+    /// Queues the trials of operator actions. Crashes during an action are repeated in every run, because
+    /// runs have different workloads and only some workloads may show the damage.
+    fn queue_actions(&mut self, nodes: usize) {
+        let mut own = trials::of_actions(&self.kinds, nodes);
+        own.retain(|trial| self.max_down == MaxDown::All || trial.fits_minority(nodes));
+        self.queue.retain(|trial| !own.contains(trial));
+        // Only the first upgrade of a run changes the nodes, so each run gets one upgrade trial: the least
+        // tried.
+        let upgrades = own.extract_if(.., |trial| trial.action() == Some(FaultKind::RollingUpgrade));
+        let upgrade = upgrades.min_by_key(|trial| self.count(trial));
+        self.rare.extend(own.iter().filter(|trial| trial.kind().is_none()).cloned());
+        own.retain(|trial| {
+            self.count(trial) == 0
+                || matches!(trial, Trial::Alone(..) | Trial::CrashDuring(RareState::Action(_)))
+        });
+        let alone = own.iter().take_while(|trial| matches!(trial, Trial::Alone(..))).count();
+        own.splice(alone..alone, upgrade);
+        self.queue.splice(..0, own);
+    }
+}
+
+/// The number of roles that call `role`, directly or through other roles.
+fn count_callers(calls: &BTreeSet<(String, String)>, role: &String) -> usize {
+    let mut found = BTreeSet::from([role]);
+    while let Some((caller, _)) = calls.iter().find(|(from, to)| found.contains(to) && !found.contains(from))
+    {
+        found.insert(caller);
+    }
+    found.len() - 1
+}

@@ -1,0 +1,187 @@
+//! Chooses the target, shape and size of a random fault.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_core::{Direction, Fault, FaultKind, NodeId, Reconfiguration, Rng, Shape, Skew, Target};
+use rashomon_plan::{LEAST_LATE, MaxDown, Random};
+
+use super::bag::Bag;
+use super::up_to;
+
+/// The longest delay of a duplicated or reordered message, unless the fault uses the plan's `late` delay.
+const SHORT_HOLD: Duration = Duration::from_millis(30);
+
+/// A kind of clock error. Its size is chosen randomly for each fault.
+#[derive(Clone, Copy, Debug)]
+enum ClockError {
+    Ahead,
+    Behind,
+    Strobe,
+    Fast,
+    Slow,
+}
+
+impl ClockError {
+    const ALL: [ClockError; 5] =
+        [ClockError::Ahead, ClockError::Behind, ClockError::Strobe, ClockError::Fast, ClockError::Slow];
+
+    fn draw(self, doublings: u32, rng: &mut Rng) -> Skew {
+        // Each power of two is equally likely.
+        let by = Duration::from_millis(50) * (1 << rng.random_range(0..=doublings));
+        let percent = rng.random_range(1..=20);
+        match self {
+            ClockError::Ahead => Skew::Ahead(by),
+            ClockError::Behind => Skew::Behind(by),
+            ClockError::Strobe => {
+                Skew::Strobe { by, every: Duration::from_millis(1 << rng.random_range(0..=8_u32)) }
+            }
+            ClockError::Fast => Skew::Fast(percent),
+            ClockError::Slow => Skew::Slow(percent),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Choices {
+    /// Whether a message fault targets node or client traffic. Empty if it always targets node traffic.
+    messages: Bag<Target>,
+    shapes: Bag<Shape>,
+    directions: Bag<Direction>,
+    targets: Bag<Target>,
+    power_targets: Bag<Target>,
+    clock_errors: Bag<ClockError>,
+    changes: Bag<Reconfiguration>,
+    /// The longest delay of a message, if the plan allows delays that outlast the timeouts of the system.
+    late: Option<Duration>,
+    /// The largest clock jump is 50 ms times 2 to this power.
+    doublings: u32,
+    /// The previous targets, which a third of the faults reuse.
+    pub(super) last: Vec<NodeId>,
+}
+
+impl Choices {
+    pub(super) fn new(plan: &Random) -> Choices {
+        let choices = Choices {
+            messages: Bag::new(if plan.clients { vec![Target::All, Target::Clients] } else { Vec::new() }),
+            shapes: Bag::new(Shape::NAMED.iter().map(|(shape, _)| shape.clone()).collect()),
+            directions: Bag::new(vec![
+                Direction::Both,
+                Direction::Both,
+                Direction::Incoming,
+                Direction::Outgoing,
+            ]),
+            targets: Bag::new(vec![
+                Target::Leader,
+                Target::One,
+                Target::Minority,
+                Target::Leader,
+                Target::Majority,
+                Target::All,
+            ]),
+            // Power failures mostly hit a majority. If only a minority loses unsynced records, the other
+            // nodes still have the data, and clients see no loss.
+            power_targets: Bag::new(vec![Target::All, Target::Majority, Target::All, Target::Leader]),
+            clock_errors: Bag::new(ClockError::ALL.to_vec()),
+            changes: Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow, Reconfiguration::Replace]),
+            late: plan.late,
+            // The leases of our own systems last seconds. Those of an unknown program may last many minutes.
+            doublings: if plan.adaptive().is_some() { 16 } else { 8 },
+            last: Vec::new(),
+        };
+        if plan.max_down == MaxDown::All {
+            return choices;
+        }
+        let few = || Bag::new(vec![Target::Leader, Target::One, Target::Minority]);
+        let shapes = Bag::new(vec![Shape::One, Shape::Minority, Shape::Leader, Shape::OneWay]);
+        // `Replace` is left out: it removes one node while the new node may still be starting, so two are
+        // down.
+        let changes = Bag::new(vec![Reconfiguration::Shrink, Reconfiguration::Grow]);
+        Choices { shapes, changes, targets: few(), power_targets: few(), ..choices }
+    }
+
+    /// A fault of this kind. Targets and shapes come from shuffled bags.
+    pub(super) fn fault(&mut self, kind: FaultKind, rng: &mut Rng) -> Fault {
+        let clients = if kind.changes_messages() { self.messages.draw(rng) } else { None };
+        let of_clients = clients == Some(Target::Clients);
+        let all = clients.unwrap_or(Target::All);
+        // Half of the faults that hold messages back do so for longer than any timeout of the system.
+        let late = match self.late {
+            Some(longest) if kind.changes_messages() && rng.random_bool(0.5) => {
+                Some(LEAST_LATE + up_to(longest.saturating_sub(LEAST_LATE), rng))
+            }
+            _ => None,
+        };
+        let mut target = || {
+            if !self.last.is_empty() && rng.random_range(0..3_u8) == 0 {
+                return Target::Nodes(self.last.clone());
+            }
+            self.targets.draw(rng).unwrap_or_default()
+        };
+        match kind {
+            FaultKind::Partition => Fault::Partition { shape: self.shapes.draw(rng).unwrap_or_default() },
+            FaultKind::Isolate => {
+                Fault::Isolate { target: target(), direction: self.directions.draw(rng).unwrap_or_default() }
+            }
+            // A long delay gets a random target instead of all nodes. If every message were that late, no
+            // leader could be elected.
+            FaultKind::Delay => match late {
+                Some(by) => Fault::Delay { target: if of_clients { all } else { target() }, by },
+                None => Fault::Delay { target: all, by: Duration::from_millis(rng.random_range(20..=100)) },
+            },
+            FaultKind::Jitter => match late {
+                Some(up_to) => Fault::Jitter { target: if of_clients { all } else { target() }, up_to },
+                None => {
+                    Fault::Jitter { target: all, up_to: Duration::from_millis(rng.random_range(20..=100)) }
+                }
+            },
+            FaultKind::Loss => Fault::Loss { target: all, percent: rng.random_range(10..=40) },
+            FaultKind::Duplicate => Fault::Duplicate {
+                target: all,
+                percent: rng.random_range(10..=50),
+                up_to: late.unwrap_or(SHORT_HOLD),
+            },
+            FaultKind::Reorder => Fault::Reorder {
+                target: all,
+                percent: if late.is_some() { rng.random_range(2..=20) } else { rng.random_range(10..=50) },
+                up_to: late.unwrap_or(SHORT_HOLD),
+            },
+            FaultKind::Corrupt => Fault::Corrupt { target: all, percent: rng.random_range(10..=40) },
+            FaultKind::Bandwidth => Fault::Bandwidth {
+                target: all,
+                // From 4 to 64 kB/s, each power of two equally likely.
+                bytes_per_second: 4_000 << rng.random_range(0..=4_u32),
+                queue: Duration::from_millis(rng.random_range(50..=1000)),
+            },
+            FaultKind::Kill => Fault::Kill { target: target() },
+            FaultKind::Pause => Fault::Pause { target: target() },
+            FaultKind::Restart => Fault::Restart { target: target() },
+            FaultKind::PowerOff => {
+                Fault::PowerOff { target: self.power_targets.draw(rng).unwrap_or_default() }
+            }
+            FaultKind::SlowDisk => Fault::SlowDisk { target: all },
+            FaultKind::FullDisk => Fault::FullDisk { target: target() },
+            FaultKind::SlowNode => Fault::SlowNode { target: Target::One, factor: rng.random_range(3..=20) },
+            FaultKind::Wipe => Fault::Wipe { target: Target::One },
+            FaultKind::Stop | FaultKind::FsyncError => Fault::operational(kind, target()),
+            FaultKind::RollingRestart
+            | FaultKind::RollingUpgrade
+            | FaultKind::Reset
+            | FaultKind::Stall
+            | FaultKind::Blackhole => Fault::operational(kind, Target::All),
+            FaultKind::KillChild | FaultKind::BitFlip | FaultKind::Truncate | FaultKind::Custom(_) => {
+                Fault::operational(kind, Target::One)
+            }
+            FaultKind::Membership => Fault::Membership { change: self.changes.draw(rng).unwrap_or_default() },
+            FaultKind::Clock => {
+                let target = target();
+                let skew = self
+                    .clock_errors
+                    .draw(rng)
+                    .expect("the bag of clock errors is never empty")
+                    .draw(self.doublings, rng);
+                Fault::Clock { target, skew }
+            }
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! Decides which faults are injected when.
+//!
+//! A [`FaultScheduler`] does not know the world. It gets [`Observation`]s and the time, and returns
+//! [`FaultCommand`]s, which the interpreter carries out. So its decisions can be tested without a process.
+//! Behind it is one of four strategies: a timer, a script, a recording, or the adaptive nemesis.
+//!
+//! The modules in this folder use these terms:
+//!
+//! - A *trial* is one named step of a test: faults, their healing, and a recovery check.
+//! - A *search* is the series of runs that `rashomon explore` makes.
+//! - A *point* is a class of file operations (a *crash point*) or of messages (a *message point*). A
+//!   *breakpoint* holds the next such operation or message, so that a fault can happen exactly there.
+//! - An *action* is a fault that stands for an operator's work: a change of membership, a rolling upgrade, or
+//!   a custom fault from the system file.
+//! - A *probe* is a trace event that a node emits, for example when it becomes the leader.
+
+mod agenda;
+mod bag;
+mod choices;
+mod adaptive;
+mod crashes;
+mod executor;
+mod minority;
+mod names;
+mod outage;
+mod patterns;
+mod random;
+mod recorded;
+mod rounds;
+mod script;
+mod failover;
+mod states;
+mod step;
+mod strategy;
+mod trials;
+mod selection;
+
+use std::any::Any;
+use std::time::Duration;
+
+use random::RandomFaults;
+pub use random::{REACTION, up_to};
+use rashomon_core::{Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
+use rashomon_plan::{MaxDown, Nemesis, Pacing};
+
+pub use adaptive::{AdaptiveNemesis, NewTrial, Timeouts};
+pub use crashes::CrashSearch;
+pub use crashes::{Attempt, Moment, planned};
+pub use executor::Reached;
+pub use failover::Write;
+pub use minority::leaves_majority;
+pub use outage::hit;
+use recorded::RecordedFaults;
+use script::ScriptedFaults;
+pub use selection::{can_select, select_trials};
+use strategy::Strategy;
+pub use strategy::{Observation, Seen};
+
+/// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
+const POINT_WAIT: Duration = Duration::from_secs(10);
+
+/// A command for the interpreter.
+#[derive(Clone, Debug, PartialEq)]
+pub enum FaultCommand {
+    /// Inject a fault.
+    Inject {
+        /// The id of the fault.
+        id: FaultId,
+        /// The fault as the plan describes it, before its target is resolved to nodes.
+        fault: Fault,
+        /// The nodes and links that it targets.
+        disruption: Disruption,
+    },
+    /// Record that the fault found no target.
+    Skip {
+        /// The id of the fault.
+        id: FaultId,
+        /// The fault as the plan describes it.
+        fault: Fault,
+    },
+    /// Heal a fault.
+    Heal {
+        /// The id of the fault.
+        id: FaultId,
+    },
+}
+
+/// The nemesis of a run.
+#[derive(Debug)]
+pub struct FaultScheduler {
+    rng: Rng,
+    strategy: Box<dyn Strategy>,
+    /// How many nodes the faults may make unavailable at once.
+    pub max_down: MaxDown,
+    /// The time from which the plan's times count. It is not zero, since a program may need seconds to start.
+    start: Time,
+    /// How far the plan was postponed. `start` includes this time.
+    postponed: Duration,
+}
+
+impl FaultScheduler {
+    /// A nemesis that follows the plan of a run of this length.
+    ///
+    /// # Panics
+    ///
+    /// If the plan has the adaptive nemesis, which needs [`Self::observing`].
+    pub fn new(nemesis: &Nemesis, time_limit: Duration, rng: Rng) -> FaultScheduler {
+        let strategy: Box<dyn Strategy> = match nemesis {
+            Nemesis::Random(random) => {
+                let Pacing::Timed(timed) = random.pacing else {
+                    panic!("the adaptive nemesis needs the roles")
+                };
+                Box::new(RandomFaults::new(random, timed, time_limit))
+            }
+            Nemesis::Script(script) => Box::new(ScriptedFaults::new(script)),
+            Nemesis::Recorded(faults) => Box::new(RecordedFaults::new(faults)),
+        };
+        FaultScheduler::with(strategy, nemesis, rng)
+    }
+
+    /// Like [`Self::new`], but also supports a plan with the adaptive nemesis.
+    pub fn observing(nemesis: &Nemesis, roles: &Roles, timeouts: Timeouts, mut rng: Rng) -> FaultScheduler {
+        let Some((random, options)) = nemesis.random().zip(nemesis.adaptive()) else {
+            return FaultScheduler::new(nemesis, timeouts.run, rng);
+        };
+        let adaptive = AdaptiveNemesis::new(random, options, roles, timeouts, &mut rng);
+        FaultScheduler::with(Box::new(adaptive), nemesis, rng)
+    }
+
+    fn with(strategy: Box<dyn Strategy>, nemesis: &Nemesis, rng: Rng) -> FaultScheduler {
+        let max_down = nemesis.random().map_or(MaxDown::All, |random| random.max_down);
+        FaultScheduler { rng, strategy, max_down, start: Time::ZERO, postponed: Duration::ZERO }
+    }
+
+    /// Counts the times of the plan from `now`.
+    pub fn start(&mut self, now: Time) {
+        self.start = now;
+    }
+
+    /// Shifts the rest of the plan, and extends the run by as much.
+    pub fn postpone(&mut self, time: Duration) {
+        self.start = self.start + time;
+        self.postponed += time;
+    }
+
+    /// The time since the start of the run.
+    fn elapsed(&self, now: Time) -> Time {
+        Time::ZERO + now.since(self.start)
+    }
+
+    /// Handles something that has happened at `now`.
+    pub fn observe(&mut self, now: Time, mut observation: Observation<'_>) {
+        if let Observation::Progress(invoked)
+        | Observation::Sent(Write { invoked, .. })
+        | Observation::Acknowledged(_, Write { invoked, .. }) = &mut observation
+        {
+            *invoked = self.elapsed(*invoked);
+        }
+        self.strategy.observe(self.elapsed(now), observation, &mut self.rng);
+    }
+
+    /// When the next command is due; `None` if it waits for a probe.
+    pub fn next_due(&self) -> Option<Time> {
+        self.strategy.next_due().map(|due| self.start + due.since(Time::ZERO))
+    }
+
+    /// The commands that are due at `now`, in order.
+    pub fn due(&mut self, now: Time, cluster: &Cluster<'_>) -> Vec<FaultCommand> {
+        self.strategy.due(self.elapsed(now), cluster, &mut self.rng)
+    }
+
+    /// The points that faults wait for now.
+    pub fn breakpoints(&self) -> Vec<Breakpoint> {
+        self.strategy.breakpoints()
+    }
+
+    /// The time by which waits for crash points and recoveries extend the run.
+    pub fn waited(&self, now: Time) -> Duration {
+        self.strategy.waited(self.elapsed(now)) + self.postponed
+    }
+
+    /// Reserves an id for a crash that the interpreter injects while the nodes start for the first time.
+    pub fn take_id(&mut self) -> FaultId {
+        self.strategy.take_id().expect("a recorded crash has its id")
+    }
+
+    /// Describes the faults of the plan that were never injected.
+    pub fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
+        self.strategy.unfired(seen)
+    }
+
+    fn strategy<S: Strategy>(&self) -> Option<&S> {
+        (self.strategy.as_ref() as &dyn Any).downcast_ref()
+    }
+
+    fn strategy_mut<S: Strategy>(&mut self) -> Option<&mut S> {
+        (self.strategy.as_mut() as &mut dyn Any).downcast_mut()
+    }
+
+    /// The adaptive nemesis, if the plan uses it.
+    pub fn adaptive(&self) -> Option<&AdaptiveNemesis> {
+        self.strategy()
+    }
+
+    /// Sets the time at which the adaptive nemesis stops injecting faults. If this is the last run that fits
+    /// into the budget, the nemesis keeps running trials until then.
+    pub fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
+        let deadline = self.elapsed(deadline);
+        if let Some(adaptive) = self.strategy_mut::<AdaptiveNemesis>() {
+            adaptive.agenda.set_deadline(deadline, is_last_run);
+        }
+    }
+
+    /// The names of the required trials that the adaptive nemesis has not begun yet.
+    pub fn remaining_trials(&self) -> Vec<String> {
+        self.adaptive().map(|adaptive| adaptive.agenda.remaining()).unwrap_or_default()
+    }
+
+    /// The trial that the adaptive nemesis has begun since the last call.
+    pub fn take_new_trial(&mut self) -> Option<NewTrial> {
+        self.strategy_mut::<AdaptiveNemesis>()?.new_trial.take()
+    }
+
+    /// Ends the adaptive nemesis early. Returns false if it has already ended, or if the plan does not use
+    /// it.
+    pub fn end_trials(&mut self) -> bool {
+        self.strategy_mut().is_some_and(AdaptiveNemesis::end)
+    }
+
+    /// The search for crash points, which only the adaptive nemesis has.
+    pub fn crash_search(&mut self) -> Option<&mut CrashSearch> {
+        self.strategy_mut().map(AdaptiveNemesis::crash_search)
+    }
+
+    /// Resumes random faults on a timer at `now`, after all faults were healed. Returns false if the plan has
+    /// no such faults.
+    pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
+        let now = self.elapsed(now);
+        let Some(random) = self.strategy_mut::<RandomFaults>() else { return false };
+        random.resume(now, unused);
+        random.next_due().is_some()
+    }
+
+    /// Heals the `active` faults at `now`, and begins no fault for `length`. This applies only to random
+    /// faults on a timer, and has no effect on the other strategies.
+    pub fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
+        let now = self.elapsed(now);
+        if let Some(random) = self.strategy_mut::<RandomFaults>() {
+            random.suspend(now, length, active);
+        }
+    }
+
+    /// Whether a fault may wait for a sync.
+    pub fn triggers_on_syncs(&self) -> bool {
+        self.strategy().is_some_and(RandomFaults::triggers_on_syncs)
+    }
+}
+
+#[cfg(test)]
+mod tests;

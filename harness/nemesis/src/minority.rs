@@ -1,0 +1,70 @@
+//! Enforces `max-down = "minority"`, under which faults must leave a majority of the nodes available.
+//!
+//! With this setting, the nemesis chooses only small targets. That is not enough, because faults overlap and
+//! a restarted node needs time to become ready. So the interpreter also skips each fault that would exceed
+//! the limit.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{Cluster, Disruption, NodeId};
+
+use super::outage::{hit, leaving};
+
+/// Whether a majority stays available if the `new` fault is added to the `active` faults. Nodes that are not
+/// `ready` count as down. One node may always be down, even in a cluster of one or two.
+pub fn leaves_majority<'a>(
+    new: &Disruption,
+    active: impl IntoIterator<Item = &'a Disruption>,
+    ready: &[NodeId],
+    cluster: &Cluster<'_>,
+) -> bool {
+    let targets = cluster.roles.fault_targets();
+    let mut down: BTreeSet<NodeId> = targets.iter().copied().filter(|node| !ready.contains(node)).collect();
+    down.extend(active.into_iter().flat_map(|fault| taken_away(fault, cluster)));
+    if new.kind().is_rolling() {
+        return down.is_empty();
+    }
+    let own = taken_away(new, cluster);
+    down.extend(&own);
+    let keeps_majority = |nodes: &[NodeId]| {
+        let count = nodes.iter().filter(|node| down.contains(node)).count();
+        count <= 1 || count * 2 < nodes.len()
+    };
+    own.is_empty() || keeps_majority(&targets) && cluster.roles.iter().all(|(_, nodes)| keeps_majority(nodes))
+}
+
+/// The nodes that a fault may stop or cut off. For a rolling restart these are all its nodes, since any of
+/// them may be the one that is down.
+fn taken_away(fault: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
+    match fault {
+        // Only the first step makes the cluster smaller.
+        Disruption::Membership { steps } => leaving(steps, cluster),
+        _ if fault.kind().ends_process() => fault.nodes().to_vec(),
+        _ => hit(fault, cluster),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::{FaultKind, RoleInfo, Roles};
+
+    use super::*;
+
+    #[test]
+    fn active_faults_starting_nodes_and_roles_count() {
+        let nodes = &NodeId::first(6);
+        let roles =
+            [RoleInfo { at_least: 3, at_most: 3, ..RoleInfo::new("store", "") }, RoleInfo::new("app", "")];
+        let roles = &Roles::assign(&roles, nodes).unwrap();
+        let cluster = &Cluster { nodes, roles, running: nodes, leader: None, source: None };
+        let kill = |node| Disruption::Kill { nodes: vec![NodeId(node)] };
+        for (node, is_allowed) in [(1, true), (2, false), (4, true)] {
+            assert_eq!(leaves_majority(&kill(node), [&kill(1)], nodes, cluster), is_allowed);
+            assert_eq!(leaves_majority(&kill(node), [], &nodes[1..], cluster), is_allowed);
+        }
+        let rolling = Disruption::Operational { kind: FaultKind::RollingRestart, nodes: nodes.clone() };
+        assert!(leaves_majority(&rolling, [], nodes, cluster));
+        assert!(!leaves_majority(&rolling, [&kill(1)], nodes, cluster));
+        assert!(!leaves_majority(&kill(1), [&rolling], nodes, cluster));
+    }
+}

@@ -1,0 +1,240 @@
+//! The steps of each trial: short lists of faults, and of things to wait for.
+
+mod rare;
+mod storm;
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
+use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
+
+use super::bag::Bag;
+use super::choices::Choices;
+use super::crashes::CrashSearch;
+use super::step::{Step, pause};
+use super::trials::Trial;
+use super::{REACTION, up_to};
+
+/// Minimum length of the outage in a [`Trial::Long`].
+pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
+/// The length of [`Trial::Quiet`].
+pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
+const REACT: Step = Step::React { may_repeat: false };
+/// How long a fault of [`Pattern::Burst`] waits for an event before it is injected anyway.
+const EVENT_LIMIT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Pattern {
+    /// One fault that stays active until the system has reacted.
+    Hold,
+    /// Short faults right after events.
+    Burst,
+}
+
+impl Pattern {
+    pub(super) const ALL: [Pattern; 2] = [Pattern::Hold, Pattern::Burst];
+}
+
+#[derive(Debug)]
+pub(super) struct Patterns {
+    choices: Choices,
+    /// The fault kinds that make nodes unavailable.
+    outages: Bag<FaultKind>,
+    /// The outage kinds that end processes.
+    crashes: Bag<FaultKind>,
+    /// The kinds of fault under which nodes keep working.
+    others: Bag<FaultKind>,
+    /// The kinds of fault that a [`Trial::Storm`] injects.
+    pub(super) storm_kinds: Vec<FaultKind>,
+    max_down: MaxDown,
+    no_slow_disk: bool,
+}
+
+impl Patterns {
+    pub(super) fn new(plan: &Random) -> Patterns {
+        let bag = |fits: fn(FaultKind) -> bool| {
+            Bag::new(plan.kinds.iter().copied().filter(|kind| fits(*kind)).collect())
+        };
+        Patterns {
+            choices: Choices::new(plan),
+            outages: bag(FaultKind::is_outage),
+            crashes: bag(FaultKind::is_crash),
+            storm_kinds: storm::kinds(&plan.kinds),
+            max_down: plan.max_down,
+            no_slow_disk: plan.no_slow_disk,
+            others: bag(|kind| !kind.is_outage() && !kind.is_connection()),
+        }
+    }
+
+    /// The steps of a trial, up to its healing.
+    pub(super) fn steps(
+        &mut self,
+        trial: &Trial,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Vec<Step> {
+        // A caller notices an outage only when its own timeouts have expired.
+        let wait = |rng: &mut Rng| Step::Linger(rng.random_range(100..=200));
+        let steps = match trial {
+            Trial::Alone(kind, None) => self.plain(*kind, rng),
+            Trial::Alone(kind, Some(role)) => {
+                vec![self.at_member(*kind, role, cluster, rng), Step::React { may_repeat: true }, wait(rng)]
+            }
+            Trial::Together(kind, None) => vec![self.at(*kind, Target::All, rng), linger(rng)],
+            Trial::Together(kind, Some(role)) => {
+                vec![self.at(*kind, Target::Role(role.clone()), rng), wait(rng)]
+            }
+            Trial::Link(one, other) => {
+                let role = |node| cluster.roles.of(node).map(|role| &role.name);
+                let is_between = |link: &Link| {
+                    [[one, other], [other, one]]
+                        .map(|ends| ends.map(Some))
+                        .contains(&[link.from, link.to].map(role))
+                };
+                let shape = Shape::Links(Link::all(cluster.nodes).filter(is_between).collect());
+                vec![Step::Inject(Fault::Partition { shape }), Step::Linger(200)]
+            }
+            Trial::Long(kind, role) => {
+                let outage = match self.max_down {
+                    MaxDown::All => self.at(*kind, Target::Role(role.clone()), rng),
+                    MaxDown::Minority => self.at_member(*kind, role, cluster, rng),
+                };
+                vec![outage, Step::Sleep(LONG_OUTAGE), pause(5000, rng)]
+            }
+            Trial::Shape(shape) => {
+                vec![Step::Inject(Fault::Partition { shape: shape.clone() }), REACT, Step::Linger(100)]
+            }
+            Trial::Minority(kind) => vec![self.at(*kind, Target::Minority, rng), REACT, linger(rng)],
+            Trial::CutThenKill => rare::cut_then_kill(),
+            Trial::CrashDuring(state) => return self.crash_during(*state, cluster, crashes, rng),
+            Trial::FailoverDuring { fault, action } => self.failover_during(*fault, *action, cluster, rng),
+            Trial::RestartAfter(action) => self.restart_after(*action, cluster, rng),
+            Trial::Storm => return self.storm(rng),
+            Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
+            Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
+            Trial::Round(_) => vec![Step::Round],
+            Trial::Mixed(pattern) => self.mixed(*pattern, rng),
+        };
+        if self.no_slow_disk { steps } else { with_slow_disks(steps) }
+    }
+
+    /// The steps that test one kind of fault alone, at the usual target for that kind.
+    fn plain(&mut self, kind: FaultKind, rng: &mut Rng) -> Vec<Step> {
+        match kind {
+            // There is no feedback on whether a clock error was large enough, so try many.
+            FaultKind::Clock => {
+                (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
+            }
+            _ if kind.is_disk_error() => vec![
+                self.any(kind, rng),
+                Step::Linger(100),
+                Step::Heal,
+                Step::Linger(50),
+                Step::Repair,
+                pause(250, rng),
+            ],
+            _ if kind.is_outage() => {
+                vec![self.at_leader(kind, rng), Step::React { may_repeat: true }, linger(rng)]
+            }
+            _ => vec![self.any(kind, rng), Step::Linger(100)],
+        }
+    }
+
+    /// The steps of a mixed trial: an outage of a random kind, often with another fault in the background.
+    fn mixed(&mut self, pattern: Pattern, rng: &mut Rng) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let outage = self.outages.draw(rng);
+        if (outage.is_none() || rng.random_ratio(2, 3))
+            && let Some(other) = self.others.draw(rng)
+        {
+            // Operator actions and disk errors take nodes down themselves, so they get no outage on top.
+            if outage.is_none() || other.is_operational() || other.is_disk_error() {
+                return self.plain(other, rng);
+            }
+            steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
+        }
+        let Some(kind) = outage else { return steps };
+        match pattern {
+            Pattern::Hold => steps.extend([self.any(kind, rng), REACT, linger(rng)]),
+            Pattern::Burst => {
+                for _ in 0..3 {
+                    steps.extend(self.after_event(kind, rng));
+                }
+            }
+        }
+        steps
+    }
+
+    fn at(&mut self, kind: FaultKind, target: Target, rng: &mut Rng) -> Step {
+        Step::Inject(match (kind, target) {
+            (FaultKind::Partition, Target::Role(role)) => Fault::Partition { shape: Shape::Role(role) },
+            (FaultKind::Partition, _) => Fault::Partition { shape: Shape::Leader },
+            (_, target) => self.choices.fault(kind, rng).at(target),
+        })
+    }
+
+    /// A fault at the leader if it has this role, or else at any node of the role.
+    fn at_member(&mut self, kind: FaultKind, role: &str, cluster: &Cluster<'_>, rng: &mut Rng) -> Step {
+        let members = cluster.roles.nodes(role);
+        match members.choose(rng).copied() {
+            _ if cluster.leader.is_some_and(|leader| members.contains(&leader)) => {
+                self.at(kind, Target::Leader, rng)
+            }
+            Some(node) if members.len() > 1 && kind == FaultKind::Partition => {
+                let others = cluster.nodes.iter().copied().filter(|other| *other != node).collect();
+                Step::Inject(Fault::Partition { shape: Shape::Groups(vec![vec![node], others]) })
+            }
+            Some(node) if members.len() > 1 => self.at(kind, Target::Nodes(vec![node]), rng),
+            _ => self.at(kind, Target::Role(role.to_owned()), rng),
+        }
+    }
+
+    fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(self.choices.fault(kind, rng))
+    }
+
+    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
+        Step::Inject(match kind {
+            FaultKind::Partition => Fault::Partition {
+                shape: if rng.random_ratio(1, 3) { Shape::Minority } else { Shape::Leader },
+            },
+            _ => self.choices.fault(kind, rng).at(Target::Leader),
+        })
+    }
+
+    /// The steps for a short fault right after an event, usually at the node that emitted the event.
+    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
+        let fault = self.choices.fault(kind, rng);
+        let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
+        let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
+        [
+            Step::Event(EVENT_LIMIT),
+            Step::Sleep(delay),
+            Step::Inject(fault),
+            pause(300, rng),
+            Step::Heal,
+            pause(300, rng),
+        ]
+    }
+}
+
+/// Keeps the faults active for a random time. After a short time, blocked requests can still be answered.
+/// After a long time, leases have expired.
+fn linger(rng: &mut Rng) -> Step {
+    Step::Linger(rng.random_range(10..=150))
+}
+
+/// Slows down all disks first if the steps contain a power failure. On a fast disk, a power failure would
+/// rarely find a record that is not synced yet.
+fn with_slow_disks(mut steps: Vec<Step>) -> Vec<Step> {
+    if steps.iter().any(|step| matches!(step, Step::Inject(Fault::PowerOff { .. }))) {
+        steps.splice(
+            ..0,
+            [Step::Background(Fault::SlowDisk { target: Target::All }), Step::Sleep(SLOW_BEFORE_POWER_OFF)],
+        );
+    }
+    steps
+}

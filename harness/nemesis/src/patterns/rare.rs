@@ -1,0 +1,155 @@
+//! Trials that first cause a rare state, and then inject a fault inside it.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Shape, Target};
+use rashomon_plan::MaxDown;
+
+use super::{Patterns, REACT, linger};
+use crate::crashes::{CrashSearch, Moment};
+use crate::states::RareState;
+use crate::step::{Step, pause};
+
+/// The wait while a follower is down. If the system is configured to keep a short log, the follower misses so
+/// many writes that it needs a snapshot to catch up.
+const MISSED_WRITES: Step = Step::Writes { count: 2000, limit: Duration::from_secs(6) };
+/// The time after which a trial stops repeating an action and its crash. Repetitions are needed because a
+/// crash at the right point often does damage only with the right requests in flight.
+const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
+const CRASHES_PER_TRIAL: usize = 3;
+
+/// The leader is cut off, accepts writes that it cannot replicate, and is killed before the partition heals.
+pub(super) fn cut_then_kill() -> Vec<Step> {
+    vec![
+        Step::Inject(Fault::Partition { shape: Shape::Leader }),
+        Step::Linger(100),
+        Step::Inject(Fault::Kill { target: Target::Source }),
+        // Keep the partition for a while: the kernel still retransmits what the dead process has sent.
+        Step::Linger(100),
+        Step::Heal,
+        REACT,
+        Step::Linger(50),
+    ]
+}
+
+impl Patterns {
+    /// A crash at a point that only this state reaches, or at a random time if no such point is known.
+    pub(super) fn crash_during(
+        &mut self,
+        state: RareState,
+        cluster: &Cluster<'_>,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Vec<Step> {
+        let moment = Moment::During(state);
+        let has_points = crashes.has_points_during(state);
+        let kind = self.crashes.draw(rng).expect("a plan with this trial has a crash");
+        match state {
+            // Healing an action waits for its commands, which may reach the point later.
+            RareState::Action(action) if has_points => {
+                let mut steps = Vec::new();
+                for number in 0..repetitions(action, CRASHES_PER_TRIAL) {
+                    if number > 0 {
+                        steps.extend([Step::HealAll, Step::Recover, Step::EndAfter(TIME_FOR_CRASHES)]);
+                    }
+                    steps.extend([Step::Arm(moment), self.any(action, rng), Step::Watch]);
+                    steps.extend([Step::Heal, Step::Point(moment), pause(100, rng)]);
+                }
+                steps
+            }
+            RareState::Action(action) => {
+                vec![
+                    self.any(action, rng),
+                    pause(300, rng),
+                    self.at(kind, Target::Source, rng),
+                    pause(100, rng),
+                ]
+            }
+            RareState::CatchUp => {
+                let target = Target::Nodes(followers(cluster).choose(rng).copied().into_iter().collect());
+                let mut steps = vec![Step::Inject(Fault::Kill { target }), MISSED_WRITES];
+                if has_points {
+                    steps.extend([Step::Arm(moment), Step::Heal, Step::Watch, Step::Point(moment)]);
+                } else {
+                    // Some programs catch up before they are ready, and others afterwards.
+                    steps.extend([
+                        Step::Heal,
+                        Step::PartOfStart(rng.random_range(70..=120)),
+                        pause(100, rng),
+                    ]);
+                    steps.push(self.at(kind, Target::Source, rng));
+                }
+                steps.push(pause(100, rng));
+                steps
+            }
+        }
+    }
+
+    /// The steps that make the leader fail during an operator action.
+    ///
+    /// The action runs twice. The first time, the leader fails after a while, since some actions leave a
+    /// state that lasts until they are healed. The second time, it fails almost at once, since other actions
+    /// finish quickly.
+    pub(super) fn failover_during(
+        &mut self,
+        fault: FaultKind,
+        action: FaultKind,
+        cluster: &Cluster<'_>,
+        rng: &mut Rng,
+    ) -> Vec<Step> {
+        // Resolve the leader now, because an action that moves data makes other nodes look like the leader.
+        let first_leader = cluster.leader.map_or(Target::One, |node| Target::Nodes(vec![node]));
+        let mut steps = Vec::new();
+        let failures = [(Step::Linger(200), first_leader), (pause(200, rng), Target::Leader)];
+        for (delay, target) in failures.into_iter().take(repetitions(action, 2)) {
+            let mut begin = self.choices.fault(action, rng);
+            if self.max_down == MaxDown::Minority {
+                // Run the action on the node that will fail. That node counts as down during the action, so a
+                // fault at another node could exceed `max-down`.
+                begin = begin.at(target.clone());
+            }
+            steps.extend([Step::Background(begin), delay]);
+            steps.extend([self.at(fault, target, rng), REACT, linger(rng), Step::HealAll, Step::Recover]);
+        }
+        steps
+    }
+
+    /// The steps that run an action and then restart all nodes from the files that it has left.
+    pub(super) fn restart_after(
+        &mut self,
+        action: FaultKind,
+        cluster: &Cluster<'_>,
+        rng: &mut Rng,
+    ) -> Vec<Step> {
+        let mut steps = vec![self.any(action, rng), Step::Linger(50), Step::Heal];
+        let targets = match self.max_down {
+            MaxDown::All => vec![Target::All],
+            MaxDown::Minority => {
+                cluster.roles.fault_targets().into_iter().map(|node| Target::Nodes(vec![node])).collect()
+            }
+        };
+        for target in targets {
+            steps.extend([Step::Recover, Step::Inject(Fault::Kill { target }), pause(300, rng), Step::Heal]);
+        }
+        steps
+    }
+}
+
+/// How often a trial can run an action. Only the first upgrade of a run changes its nodes.
+fn repetitions(action: FaultKind, wanted: usize) -> usize {
+    if action == FaultKind::RollingUpgrade { 1 } else { wanted }
+}
+
+/// The nodes that faults may hit, except for the leader. Those of the leader's role are preferred.
+fn followers(cluster: &Cluster<'_>) -> Vec<NodeId> {
+    let role = |node| cluster.roles.of(node).map(|role| &role.name);
+    let is_peer = |node: &NodeId| role(*node) == cluster.leader.and_then(role);
+    let mut nodes = cluster.roles.fault_targets();
+    nodes.retain(|node| Some(*node) != cluster.leader);
+    if nodes.iter().any(is_peer) {
+        nodes.retain(is_peer);
+    }
+    nodes
+}

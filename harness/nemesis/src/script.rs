@@ -1,0 +1,295 @@
+//! Scripted faults: each step waits for its own trigger.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::{AnyProbe, Breakpoint, Cluster, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time};
+use rashomon_plan::{ProbeMatch, Script, ScriptStep, is_first_start};
+
+use super::names::Names;
+use super::{Attempt, FaultCommand, Observation, POINT_WAIT, Seen, Strategy, planned};
+
+/// Polling interval of a step that waits for a leader.
+const LEADER_POLL: Duration = Duration::from_millis(10);
+
+#[derive(Debug)]
+pub(super) struct ScriptedFaults {
+    steps: Vec<(ScriptStep, State)>,
+    /// The names of the steps that have been injected.
+    injected: BTreeSet<String>,
+    /// The positions of the steps that are due and wait for a leader.
+    without_leader: BTreeSet<usize>,
+    /// The positions of the steps that were carried out.
+    fired: BTreeSet<usize>,
+    /// The positions of the steps whose fault found no target.
+    skipped: BTreeSet<usize>,
+    names: Names,
+    next_id: u32,
+    /// The crashes that wait for a point or have just reached it, by the position of their step.
+    attempts: BTreeMap<usize, Attempt>,
+    /// When each step first began to wait for its point, and when that wait ended.
+    waits: BTreeMap<usize, (Time, Time)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// The step waits for earlier steps, or for its trigger.
+    Waiting,
+    /// The step has been triggered and is injected at this time.
+    Armed { at: Time, source: Option<NodeId> },
+    /// The step waits for its crash point.
+    Watching,
+    /// The fault of the step is active. If it has a duration, it is healed at `until`.
+    Active { id: FaultId, until: Option<Time> },
+    /// The step is done.
+    Done,
+}
+
+impl ScriptedFaults {
+    pub(super) fn new(script: &Script) -> ScriptedFaults {
+        let steps = script.steps.iter().map(|step| (step.clone(), State::Waiting)).collect();
+        let mut faults = ScriptedFaults {
+            steps,
+            injected: BTreeSet::new(),
+            without_leader: BTreeSet::new(),
+            fired: BTreeSet::new(),
+            skipped: BTreeSet::new(),
+            names: Names::default(),
+            next_id: script.steps.iter().filter_map(|step| step.id).max().map_or(0, |id| id + 1),
+            attempts: BTreeMap::new(),
+            waits: BTreeMap::new(),
+        };
+        for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
+            // The interpreter injects crashes during the first start itself, before the clients begin.
+            if is_first_start(step.point.as_ref()) {
+                *state = State::Done;
+                faults.fired.insert(position);
+                faults.injected.extend(step.name.clone());
+            }
+        }
+        faults.arm(Time::ZERO);
+        faults
+    }
+
+    /// Triggers the steps that wait only for a time.
+    fn arm(&mut self, now: Time) {
+        for (step, state) in &mut self.steps {
+            let ready =
+                *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
+            if ready && step.on.is_none() {
+                let trigger = step.at.map_or(now, |at| (Time::ZERO + at).max(now));
+                *state = State::Armed { at: trigger + step.after, source: None };
+            }
+        }
+    }
+
+    fn observe_probe(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
+        let waits = |(step, state): &(ScriptStep, State)| *state == State::Waiting && step.on.is_some();
+        if !self.steps.iter().any(waits) {
+            return;
+        }
+        let probe = &probe.record();
+        for (step, state) in &mut self.steps {
+            let ready =
+                *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
+            if ready && step.on.as_ref().is_some_and(|on| matches(on, node, probe)) {
+                *state = State::Armed { at: now + step.after, source: Some(node) };
+            }
+        }
+    }
+
+    fn observe_point(&mut self, now: Time, node: NodeId, point: &Point) {
+        let mut attempts = self.attempts.iter();
+        if let Some((position, _)) = attempts.find(|(_, attempt)| {
+            attempt.breakpoint.matching(node, point).is_some_and(|own| own.skip() == point.skip())
+        }) {
+            assert!(
+                matches!(self.steps[*position].1, State::Watching | State::Armed { .. }),
+                "a step has a breakpoint although it does not wait for a point"
+            );
+            // Time zero puts this crash before all other due steps, whose commands would release the node.
+            self.steps[*position].1 = State::Armed { at: Time::ZERO, source: Some(node) };
+            self.waits.entry(*position).and_modify(|(_, until)| *until = now.min(*until));
+        }
+    }
+
+    /// The step that has been due for longest.
+    fn next_due_step(&self, now: Time) -> Option<usize> {
+        self.steps
+            .iter()
+            .enumerate()
+            .filter_map(|(position, (_, state))| match state {
+                State::Armed { at, .. } | State::Active { until: Some(at), .. } => Some((*at, position)),
+                State::Active { until: None, .. } | State::Waiting | State::Watching | State::Done => None,
+            })
+            .filter(|(at, _)| *at <= now)
+            .min()
+            .map(|(_, position)| position)
+    }
+
+    fn inject(
+        &mut self,
+        position: usize,
+        source: Option<NodeId>,
+        now: Time,
+        cluster: &Cluster<'_>,
+        rng: &mut Rng,
+        commands: &mut Vec<FaultCommand>,
+    ) -> State {
+        assert!(matches!(self.steps[position].1, State::Armed { .. }), "a step fires before its trigger");
+        let step = self.steps[position].0.clone();
+        let reached = self.attempts.remove(&position);
+        let cluster = &Cluster { source, ..cluster.clone() };
+        for (other, state) in &mut self.steps {
+            if let (Some(name), State::Active { id, .. }) = (&other.name, *state)
+                && step.heal.contains(name)
+            {
+                commands.push(FaultCommand::Heal { id });
+                *state = State::Done;
+            }
+        }
+        if reached.is_none()
+            && let Some(name) = step.leader_as
+        {
+            self.names.name_leader(name, cluster);
+        }
+        let Some(fault) = step.fault.clone() else { return State::Done };
+        let fault = match (reached, &step.point) {
+            (Some(attempt), _) => attempt.fault,
+            (None, None) => self.names.resolve(fault),
+            (None, Some(point)) => {
+                self.attempts.insert(position, planned(self.names.resolve(fault), point, cluster, rng));
+                self.waits.entry(position).or_insert((now, now + POINT_WAIT));
+                return State::Watching;
+            }
+        };
+        let id = FaultId(step.id.unwrap_or(self.next_id));
+        self.next_id += 1;
+        if let Some(disruption) = fault.resolve(cluster, rng) {
+            commands.push(FaultCommand::Inject { id, fault, disruption });
+            State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
+        } else {
+            commands.push(FaultCommand::Skip { id, fault });
+            // A probe may be read after another step has killed its node. The next probe may find a target.
+            if step.on.is_some() { State::Waiting } else { State::Done }
+        }
+    }
+}
+
+impl Strategy for ScriptedFaults {
+    fn observe(&mut self, now: Time, observation: Observation<'_>, _: &mut Rng) {
+        match observation {
+            Observation::Probe(node, probe) => self.observe_probe(now, node, probe),
+            Observation::Point(node, point) => self.observe_point(now, node, point),
+            _ => {}
+        }
+    }
+
+    fn next_due(&self) -> Option<Time> {
+        self.steps
+            .iter()
+            .filter_map(|(_, state)| match state {
+                State::Armed { at, .. } => Some(*at),
+                State::Active { until, .. } => *until,
+                State::Waiting | State::Watching | State::Done => None,
+            })
+            .min()
+    }
+
+    fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand> {
+        let mut commands = Vec::new();
+        // A step may trigger others that are due at once.
+        while let Some(position) = self.next_due_step(now) {
+            let (step, state) = self.steps[position].clone();
+            match state {
+                State::Active { id, .. } => {
+                    commands.push(FaultCommand::Heal { id });
+                    self.steps[position].1 = if step.repeat { State::Waiting } else { State::Done };
+                    self.arm(now);
+                }
+                State::Armed { source, .. }
+                    if cluster.leader.is_none()
+                        && !self.attempts.contains_key(&position)
+                        && (step.leader_as.is_some()
+                            || step.fault.iter().any(|fault| {
+                                matches!(fault.target(), Some(Target::Leader | Target::Follower))
+                            })) =>
+                {
+                    self.without_leader.insert(position);
+                    self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };
+                }
+                State::Armed { source, .. } => {
+                    self.without_leader.remove(&position);
+                    let state = self.inject(position, source, now, cluster, rng, &mut commands);
+                    self.steps[position].1 = state;
+                    if state == State::Watching {
+                        continue;
+                    }
+                    if step.fault.is_none() || matches!(state, State::Active { .. }) {
+                        self.fired.insert(position);
+                    } else {
+                        self.skipped.insert(position);
+                    }
+                    if state != State::Waiting {
+                        self.injected.extend(step.name);
+                        self.arm(now);
+                    }
+                }
+                State::Waiting | State::Watching | State::Done => {
+                    unreachable!("only armed and active steps are ever due")
+                }
+            }
+        }
+        commands
+    }
+
+    fn take_id(&mut self) -> Option<FaultId> {
+        self.next_id += 1;
+        Some(FaultId(self.next_id - 1))
+    }
+
+    fn breakpoints(&self) -> Vec<Breakpoint> {
+        self.attempts.values().map(|attempt| attempt.breakpoint.clone()).collect()
+    }
+
+    fn waited(&self, now: Time) -> Duration {
+        self.waits.values().map(|(since, until)| now.min(*until).since(*since)).sum()
+    }
+
+    fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
+        let describe = |(position, (step, state)): (usize, &(ScriptStep, State))| {
+            let earlier = step.once_after.iter().find(|name| !self.injected.contains(*name));
+            let reason = match (earlier, &step.on) {
+                _ if self.without_leader.contains(&position) => {
+                    "it targets the leader, and there was none".to_owned()
+                }
+                _ if self.skipped.contains(&position) => "no node was left to target".to_owned(),
+                _ if let (State::Watching, Some(point)) = (state, &step.point) => {
+                    format!("no node reached {point}{}", (seen.points)(point))
+                }
+                (Some(name), _) => format!("it waits for the step `{name}`"),
+                (None, Some(on)) if *state == State::Waiting => {
+                    let others = (seen.events)(on);
+                    format!("it waits for a matching event `{}`, which never came{others}", on.probe)
+                }
+                (None, _) => "the run ended first".to_owned(),
+            };
+            format!("step {} of the script never fired: {reason}", position + 1)
+        };
+        self.steps
+            .iter()
+            .enumerate()
+            .filter(|(position, _)| !self.fired.contains(position))
+            .map(describe)
+            .collect()
+    }
+}
+
+fn matches(on: &ProbeMatch, node: NodeId, probe: &ProbeRecord) -> bool {
+    probe.probe == on.probe
+        && on.node.is_none_or(|wanted| wanted == node)
+        && on
+            .fields
+            .iter()
+            .all(|(field, values)| probe.fields.get(field).is_some_and(|value| values.contains(value)))
+}

@@ -1,0 +1,71 @@
+//! `--only`: runs some trials of a plan, by their names.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{NodeId, Roles};
+use rashomon_plan::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
+
+use crate::trials::selectable_trials;
+
+/// Whether `--only` can select the trial with this name.
+pub fn can_select(plan: &Plan, name: &str) -> bool {
+    select_trials(plan.clone(), &[name.to_owned()]).is_ok_and(|plan| plan.selected_trials() == [name])
+}
+
+/// Keeps the trials that match one of the patterns, or all if there is no pattern.
+///
+/// Fails if the plan times its own faults, or if a pattern matches no trial. That error lists the trials.
+pub fn select_trials(mut plan: Plan, patterns: &[String]) -> Result<Plan, PlanError> {
+    if patterns.is_empty() {
+        return Ok(plan);
+    }
+    let wrong = |reason| PlanError { origin: "--only".to_owned(), line: None, reason };
+    let Nemesis::Random(random @ Random { pacing: Pacing::Adaptive(_), .. }) = &mut plan.nemesis else {
+        return Err(wrong("this plan has no trials: it has timed faults, or none".to_owned()));
+    };
+    let roles = Roles::assign(&plan.system.roles, &NodeId::first(plan.nodes))
+        .expect("a plan has enough nodes for every role");
+    let trials = selectable_trials(random, &roles);
+    let names: Vec<&str> = trials.keys().map(String::as_str).collect();
+    let mut selected = BTreeSet::new();
+    for pattern in patterns {
+        let found = matching(&names, pattern);
+        if found.is_empty() {
+            return Err(wrong(format!(
+                "no trial matches `{pattern}`. --nemesis selects other faults. The trials are: {}",
+                names.join(", ")
+            )));
+        }
+        selected.extend(found);
+    }
+    random.kinds.retain(|kind| selected.iter().any(|name| trials[*name] == *kind));
+    let only = selected.into_iter().map(str::to_owned).collect();
+    let at_least = random.adaptive().and_then(|options| options.at_least);
+    random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, ..AdaptiveOptions::default() });
+    // A selected trial must run even if the plan says that an earlier run has already done it.
+    random.learned.trials.clear();
+    Ok(plan)
+}
+
+/// Returns the name that equals `pattern`, or else all names that contain every word of `pattern`.
+fn matching<'a>(names: &[&'a str], pattern: &str) -> Vec<&'a str> {
+    if let Some(name) = names.iter().find(|name| **name == pattern) {
+        return vec![name];
+    }
+    let has_words = |name: &&str| pattern.split(' ').all(|word| name.split(' ').any(|own| own == word));
+    names.iter().copied().filter(has_words).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_a_whole_name_or_whole_words() {
+        let names = ["kill db", "kill all of db", "kill db-proxy", "kill-child db", "power-off all of db"];
+        assert_eq!(matching(&names, "kill db"), ["kill db"]);
+        assert_eq!(matching(&names, "kill"), names[..3]);
+        assert_eq!(matching(&names, "power-off db"), ["power-off all of db"]);
+        assert!(matching(&names, "kil").is_empty() && matching(&names, "").is_empty());
+    }
+}

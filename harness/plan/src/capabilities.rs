@@ -1,0 +1,115 @@
+//! Which kinds of fault a world can inject.
+
+use std::borrow::Cow;
+
+use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
+
+/// A message that explains why a world cannot inject some faults, and what the user can change to get them.
+type Unsupported = Cow<'static, str>;
+
+/// Where a run happens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Environment {
+    /// In virtual time.
+    #[default]
+    Simulation,
+    /// As real processes, connected by the network backend (`fabric`) that the plan names.
+    Processes,
+}
+
+/// The faults that a world supports. An `Err` explains why a capability is missing.
+#[derive(Clone, Debug)]
+pub(crate) struct Capabilities {
+    /// Messages between nodes pass the harness, which can drop and change them.
+    node_links: Result<(), Unsupported>,
+    /// Client requests and replies pass through the harness.
+    client_links: Result<(), Unsupported>,
+    /// Nodes can lose unsynced data.
+    power: Result<(), Unsupported>,
+    /// Disks can be full.
+    space: Result<(), Unsupported>,
+    /// Disks can be slow.
+    disks: Result<(), Unsupported>,
+    /// Clocks can be wrong.
+    clocks: Result<(), Unsupported>,
+    /// Disks can stop a node at a file operation.
+    pub crash_points: Result<(), Unsupported>,
+}
+
+impl Capabilities {
+    /// The simulated world, which supports every fault of reference systems.
+    pub(crate) const SIMULATION: Capabilities = Capabilities {
+        node_links: Ok(()),
+        client_links: Ok(()),
+        power: Ok(()),
+        space: Err(Cow::Borrowed(
+            "only the disk of a program can be full; a reference system has none of limited size",
+        )),
+        disks: Ok(()),
+        clocks: Ok(()),
+        crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
+    };
+
+    /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a
+    /// system file describes.
+    pub(crate) fn of(environment: Environment, fabric: FabricKind, disk: Option<DiskKind>) -> Capabilities {
+        let mut world = Capabilities::SIMULATION;
+        if environment == Environment::Simulation {
+            return world;
+        }
+        #[cfg(feature = "live")]
+        if let Some(disk) = disk {
+            // Programs have real disks and clocks, so their faults depend on the machine.
+            world.power = rashomon_live::check_disk(disk).map_err(|error| error.to_string().into());
+            world.space.clone_from(&world.power);
+            world.crash_points = if disk == DiskKind::Ext4 {
+                Err("the disk `ext4` has none; the default disk needs FUSE, see `rashomon doctor`".into())
+            } else {
+                world.power.clone()
+            };
+            world.disks = rashomon_live::check_slow_disks().map_err(|error| error.to_string().into());
+            world.clocks = rashomon_live::check_clocks().map_err(|error| error.to_string().into());
+        }
+        if fabric == FabricKind::Loopback {
+            world.client_links = Err(Cow::Borrowed(
+                "on the loopback network, requests of clients do not pass the harness; they do with `--fabric tun`, and in a simulation",
+            ));
+            if disk.is_some() {
+                world.node_links = Err(Cow::Borrowed(
+                    "on the loopback network, messages between programs do not pass the harness; they do with `--fabric tun`",
+                ));
+            }
+        }
+        world
+    }
+
+    /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of
+    /// clients.
+    pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
+        let support = match kind.spec().needs {
+            Need::Processes => &Ok(()),
+            Need::Links if !of_clients => &self.node_links,
+            Need::AllLinks if self.node_links.is_err() => &self.node_links,
+            Need::Links | Need::AllLinks => &self.client_links,
+            Need::Power => &self.power,
+            Need::Space => &self.space,
+            Need::Syncs => &self.disks,
+            Need::Clocks => &self.clocks,
+        };
+        support.clone().map_err(Cow::into_owned)
+    }
+}
+
+/// Whether a fault of a plan names the clients.
+pub(super) fn names_clients(fault: &Fault) -> bool {
+    match (fault, fault.target()) {
+        (Fault::Partition { shape: Shape::Groups(groups) }, _) => groups.concat().contains(&NodeId::CLIENTS),
+        (_, Some(Target::Nodes(nodes))) => nodes.contains(&NodeId::CLIENTS),
+        (_, target) => target == Some(Target::Clients),
+    }
+}
+
+/// Whether a disruption affects links of clients.
+pub(super) fn affects_clients(disruption: &Disruption) -> bool {
+    matches!(disruption, Disruption::Links { links, .. } if links.iter().any(|link| Link::is_of_clients(*link)))
+}

@@ -1,0 +1,470 @@
+//! Validation of the faults in a plan.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_core::{
+    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, Shape, Target,
+    unknown_of,
+};
+
+use super::capabilities::{Capabilities, affects_clients, names_clients};
+use super::{Nemesis, Pacing, ProbeMatch, RecordedFault, Timed, points, programs};
+use crate::{System, SystemKind, registry};
+
+/// Minimum delay at which a message counts as late rather than slow.
+pub const LEAST_LATE: Duration = Duration::from_millis(100);
+const MAX_NODES: u16 = 32;
+const MAX_CONCURRENCY: usize = 1000;
+
+/// Checks that the number of nodes is within the limits, and enough for the roles of the system.
+pub(super) fn cluster_size(nodes: u16, system: &System) -> Result<(), String> {
+    if !(1..=MAX_NODES).contains(&nodes) {
+        return Err(format!("{nodes} nodes; from 1 to {MAX_NODES} can be run"));
+    }
+    let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
+    roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
+}
+
+pub(super) fn concurrency(clients: usize) -> Result<(), String> {
+    if !(1..=MAX_CONCURRENCY).contains(&clients) {
+        return Err(format!("a concurrency of {clients}; from 1 to {MAX_CONCURRENCY} can be run"));
+    }
+    Ok(())
+}
+
+/// Checks that the time limit is above zero and at most a day.
+pub(super) fn time_limit(limit: Duration) -> Result<(), String> {
+    if limit.is_zero() || limit > Duration::from_hours(24) {
+        return Err("the time limit must be above zero and at most a day".to_owned());
+    }
+    Ok(())
+}
+
+/// Validates a nemesis. An error consists of the token by which the offending line of the plan file is found,
+/// and the reason.
+pub(super) fn nemesis(
+    nemesis: &Nemesis,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), (String, String)> {
+    let kind_fits = |kind, of_clients| kind_fits(kind, of_clients, system, nodes, world);
+    points::check(nemesis, system, nodes, world)?;
+    match nemesis {
+        Nemesis::Random(random) => {
+            if random.interval().is_some_and(|interval| interval < Duration::from_millis(10)) {
+                return Err(("\"interval\"".into(), "the nemesis interval must be at least 10ms".into()));
+            }
+            if random.late.is_some_and(|late| !(LEAST_LATE..=Duration::from_hours(1)).contains(&late)) {
+                return Err(("\"late\"".into(), "messages can be late by 100ms to an hour".into()));
+            }
+            if matches!(random.pacing, Pacing::Timed(Timed { at_once: Some(0), .. })) {
+                return Err(("\"at-once\"".into(), "at least one fault must be active at a time".into()));
+            }
+            random.kinds.iter().try_for_each(|kind| {
+                kind_fits(*kind, false)?;
+                // Random faults may hit every node at once.
+                survives_on_every_node(*kind, system)?;
+                if random.clients && kind.changes_messages() { kind_fits(*kind, true) } else { Ok(()) }
+            })
+        }
+        Nemesis::Recorded(faults) => {
+            let mut ids = BTreeSet::new();
+            for (number, fault) in faults.iter().enumerate() {
+                let wrong = |reason| {
+                    ("\"recorded\"".into(), format!("fault {} of those recorded: {reason}", number + 1))
+                };
+                recorded(fault, system, nodes, world).map_err(wrong)?;
+                let id = fault.id.unwrap_or(number as u32);
+                if !ids.insert(id) {
+                    return Err(wrong(format!("another one has the id {id}")));
+                }
+            }
+            Ok(())
+        }
+        Nemesis::Script(script) => {
+            let mut names = BTreeSet::new();
+            for (number, step) in script.steps.iter().enumerate() {
+                let wrong = |reason: String| {
+                    let token = step
+                        .name
+                        .as_ref()
+                        .map_or_else(|| format!("\"script\"#{number}"), |name| format!("\"{name}\""));
+                    (token, format!("step {} of the script: {reason}", number + 1))
+                };
+                match (&step.fault, step.heal.is_empty()) {
+                    (None, true) => return Err(wrong("it needs a fault (`do`) or steps to `heal`".into())),
+                    (Some(_), false) => {
+                        return Err(wrong("it takes a fault (`do`) or steps to `heal`, not both".into()));
+                    }
+                    (Some(fault), true) => {
+                        fault_fits(fault, system, nodes, world).map_err(wrong)?;
+                        if let Some((target, reason)) = unresolvable(fault, system, step.on.is_some()) {
+                            let reason = format!("the target `{target}` cannot be resolved: {reason}");
+                            return Err((format!("\"{target}\""), wrong(reason).1));
+                        }
+                    }
+                    (None, false) => {}
+                }
+                points::check_step(step, &script.steps[..number]).map_err(|reason| wrong(reason.into()))?;
+                let has_event = step.on.is_some() || step.point.is_some();
+                if step.at.is_some() && step.on.is_some()
+                    || step.at.is_none() && !has_event && step.once_after.is_empty()
+                {
+                    return Err(wrong("it takes one trigger: `at`, `on` or `once-after`".into()));
+                }
+                if let Some(on) = &step.on {
+                    probe_exists(on, system).map_err(wrong)?;
+                    on.node.iter().try_for_each(|node| exists(*node, nodes)).map_err(wrong)?;
+                }
+                if let Some(name) = step.leader_as {
+                    exists(name, nodes).map_err(wrong)?;
+                    if system.leads.is_none() && !system.kind.is_black_box() {
+                        return Err(wrong(format!(
+                            "`leader-as` needs a leader, and {} reports none",
+                            system.name
+                        )));
+                    }
+                }
+                if step.repeat && (!has_event || step.lasts.is_none()) {
+                    return Err(wrong("`repeat` needs a probe to wait for (`on`) and an end (`for`)".into()));
+                }
+                for name in step.heal.iter().chain(&step.once_after) {
+                    if !names.contains(name) {
+                        return Err(wrong(registry::unknown(
+                            "earlier step",
+                            name,
+                            names.iter().map(|name: &String| name.as_str()),
+                        )));
+                    }
+                }
+                if step.name.clone().is_some_and(|name| !names.insert(name)) {
+                    return Err(wrong("another step has the same name".into()));
+                }
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Checks that this fault can be injected into the system in this world, and that its targets exist.
+pub(super) fn fault_fits(
+    fault: &Fault,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), String> {
+    kind_fits(fault.kind(), names_clients(fault), system, nodes, world).map_err(|(_, reason)| reason)?;
+    names_exist(fault, system, nodes)?;
+    programs::supports_at(fault.kind(), fault.target(), system, nodes)
+}
+
+/// Returns the fault's target and the reason, if the target can never resolve to a node.
+fn unresolvable(fault: &Fault, system: &System, has_probe: bool) -> Option<(&'static str, String)> {
+    match fault.target()? {
+        Target::Leader if system.leads.is_none() && !system.kind.is_black_box() => Some((
+            "leader",
+            format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
+        )),
+        Target::Follower if system.leads.is_none() && !system.kind.is_black_box() => {
+            Some(("follower", format!("{} does not report its leader", system.name)))
+        }
+        Target::Source if !has_probe => Some(("source", "the step waits for no probe (`on`)".to_owned())),
+        _ => None,
+    }
+}
+
+/// Validates a recorded fault.
+pub(crate) fn recorded(
+    recorded: &RecordedFault,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), String> {
+    const LONGEST: Duration = Duration::from_hours(24);
+    let disruption = &recorded.disruption;
+    kind_fits(disruption.kind(), affects_clients(disruption), system, nodes, world)
+        .map_err(|(_, reason)| reason)?;
+    nodes_struck_exist(disruption, nodes)?;
+    programs::supports_at(
+        disruption.kind(),
+        Some(Target::Nodes(disruption.nodes().to_vec())),
+        system,
+        nodes,
+    )?;
+    if recorded.until.is_some_and(|until| until < recorded.at) {
+        return Err("it ends before it starts".to_owned());
+    }
+    let (durations, shares) = match disruption {
+        Disruption::Links { rule, .. } => (
+            [rule.delay, rule.jitter, rule.hold, rule.queue],
+            [rule.loss, rule.duplicate, rule.reorder, rule.corrupt],
+        ),
+        Disruption::SlowDisk { at_least, at_most, .. } => {
+            ([*at_least, *at_most, Duration::ZERO, Duration::ZERO], [0; 4])
+        }
+        Disruption::SlowNode { factor, .. } => {
+            slowdown(*factor)?;
+            ([Duration::ZERO; 4], [0; 4])
+        }
+        Disruption::Wipe { nodes: wiped } => {
+            wipeable(wiped, system, nodes)?;
+            ([Duration::ZERO; 4], [0; 4])
+        }
+        Disruption::Clock { skew, .. } => {
+            skew.validate().map_err(|error| error.to_string())?;
+            ([Duration::ZERO; 4], [0; 4])
+        }
+        Disruption::Kill { .. }
+        | Disruption::PowerOff { .. }
+        | Disruption::Pause { .. }
+        | Disruption::Restart { .. }
+        | Disruption::FullDisk { .. }
+        | Disruption::Operational { .. }
+        | Disruption::Membership { .. } => ([Duration::ZERO; 4], [0; 4]),
+    };
+    if durations.iter().chain([&recorded.at]).chain(&recorded.until).any(|duration| *duration > LONGEST) {
+        return Err("it takes longer than a day".to_owned());
+    }
+    match shares.iter().find(|share| **share > 100) {
+        Some(share) => Err(format!("{share} percent; it must be from 0 to 100")),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn kind_fits(
+    kind: FaultKind,
+    of_clients: bool,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), (String, String)> {
+    let token = format!("\"{kind}\"");
+    programs::supports(kind, system).map_err(|reason| (token.clone(), reason))?;
+    if let Some((_, reason)) =
+        system.ruled_out.iter().find(|(other, _)| *other == rashomon_core::RuledOut::Fault(kind))
+    {
+        return Err((token, format!("{} does not promise to survive `{kind}`: {reason}", system.name)));
+    }
+    if let Err(reason) = world.supports(kind, of_clients) {
+        let what = if of_clients { format!("{kind} on links of clients") } else { kind.to_string() };
+        return Err((token, format!("{what} cannot be injected: {reason}")));
+    }
+    if kind.is_link() && !of_clients && nodes < kind.spec().min_nodes {
+        return Err((token, format!("{kind} needs at least two nodes")));
+    }
+    if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
+        let hint =
+            if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
+        return Err((token, format!("no role of {} promises to survive a wipe{hint}", system.name)));
+    }
+    if kind == FaultKind::Membership {
+        if !system.membership {
+            let reason = format!(
+                "membership needs a system that can change its members while it runs; those of {} are fixed",
+                system.name
+            );
+            return Err((token, reason));
+        }
+        if nodes < kind.spec().min_nodes {
+            return Err((
+                token,
+                "membership needs at least three nodes: one leaves, and a majority stays".into(),
+            ));
+        }
+    }
+    if (kind.spec().family == Family::Disk || kind.spec().destroys != DataLoss::None) && !system.durable {
+        return Err((
+            token,
+            format!("{kind} needs a system that stores its state on disk; {} does not", system.name),
+        ));
+    }
+    if nodes == 1 { survives_on_every_node(kind, system) } else { Ok(()) }
+}
+
+/// Refuses faults that could end all processes of a program that keeps its state only in memory. Such a fault
+/// would always lose the data, which is no bug.
+fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), (String, String)> {
+    if system.durable || !system.kind.is_program() || !kind.ends_process() {
+        return Ok(());
+    }
+    let reason = format!(
+        "{kind} would lose the data of {}, which has `durable = false`; a script can target a part of a cluster",
+        system.name
+    );
+    Err((format!("\"{kind}\""), reason))
+}
+
+/// Checks that the nodes of a recorded fault exist: its run may have had more nodes.
+fn nodes_struck_exist(disruption: &Disruption, nodes: u16) -> Result<(), String> {
+    let named: Vec<NodeId> = match disruption {
+        Disruption::Links { links, .. } => {
+            let ends = links.iter().flat_map(|link| [link.from, link.to]);
+            ends.filter(|end| *end != NodeId::CLIENTS).collect()
+        }
+        Disruption::Membership { steps } => {
+            never_empty(steps)?;
+            steps.concat()
+        }
+        Disruption::Kill { .. }
+        | Disruption::PowerOff { .. }
+        | Disruption::Pause { .. }
+        | Disruption::Restart { .. }
+        | Disruption::SlowDisk { .. }
+        | Disruption::FullDisk { .. }
+        | Disruption::Operational { .. }
+        | Disruption::SlowNode { .. }
+        | Disruption::Wipe { .. }
+        | Disruption::Clock { .. } => Vec::new(),
+    };
+    disruption.nodes().iter().chain(&named).try_for_each(|node| exists(*node, nodes))
+}
+
+/// Checks that this is a node of the cluster.
+pub fn exists(node: NodeId, nodes: u16) -> Result<(), String> {
+    if node == NodeId::CLIENTS {
+        Err("`clients` is no node".to_owned())
+    } else if !(1..=nodes).contains(&node.0) {
+        Err(format!("there is no {node}: the nodes are n1 to n{nodes}"))
+    } else {
+        Ok(())
+    }
+}
+
+fn slowdown(factor: u8) -> Result<(), String> {
+    if (2..=100).contains(&factor) {
+        Ok(())
+    } else {
+        Err(format!("a factor of {factor}; it must be from 2 to 100"))
+    }
+}
+
+/// Checks that the system promises to survive a wipe of these nodes.
+fn wipeable(wiped: &[NodeId], system: &System, nodes: u16) -> Result<(), String> {
+    let mut roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    if wiped.iter().all(|node| roles.record_loss(*node)) {
+        return Ok(());
+    }
+    let names: Vec<String> = wiped.iter().map(NodeId::to_string).collect();
+    Err(format!("{} does not promise to survive a wipe of {}", system.name, names.join(" ")))
+}
+
+/// Checks that each step of a membership change leaves at least one member.
+fn never_empty(steps: &[Vec<NodeId>]) -> Result<(), String> {
+    if steps.is_empty() || steps.iter().any(Vec::is_empty) {
+        return Err("a membership needs at least one node".to_owned());
+    }
+    Ok(())
+}
+
+/// Checks that a step waits for a probe that the system's nodes emit, with fields that it has.
+fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
+    let fields_among = |probes: &[ProbeKind]| {
+        let probe = probes.iter().find(|probe| probe.name == on.probe);
+        probe.map(|probe| probe.fields.to_vec()).ok_or_else(|| {
+            let names = probes.iter().map(|probe| probe.name);
+            unknown_of("probe", &on.probe, &system.name, names)
+        })
+    };
+    let fields = match &system.kind {
+        SystemKind::Reference(system) => fields_among(&(system.probes)())?,
+        SystemKind::ReferenceAsBlackBox(_) | SystemKind::Maelstrom | SystemKind::Service => {
+            fields_among(&ProbeKind::OBSERVED)?
+        }
+        #[cfg(feature = "live")]
+        SystemKind::Program { program, .. } => match program.event_fields(&on.probe) {
+            Some(fields) => fields,
+            // The events that a program sends through an SDK are not known before the run, so the interpreter
+            // checks those names.
+            None => return Ok(()),
+        },
+    };
+    match on.fields.keys().find(|field| !fields.contains(&field.as_str())) {
+        Some(field) => Err(unknown_of("field", field, &format!("the probe `{}`", on.probe), fields)),
+        None => Ok(()),
+    }
+}
+
+/// Checks that every node and role that a fault names exists, and that percentages are in their range.
+fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String> {
+    let role_exists = |name: &String| {
+        if system.roles.iter().any(|role| role.name == *name) {
+            return Ok(());
+        }
+        let roles = system.roles.iter().map(|role| role.name.as_str());
+        Err(unknown_of("role", name, &system.name, roles))
+    };
+    if names_clients(fault) && (!fault.kind().is_link() || fault.kind().is_connection()) {
+        return Err(format!("{} targets nodes, and `clients` are none", fault.kind()));
+    }
+    let exists = |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, nodes) };
+    let target = |target: &Target| match target {
+        Target::Nodes(named) => named.iter().try_for_each(exists),
+        Target::Role(name) => role_exists(name),
+        Target::One
+        | Target::Minority
+        | Target::Majority
+        | Target::All
+        | Target::Leader
+        | Target::Follower
+        | Target::Source
+        | Target::Clients => Ok(()),
+    };
+    let share = |percent: u8| {
+        if (1..=100).contains(&percent) {
+            Ok(())
+        } else {
+            Err(format!("{percent} percent; it must be from 1 to 100"))
+        }
+    };
+    match fault {
+        Fault::Partition { shape: Shape::Groups(groups) } => groups.iter().flatten().try_for_each(exists),
+        Fault::Partition { shape: Shape::Links(links) } => links.iter().try_for_each(|link| {
+            if link.from == link.to {
+                return Err(format!("{} has no link to itself", link.from));
+            }
+            self::exists(link.from, nodes).and(self::exists(link.to, nodes))
+        }),
+        Fault::Partition { shape: Shape::Role(name) } => role_exists(name),
+        Fault::Membership { change: Reconfiguration::Members(steps) } => {
+            never_empty(steps)?;
+            steps.iter().flatten().try_for_each(|node| self::exists(*node, nodes))
+        }
+        Fault::Partition { .. } | Fault::Membership { .. } => Ok(()),
+        Fault::Bandwidth { bytes_per_second: 0, .. } => {
+            Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
+        }
+        Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes),
+        Fault::SlowNode { target: nodes, factor } => target(nodes).and_then(|()| slowdown(*factor)),
+        Fault::Isolate { target: nodes, .. }
+        | Fault::Bandwidth { target: nodes, .. }
+        | Fault::Delay { target: nodes, .. }
+        | Fault::Jitter { target: nodes, .. }
+        | Fault::Kill { target: nodes }
+        | Fault::PowerOff { target: nodes }
+        | Fault::Pause { target: nodes }
+        | Fault::Restart { target: nodes }
+        | Fault::SlowDisk { target: nodes }
+        | Fault::Wipe { target: nodes }
+        | Fault::Stop { target: nodes }
+        | Fault::RollingRestart { target: nodes }
+        | Fault::RollingUpgrade { target: nodes }
+        | Fault::BitFlip { target: nodes }
+        | Fault::Truncate { target: nodes }
+        | Fault::FsyncError { target: nodes }
+        | Fault::KillChild { target: nodes }
+        | Fault::Reset { target: nodes }
+        | Fault::Stall { target: nodes }
+        | Fault::Blackhole { target: nodes }
+        | Fault::Custom { target: nodes, .. }
+        | Fault::FullDisk { target: nodes } => target(nodes),
+        Fault::Clock { target: nodes, skew } => {
+            target(nodes).and_then(|()| skew.validate().map_err(|error| error.to_string()))
+        }
+        Fault::Loss { target: nodes, percent }
+        | Fault::Duplicate { target: nodes, percent, .. }
+        | Fault::Reorder { target: nodes, percent, .. }
+        | Fault::Corrupt { target: nodes, percent } => target(nodes).and_then(|()| share(*percent)),
+    }
+}

@@ -1,0 +1,124 @@
+//! What plans and the interpreter need to know about an external program.
+//!
+//! These traits keep both independent of system files, whose parser needs Linux and all client protocols.
+
+#[cfg(feature = "live")]
+mod system_file;
+
+use std::time::Duration;
+
+use rashomon_core::generator::KeySizes;
+use rashomon_core::rpc::Body;
+use rashomon_core::{FaultKind, TestCommand};
+use rashomon_results::{Note, UsedImage};
+use rashomon_workloads::Syntax;
+
+use super::PlanError;
+
+/// An external program, as its system file describes it.
+pub trait ExternalProgram {
+    /// The version that the program reports, if any. An error says that it is not installed.
+    fn installed(&self) -> Result<Option<&str>, PlanError>;
+
+    /// The container images that the program uses.
+    fn images(&self) -> Vec<UsedImage>;
+
+    /// The variant that a rolling upgrade starts.
+    fn upgrade(&self) -> Option<&dyn ExternalProgram>;
+
+    /// Whether a role runs as another user.
+    fn has_user(&self) -> bool;
+
+    /// Whether its nodes can be on the `tun` fabric.
+    fn supports_tun(&self) -> bool;
+
+    /// Whether all runs use the same cluster.
+    fn is_exclusive(&self) -> bool;
+
+    /// The settings that a search varies, each with the values from which a seed chooses.
+    fn explored_settings(&self) -> &[(String, Vec<String>)];
+
+    /// The names of the roles that keep running, as opposed to those that run once and exit.
+    fn services(&self) -> Vec<&str>;
+
+    /// The start order, as pairs of a role and a role that must start before it.
+    fn dependencies(&self) -> Vec<(&String, &String)>;
+
+    /// How long the slowest node may take until it is ready.
+    fn start_timeout(&self) -> Duration;
+
+    /// The reason why a cluster of this size cannot be crashed during its first start, or `None` if it can.
+    fn first_start_obstacle(&self, nodes: u16) -> Option<&'static str>;
+
+    /// Whether one crash in the first start may hit all nodes.
+    fn can_crash_all_first_starts(&self) -> bool;
+
+    /// The faults that the file defines.
+    fn custom_faults(&self) -> Vec<FaultKind>;
+
+    /// Whether a power failure may lose acknowledged writes.
+    fn allows_lost_writes(&self) -> bool;
+
+    /// The anomalies that the `[[known]]` entries of the system file accept.
+    fn known_anomalies(&self) -> Vec<KnownAnomaly>;
+
+    /// Where the system file defines this command of `[tests]`, as file, line and key. `None` if it does not.
+    fn test_command(&self, command: TestCommand) -> Option<&str>;
+
+    /// The timeout of the commands in `[tests]`. `None` if the file has no such table.
+    fn test_timeout(&self) -> Option<Duration>;
+
+    /// The workload of that name, if the file defines it.
+    fn custom_workload(&self, name: &str) -> Option<&dyn CustomWorkloadInfo>;
+
+    /// The encoding of `value-size`, if it applies to this workload.
+    fn value_codec(&self, workload: &str) -> Option<&dyn ValueCodec>;
+
+    /// The `asked` sizes of keys, within the limits of `value-size`.
+    fn key_sizes(&self, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes>;
+
+    /// Describes a type of request in the terms of the program's own protocol, for messages. `None` unless
+    /// the system file has selectors that extract values from the reply.
+    fn describe(&self, kind: &str) -> Option<String>;
+
+    /// Describes a type of request as it is sent to this host and port.
+    fn describe_at(&self, kind: &str, host: &str, port: &str) -> String;
+
+    /// The command to suggest for creating a system file, if the user has given only a Compose file.
+    fn new_command(&self) -> Option<&str>;
+
+    /// Appends advice to an error message, if the user has no system file in which to fix the error.
+    fn with_advice(&self, reason: &str) -> String;
+
+    /// Notes about the keys of the system file that have no effect in a run of this workload.
+    fn unused_keys(&self, workload: &str) -> Vec<Note>;
+}
+
+/// An anomaly that a `[[known]]` entry accepts. The verdict checks the other conditions of that entry.
+pub struct KnownAnomaly {
+    /// The name of the anomaly.
+    pub name: String,
+    /// The kind of fault that must precede the anomaly, if the entry names one.
+    pub fault: Option<FaultKind>,
+}
+
+/// A workload that a system file defines.
+pub trait CustomWorkloadInfo {
+    /// Whether the workload has rules against which its history is checked.
+    fn has_rules(&self) -> bool;
+
+    /// Whether the workload sends any requests.
+    fn has_operations(&self) -> bool;
+
+    /// The syntax of the workload's operations in `rashomon shell`.
+    fn syntax(&self) -> Vec<Syntax>;
+}
+
+/// Encodes the numbers that a workload writes as long strings, to test a program with large values.
+pub trait ValueCodec {
+    /// Replaces the numbers in a request.
+    fn encode(&self, request: &mut Body);
+
+    /// Restores the numbers in a reply. An error describes a damaged value.
+    fn decode(&self, reply: &mut Body) -> Result<(), String>;
+}

@@ -1,0 +1,50 @@
+//! The text that the user gives to a workload.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::System;
+
+/// Maximum number of bytes that are read. Every workload has a lower limit, so a longer file is refused and
+/// never silently truncated.
+const MAX_BYTES: u64 = 16 << 20;
+
+/// The first workload of a system that takes an input.
+pub(super) fn workload_of(system: &System) -> Option<String> {
+    let takes_input =
+        |name: &&String| system.workload(name).is_some_and(|info| (info.make)().set_input("").is_some());
+    system.workloads.iter().find(takes_input).cloned()
+}
+
+/// A text that the workload accepts.
+#[derive(Clone, Debug)]
+pub struct Input {
+    pub(super) file: String,
+    /// The content of the file.
+    pub text: Arc<str>,
+}
+
+impl Input {
+    pub(super) fn read(file: &str, workload: &str, system: &System) -> Result<Input, String> {
+        let wrong = |reason: &dyn std::fmt::Display| format!("the input {file}: {reason}");
+        // The file is read again for each seed and each replay, which a pipe does not allow.
+        let metadata = Path::new(file).metadata().map_err(|error| wrong(&error))?;
+        if !metadata.is_file() {
+            return Err(wrong(&"it is not a regular file"));
+        }
+        let mut text = String::new();
+        File::open(file)
+            .and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text))
+            .map_err(|error| wrong(&error))?;
+        match system.workload(workload).and_then(|info| (info.make)().set_input(&text)) {
+            Some(Ok(())) => Ok(Input { file: file.to_owned(), text: text.into() }),
+            Some(Err(reason)) => Err(wrong(&reason)),
+            None => Err(match workload_of(system) {
+                Some(other) => format!("the workload {workload} takes no input; {other} does"),
+                None => format!("{} takes no input", system.name),
+            }),
+        }
+    }
+}

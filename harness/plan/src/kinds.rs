@@ -1,0 +1,160 @@
+//! Which kinds of fault a plan asks for, and which fit a system.
+
+use std::str::FromStr;
+
+use rashomon_core::{DataLoss, Family, FaultKind, NodeId, Roles, RuledOut, Seed};
+
+use super::{Capabilities, DEFAULT_KINDS, Timetable, programs};
+use crate::{System, registry};
+
+/// The default faults that only programs have.
+pub(crate) const PROGRAM_KINDS: [FaultKind; 3] = [FaultKind::Stop, FaultKind::Reset, FaultKind::Stall];
+
+/// The default kinds of fault that this cluster and its world support, and that fit into the time limit.
+/// Faults of connections are included only if `has_rounds`, since trying them at many messages takes long.
+pub(super) fn default_kinds(
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+    timetable: &Timetable,
+    has_rounds: bool,
+) -> Vec<FaultKind> {
+    let kinds = DEFAULT_KINDS.iter().chain(&system.extra_faults).copied();
+    let (rounds, others): (Vec<_>, Vec<_>) =
+        kinds.filter(|kind| is_possible(*kind, system, nodes, world)).partition(|kind| kind.is_connection());
+    let mut kinds = timetable.fitting(others);
+    if has_rounds {
+        kinds.extend(rounds);
+    }
+    kinds
+}
+
+/// Whether a kind of fault [is applicable](is_applicable), and can be injected into this system in this
+/// world.
+pub(crate) fn is_possible(kind: FaultKind, system: &System, nodes: u16, world: &Capabilities) -> bool {
+    is_applicable(kind, system, nodes)
+        && world.supports(kind, false).is_ok()
+        && programs::supports(kind, system).is_ok()
+}
+
+/// Whether a system with this many nodes promises to survive a kind of fault, and the fault can reveal a bug.
+pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> bool {
+    let spec = kind.spec();
+    let has_wipeable_node = || {
+        Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
+    };
+    nodes >= spec.min_nodes
+        && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
+        && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
+        && (spec.destroys != DataLoss::Everything || has_wipeable_node())
+        && (kind != FaultKind::Membership || system.membership)
+}
+
+/// The kinds of fault in a list such as `all,wipe,-clock`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KindList {
+    /// Every kind, in order.
+    pub kinds: Vec<FaultKind>,
+    /// The kinds that come only from `all` or `default`. A plan leaves these out if they are not possible.
+    /// For any other kind, that is an error.
+    pub implied: Vec<FaultKind>,
+    /// The kinds that must not be injected, not even to prepare another fault.
+    pub excluded: Vec<FaultKind>,
+    /// Whether the list contains `all`.
+    pub has_all: bool,
+}
+
+/// Why a list of faults cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KindListError {
+    /// A name is unknown. The message suggests the nearest one.
+    #[error("{0}")]
+    Unknown(String),
+    /// The list contains `none` and a fault.
+    #[error("`none` cannot be combined with other faults")]
+    NoneWithOthers,
+    /// The list removes every fault that it adds.
+    #[error("no fault is left; remove faults from a longer list, as in `all,-clock`, or use `none`")]
+    Empty,
+}
+
+impl KindList {
+    /// Turns this list into the pool from which each seed of a search chooses its faults. In a search, `all`
+    /// also includes the operational faults that a search uses by default.
+    pub(super) fn make_pool(&mut self) {
+        for kind in FaultKind::builtin() {
+            if self.kinds.contains(&kind) || self.excluded.contains(&kind) {
+                continue;
+            }
+            if self.has_all && kind.spec().group.is_some() {
+                self.kinds.push(kind);
+                self.implied.push(kind);
+            } else {
+                self.excluded.push(kind);
+            }
+        }
+    }
+
+    /// Reduces this pool to the kinds that `seed` chooses.
+    pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
+        self.restrict(system, nodes, world);
+        self.kinds = crate::draw::draw_kinds(seed, system, std::mem::take(&mut self.kinds));
+    }
+
+    /// Removes the implied kinds that this cluster or its world does not support.
+    pub(super) fn restrict(&mut self, system: &System, nodes: u16, world: &Capabilities) {
+        self.kinds.retain(|kind| {
+            // Few programs survive a wipe without an operator.
+            let needs_operator = kind.spec().destroys == DataLoss::Everything && system.kind.is_program();
+            !self.implied.contains(kind) || is_possible(*kind, system, nodes, world) && !needs_operator
+        });
+    }
+}
+
+/// Parses a list like `partition,kill` for a system with these `custom` faults. `none` means no faults,
+/// `default` the default ones, `packet` the faults of single messages, and `all` every kind that is not
+/// operational. A name after `-` is removed, wherever it stands.
+pub fn parse_kinds(text: &str, custom: &[FaultKind]) -> Result<KindList, KindListError> {
+    let (removed, added): (Vec<&str>, Vec<&str>) =
+        text.split(',').map(str::trim).partition(|name| name.starts_with('-'));
+    let removed: Vec<&str> = removed.iter().map(|name| &name[1..]).collect();
+    let mut list =
+        KindList { excluded: parse_names(&removed, custom)?.kinds, ..parse_names(&added, custom)? };
+    list.kinds.retain(|kind| !list.excluded.contains(kind));
+    list.implied.retain(|kind| !list.excluded.contains(kind));
+    if list.kinds.is_empty() && !removed.is_empty() { Err(KindListError::Empty) } else { Ok(list) }
+}
+
+fn parse_names(names: &[&str], custom: &[FaultKind]) -> Result<KindList, KindListError> {
+    let mut implied = Vec::new();
+    let mut kinds = Vec::new();
+    for &name in names {
+        match name {
+            "none" => {}
+            name if let Some(kind) = custom.iter().find(|kind| kind.name() == name) => kinds.push(*kind),
+            "default" => implied.extend(DEFAULT_KINDS.into_iter().chain(PROGRAM_KINDS)),
+            "all" => implied.extend(FaultKind::general().chain(custom.iter().copied())),
+            "packet" => kinds.extend([
+                FaultKind::Delay,
+                FaultKind::Jitter,
+                FaultKind::Loss,
+                FaultKind::Duplicate,
+                FaultKind::Reorder,
+                FaultKind::Corrupt,
+            ]),
+            name => kinds.push(FaultKind::from_str(name).map_err(|_| {
+                let words = ["none", "default", "packet", "all"];
+                let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name)).chain(words);
+                KindListError::Unknown(registry::unknown("fault", name, known))
+            })?),
+        }
+    }
+    implied.retain(|kind| !kinds.contains(kind));
+    kinds.extend(&implied);
+    if names.contains(&"none") && !kinds.is_empty() {
+        return Err(KindListError::NoneWithOthers);
+    }
+    kinds.sort_unstable();
+    kinds.dedup();
+    Ok(KindList { kinds, implied, excluded: Vec::new(), has_all: names.contains(&"all") })
+}

@@ -1,0 +1,178 @@
+//! The crash points and message points of a plan.
+
+use rashomon_core::{Fault, FaultId, FaultKind, NodePhase, Point, Target};
+
+use super::{Capabilities, Nemesis, Plan, ScriptStep};
+use crate::System;
+use std::time::Duration;
+
+/// The usual length of a round in a search of a system with several roles.
+pub const LONG_ROUND: Duration = Duration::from_secs(15);
+
+/// The name of the trial with a round of this kind.
+pub fn round_name(kind: FaultKind) -> String {
+    format!("{kind} at messages")
+}
+
+/// Whether a kind of fault can wait for a crash point.
+pub fn takes_crash_point(kind: FaultKind) -> bool {
+    matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
+}
+
+/// Whether an operation may destroy a copy of some data.
+pub fn is_removal(operation: &str) -> bool {
+    matches!(operation.split(' ').next(), Some("truncate" | "rename" | "unlink"))
+}
+
+/// Whether this point lies in the first start of a node, so that its fault is injected before the clients
+/// begin.
+pub fn is_first_start(point: Option<&Point>) -> bool {
+    point.and_then(Point::file).is_some_and(|point| point.during == NodePhase::FirstStart)
+}
+
+impl Nemesis {
+    /// Whether any crash may wait for a file operation.
+    pub fn has_crash_points(&self) -> bool {
+        match self {
+            Nemesis::Random(random) => {
+                random.adaptive().is_some_and(|options| options.crash_points)
+                    && random.kinds.iter().copied().any(takes_crash_point)
+            }
+            _ => self.named_points().iter().any(|(.., point)| point.file().is_some()),
+        }
+    }
+
+    /// Whether any fault may wait for a message.
+    pub fn has_message_points(&self) -> bool {
+        match self {
+            Nemesis::Random(random) => !random.round_kinds().is_empty(),
+            _ => self.named_points().iter().any(|(.., point)| point.message().is_some()),
+        }
+    }
+
+    /// The faults that name a point, each with its id if it has one.
+    fn named_points(&self) -> Vec<(Option<FaultId>, Fault, Point)> {
+        match self {
+            Nemesis::Random(_) => Vec::new(),
+            Nemesis::Script(script) => {
+                let steps = script.steps.iter().cloned();
+                steps.filter_map(|step| Some((step.id.map(FaultId), step.fault?, step.point?))).collect()
+            }
+            Nemesis::Recorded(faults) => (0..)
+                .zip(faults.iter().cloned())
+                .filter_map(|(number, recorded)| {
+                    let fault = recorded.fault.at(Target::Nodes(recorded.disruption.nodes().to_vec()));
+                    Some((Some(FaultId(recorded.id.unwrap_or(number))), fault, recorded.point?))
+                })
+                .collect(),
+        }
+    }
+
+    /// The faults that wait for a point in the first start of a node.
+    pub fn first_start_crashes(&self) -> Vec<(Option<FaultId>, Fault, Point)> {
+        self.named_points().into_iter().filter(|(.., point)| is_first_start(Some(point))).collect()
+    }
+}
+
+impl super::Random {
+    /// The kinds that the adaptive nemesis tries at message points, the cheapest first.
+    pub fn round_kinds(&self) -> Vec<FaultKind> {
+        let Some(options) = self.adaptive() else { return Vec::new() };
+        let is_selected = options.only.contains(&round_name(FaultKind::Kill));
+        let has_rounds = options.search || is_selected || self.kinds.iter().any(|kind| kind.is_connection());
+        let all = [FaultKind::Reset, FaultKind::Stall, FaultKind::Kill, FaultKind::Blackhole];
+        all.into_iter().filter(|kind| has_rounds && self.kinds.contains(kind)).collect()
+    }
+}
+
+impl Plan {
+    /// Whether the run crashes nodes during their first start, before the system file's `setup` runs.
+    pub fn crashes_in_first_start(&self) -> bool {
+        let Some(random) = self.nemesis.random() else {
+            return !self.nemesis.first_start_crashes().is_empty();
+        };
+        self.nemesis.has_crash_points()
+            && !random.learned.avoided.has_first_start()
+            && first_start_obstacle(&self.system, self.nodes).is_none()
+    }
+}
+
+fn first_start_obstacle(system: &System, nodes: u16) -> Option<&'static str> {
+    system.kind.external()?.first_start_obstacle(nodes)
+}
+
+/// Validates the points of a nemesis. An error consists of the token by which the offending line of the plan
+/// file is found, and the reason.
+pub(super) fn check(
+    nemesis: &Nemesis,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), (String, String)> {
+    if nemesis.has_crash_points()
+        && let Err(reason) = &world.crash_points
+    {
+        let token = if nemesis.adaptive().is_some() { "\"crash-points\"" } else { "\"point\"" };
+        return Err((token.to_owned(), format!("crash points are not possible: {reason}")));
+    }
+    for (_, fault, point) in nemesis.named_points() {
+        let name = match &point {
+            Point::File(point) => &point.operation,
+            Point::Message(point) => &point.name,
+        };
+        fits(&point, fault.kind(), system, nodes, world)
+            .map_err(|reason| (format!("\"{name}\""), format!("{} at {point}: {reason}", fault.kind())))?;
+    }
+    Ok(())
+}
+
+/// Checks that a kind of fault can wait for a point.
+pub(super) fn fits(
+    point: &Point,
+    kind: FaultKind,
+    system: &System,
+    nodes: u16,
+    world: &Capabilities,
+) -> Result<(), String> {
+    let reason = match point {
+        Point::File(_) if !point.takes(kind) => {
+            Some("only `kill` and `power-off` can wait for a crash point")
+        }
+        Point::File(point) if point.after.len() > 2 => Some("`after` takes at most two operations"),
+        Point::File(_) if is_first_start(Some(point)) => first_start_obstacle(system, nodes),
+        Point::File(_) => None,
+        Point::Message(_) if !point.takes(kind) => {
+            Some("only `reset`, `stall`, `blackhole`, `kill` and `power-off` can wait for a message")
+        }
+        Point::Message(_) if !system.kind.is_program() => Some("it needs TCP, and reference systems use UDP"),
+        Point::Message(_) if nodes == 1 => Some("it needs a connection between two nodes"),
+        Point::Message(point) => {
+            let roles = || system.roles.iter().map(|role| role.name.as_str());
+            return match point.from.iter().chain(&point.to).find(|name| roles().all(|role| role != *name)) {
+                Some(name) => Err(rashomon_core::unknown("role", name, roles())),
+                None => world.supports(FaultKind::Reset, false),
+            };
+        }
+    };
+    reason.map_or(Ok(()), |reason| Err(reason.to_owned()))
+}
+
+/// Validates how a step combines `point` and `id` with its other fields.
+pub(super) fn check_step(step: &ScriptStep, earlier: &[ScriptStep]) -> Result<(), &'static str> {
+    let ScriptStep { name, id, point, fault, .. } = step.clone();
+    if id.is_some() && (step.repeat || earlier.iter().any(|other| other.id == id)) {
+        Err("an `id` belongs to one fault, so it cannot be shared or repeated")
+    } else if id.is_some_and(|id| id > u32::MAX / 2) {
+        Err("its `id` is too large")
+    } else if point.is_some() && fault.is_none() {
+        Err("`point` needs a fault (`do`)")
+    } else if is_first_start(point.as_ref())
+        && *step != (ScriptStep { name, point, id, fault, ..ScriptStep::default() })
+    {
+        Err(
+            "a crash in the first start comes before all other steps, and takes only `point`, `do`, `name` and `id`",
+        )
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Copies the files that a plan names into its run's folder, and finds them when the plan is repeated.
+//!
+//! The original files take precedence over the copies, so that repeating a plan after a fix tests the fixed
+//! files. The copies are for machines that lack the originals.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use rashomon_results::store::SystemCopy;
+use rashomon_results::{RunFolder, StoreError};
+use rashomon_system_file::Sources;
+
+use crate::registry::{read_program, split_variant};
+use crate::{Plan, PlanError, PlanFile};
+
+/// The file name of the plan that `shrink` writes. The folder of a run of that plan lies beside it.
+pub const SHRUNK_PLAN: &str = "shrunk-plan.json";
+/// The name of the copy of a workload's input.
+const INPUT: &str = "input.txt";
+/// Maximum number of missing files in a note.
+const MAX_NAMED: usize = 10;
+
+/// Copies the plan's input, its system file and the files that this names into the run's folder.
+pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
+    if let Some(input) = &plan.input {
+        run.write_result(INPUT, &input.text)?;
+    }
+    let sources = plan.system.kind.program().and_then(|program| program.sources(plan.nodes));
+    let Some(Sources { folder, files, omitted }) = sources else { return Ok(()) };
+    let argument = plan.system.argument();
+    let copy = SystemCopy {
+        version: 1,
+        name: plan.system.name.clone(),
+        argument: argument.to_owned(),
+        original: folder.join(Path::new(split_variant(argument).0).file_name().unwrap_or_default()),
+        files: files.iter().map(|(name, (_, is_executable))| (name.clone(), *is_executable)).collect(),
+        omitted,
+    };
+    run.write_system(&copy, |name| &files[name].0)
+}
+
+/// If `path` is the plan of a stored run, changes the file names in `plan` to files that exist on this
+/// machine: the originals, or else the run's copies. Returns notes for the user.
+pub fn locate(plan: &mut PlanFile, path: &Path) -> Result<Vec<String>, PlanError> {
+    let wrong = |error: StoreError| PlanError::of_flags(error.to_string());
+    let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    let runs = if path.ends_with(SHRUNK_PLAN) {
+        RunFolder::all(folder).into_iter().flatten().chain(RunFolder::open(&folder.join(".."))).collect()
+    } else {
+        Vec::from_iter(RunFolder::open(folder))
+    };
+    for run in runs.iter().filter(|run| run.schedule_file().exists()) {
+        let input = run.path().join(INPUT);
+        if plan.input.as_ref().is_some_and(|file| !Path::new(file).exists()) && input.exists() {
+            plan.input = Some(input.display().to_string());
+        }
+        if let Some(copy) =
+            run.system().map_err(wrong)?.filter(|copy| plan.system.as_ref() == Some(&copy.argument))
+        {
+            return locate_system(plan, run, &copy).map_err(wrong);
+        }
+    }
+    Ok(Vec::new())
+}
+
+fn locate_system(plan: &mut PlanFile, run: &RunFolder, copy: &SystemCopy) -> Result<Vec<String>, StoreError> {
+    let (named, variant) = split_variant(&copy.argument);
+    let argument = |file: &Path| {
+        file.display().to_string() + &variant.map(|name| format!(":{name}")).unwrap_or_default()
+    };
+    let stored = copy.file(run);
+    for file in [Path::new(named), &copy.original].into_iter().filter(|file| file.is_file()) {
+        // An error in the file is reported when the plan is built.
+        let system = read_program(&argument(file), &plan.settings).ok();
+        if system.as_ref().is_some_and(|system| system.name != copy.name) {
+            continue;
+        }
+        plan.system = Some(argument(file));
+        let now = system.and_then(|system| system.kind.program()?.sources(plan.nodes?)).unwrap_or_default();
+        let has_changed = copy.files.keys().any(|name| {
+            std::fs::read_to_string(stored.with_file_name(name)).ok().as_ref()
+                != now.files.get(name).map(|(text, _)| text)
+        });
+        let note = || {
+            format!(
+                "using {}, whose files differ from those of the run in {}",
+                file.display(),
+                stored.display()
+            )
+        };
+        return Ok(has_changed.then(note).into_iter().collect());
+    }
+    copy.restore_permissions(run)?;
+    plan.system = Some(argument(&stored));
+    let mut notes = vec![format!(
+        "the run's {named} is not here; executing the commands of its copy {}",
+        stored.display()
+    )];
+    let mut missing = BTreeMap::<_, Vec<_>>::new();
+    for (name, reason) in copy.omitted.iter().filter(|(name, _)| !stored.with_file_name(name).exists()) {
+        missing.entry(reason).or_default().push(name.display().to_string());
+    }
+    for (reason, paths) in missing {
+        let more = if paths.len() > MAX_NAMED { " and more, see system.json" } else { "" };
+        let listed = paths[..paths.len().min(MAX_NAMED)].join(", ");
+        notes.push(format!("not copied ({reason}): {listed}{more}; add what is needed beside that copy"));
+    }
+    Ok(notes)
+}

@@ -1,0 +1,152 @@
+//! What an external program adds to a plan: its tests, its workloads, its faults and the limits of its roles.
+
+use std::sync::Arc;
+
+use rashomon_core::generator::KeySizes;
+use rashomon_core::{DataLoss, FaultKind, NodeId, Roles, Target, TestCommand};
+
+use super::external::{CustomWorkloadInfo, ValueCodec};
+use super::{ExternalProgram, Plan, PlanError, PlanFile};
+use crate::{System, registry};
+
+impl Plan {
+    /// The file, line and key of a command of `[tests]`, if the system file has that command.
+    pub fn test_command(&self, command: TestCommand) -> Option<&str> {
+        self.system.kind.external()?.test_command(command)
+    }
+
+    /// The workload, if a system file defines it.
+    pub fn custom_workload(&self) -> Option<&dyn CustomWorkloadInfo> {
+        self.system.kind.external()?.custom_workload(&self.workload)
+    }
+
+    /// Whether the workload has rules of its own, which may let a healthy system refuse any request.
+    pub fn has_custom_rules(&self) -> bool {
+        self.custom_workload().is_some_and(CustomWorkloadInfo::has_rules)
+    }
+
+    /// Whether no checker examines the data in replies. That is true of the workload `recovery`, and of the
+    /// empty workload of a system file that has only `[tests]`.
+    pub fn is_unchecked(&self) -> bool {
+        self.custom_workload().is_some_and(|workload| !workload.has_rules())
+    }
+
+    /// Whether the harness sends requests itself. Otherwise only `[tests]` does.
+    pub fn has_clients(&self) -> bool {
+        self.custom_workload().is_none_or(CustomWorkloadInfo::has_operations)
+    }
+
+    /// The encoding of values, if the program has a `value-size` that applies to the workload.
+    pub fn value_size(&self) -> Option<&dyn ValueCodec> {
+        self.system.kind.external()?.value_codec(&self.workload)
+    }
+
+    /// The sizes of keys, within the limits of the program's `value-size`.
+    pub fn key_sizes(&self) -> Option<KeySizes> {
+        self.system.kind.external().map_or(self.keys, |program| program.key_sizes(&self.workload, self.keys))
+    }
+
+    /// Whether the system file allows some faults to lose acknowledged writes.
+    pub fn allows_lost_writes(&self) -> bool {
+        self.system.kind.external().is_some_and(ExternalProgram::allows_lost_writes)
+    }
+
+    /// Whether this plan has a fault that the system file allows to lose acknowledged writes.
+    pub fn may_lose_writes(&self) -> bool {
+        self.allows_lost_writes()
+            && (!self.scenarios.is_empty()
+                || self.kinds().iter().any(|kind| kind.spec().destroys == DataLoss::Unsynced))
+    }
+}
+
+/// Returns the `given` system if there is one. Otherwise `name` is the path of a system file, or the name of
+/// a registered system.
+pub(super) fn find_system(
+    name: &str,
+    given: Option<Arc<System>>,
+    asked: &PlanFile,
+    wrong: impl Fn(&str, String) -> PlanError,
+) -> Result<Arc<System>, PlanError> {
+    let system = match given {
+        Some(system) => system,
+        #[cfg(feature = "live")]
+        None if registry::is_program(name) => Arc::new(registry::read_program(name, &asked.settings)?),
+        None => {
+            let system = registry::system(name)
+                .map_err(|_| wrong(name, registry::unknown("system", name, registry::names())))?;
+            Arc::new(if asked.black_box { System::black_box(&system) } else { system.into() })
+        }
+    };
+    if let Some(program) = system.kind.external() {
+        program.installed()?;
+    } else if !asked.settings.is_empty() {
+        let reason = format!("{name} has no system file with `settings`; its plan takes `options`");
+        return Err(PlanError::of_flags(reason));
+    }
+    Ok(system)
+}
+
+/// Checks that at least one role of the system supports this kind of fault.
+pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
+    let program = system.kind.external();
+    if system.roles.iter().any(|role| role.operational_faults.contains(&kind)) {
+        if kind == FaultKind::RollingUpgrade
+            && let Some(upgrade) = program.and_then(ExternalProgram::upgrade)
+        {
+            upgrade.installed().map_err(|error| error.to_string())?;
+        }
+        return Ok(());
+    }
+    match kind {
+        FaultKind::Custom(name) => {
+            let custom = program.map(ExternalProgram::custom_faults).unwrap_or_default();
+            let known = FaultKind::builtin_names().chain(custom.iter().map(FaultKind::name));
+            Err(registry::unknown("fault", name.as_str(), known))
+        }
+        _ if program.is_some() && system.roles.iter().all(|role| !role.faults) => Err(only_custom(kind)),
+        FaultKind::RollingUpgrade if program.is_some() => {
+            Err(format!("{kind} needs `upgrade-to` in the system file, with the name of a variant"))
+        }
+        FaultKind::Membership if program.is_some() => {
+            Err(format!("{kind} needs a role with `join` and `leave`"))
+        }
+        _ if kind.is_connection() => {
+            Err(format!("{kind} needs TCP, and the nodes of {} use UDP", system.name))
+        }
+        _ if kind.is_operational() => {
+            Err(format!("{kind} is a fault of programs, and {} is a reference system", system.name))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn only_custom(kind: FaultKind) -> String {
+    format!("{kind} cannot be injected: the only faults of `hosts` are those in [faults]")
+}
+
+/// Checks that each node that a fault names supports this kind of fault. Only the roles of programs differ in
+/// that.
+pub(super) fn supports_at(
+    kind: FaultKind,
+    target: Option<Target>,
+    system: &System,
+    nodes: u16,
+) -> Result<(), String> {
+    let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    if !system.kind.is_program() {
+        return Ok(());
+    }
+    let named = match target {
+        Some(Target::Nodes(nodes)) => nodes,
+        Some(Target::Role(role)) => roles.nodes(&role).to_vec(),
+        _ => Vec::new(),
+    };
+    named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
+        FaultKind::Custom(_) if role.operational_faults.contains(&kind) => Ok(()),
+        FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
+        // A role supports `stop` exactly if the harness starts its processes. Built-in faults need such a
+        // role.
+        _ if role.operational_faults.contains(&FaultKind::Stop) => Ok(()),
+        _ => Err(only_custom(kind)),
+    })
+}

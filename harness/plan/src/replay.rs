@@ -1,0 +1,110 @@
+//! Makes a plan that repeats a run from the run's folder.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::time::Duration;
+
+use rashomon_core::{FaultId, Time, Value};
+use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
+
+use crate::{Nemesis, PlanError, PlanFile, RecordedFault, is_first_start};
+
+/// The plan of a run, with the faults that were injected instead of those that were planned.
+///
+/// Against real processes, a seed determines the plan and not the interleaving. Repeating the recorded faults
+/// comes closest to the same run.
+pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
+    let wrong = |reason: String| PlanError { origin: run.display().to_string(), line: None, reason };
+    let folder = RunFolder::open(run).map_err(|error| wrong(error.to_string()))?;
+    let (mut file, _) = crate::read(&folder.plan_file())?;
+    let schedule = folder
+        .schedule()
+        .map_err(|error| wrong(error.to_string()))?
+        .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
+    if matches!(file.nemesis, Some(Nemesis::Recorded(_))) {
+        return Ok(file);
+    }
+    // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
+    // took to start.
+    let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
+    if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::adaptive)) {
+        // The adaptive nemesis usually ends long before its time limit, so replay only as long as the run
+        // took.
+        let tested = totals.tested.since(Time::ZERO).saturating_sub(waited(&schedule.entries, Time::MAX))
+            + Duration::from_secs(1);
+        file.time_limit = file.time_limit.min(Some(tested));
+    }
+    let start = totals
+        .map(|totals| Duration::from_nanos(totals.start.0))
+        .filter(|start| !start.is_zero())
+        .or_else(|| first_event(&folder.history_file()))
+        .unwrap_or_default();
+    let mut faults = recorded_since(&schedule.entries, start);
+    // Only scenarios inject faults after the time limit, and the plan repeats them by itself.
+    if !file.scenarios.is_empty() {
+        faults.retain(|fault| file.time_limit.is_none_or(|limit| fault.at <= limit));
+    }
+    Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })
+}
+
+/// The time of the first event of a history, which may be too long to read as a whole.
+fn first_event(history: &Path) -> Option<Duration> {
+    let mut lines = BufReader::new(File::open(history).ok()?).lines().map_while(Result::ok);
+    lines
+        .find_map(|line| serde_json::from_str::<Value>(&line).ok()?["time"].as_u64())
+        .map(Duration::from_nanos)
+}
+
+/// The total time that faults have waited for their points before `until`.
+pub fn waited(entries: &[ScheduleEntry], until: Time) -> Duration {
+    let waits = entries.iter().filter(|entry| entry.time <= until).filter_map(|entry| entry.waited);
+    waits.map(|wait| wait.since(Time::ZERO)).sum()
+}
+
+/// Like [`recorded`], with times that count from `start`.
+pub fn recorded_since(entries: &[ScheduleEntry], start: Duration) -> Vec<RecordedFault> {
+    let mut faults = recorded(entries);
+    for fault in &mut faults {
+        fault.at = fault.at.saturating_sub(start);
+        fault.until = fault.until.map(|until| until.saturating_sub(start));
+    }
+    faults
+}
+
+/// The faults that a schedule records as injected. Their times leave out the waits for crash points.
+pub fn recorded(entries: &[ScheduleEntry]) -> Vec<RecordedFault> {
+    let mut faults: BTreeMap<FaultId, (Option<RecordedFault>, bool)> = BTreeMap::new();
+    let mut waited = Time::ZERO;
+    for entry in entries {
+        waited = waited + entry.waited.unwrap_or_default().since(Time::ZERO);
+        let at = if is_first_start(entry.point.as_ref()) { Duration::ZERO } else { entry.time.since(waited) };
+        match entry.event {
+            ScheduleEvent::Intent => {
+                let fault = entry.fault.clone().zip(entry.disruption.clone());
+                let fault = fault.map(|(fault, disruption)| RecordedFault {
+                    id: Some(entry.id.0),
+                    at,
+                    until: None,
+                    point: entry.point.clone(),
+                    fault,
+                    disruption,
+                });
+                faults.insert(entry.id, (fault, false));
+            }
+            ScheduleEvent::Injected => {
+                if let Some((_, injected)) = faults.get_mut(&entry.id) {
+                    *injected = true;
+                }
+            }
+            ScheduleEvent::Healed => {
+                if let Some((Some(fault), _)) = faults.get_mut(&entry.id) {
+                    fault.until = Some(at);
+                }
+            }
+            ScheduleEvent::Skipped | ScheduleEvent::Failed => {}
+        }
+    }
+    faults.into_values().filter(|(_, injected)| *injected).filter_map(|(fault, _)| fault).collect()
+}

@@ -1,0 +1,130 @@
+//! Schedules: a run as a list of operations, faults and messages with their times.
+//!
+//! A plan says how to make random decisions; a schedule contains their results. In simulation it determines
+//! the whole run, so it can be shortened and repeated exactly. Against real processes only its faults can be
+//! repeated at their times.
+
+mod clients;
+mod file;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_core::generator::Invocation;
+use rashomon_core::{History, Kind, Link, NodeId, Process, Time};
+use rashomon_results::{ScheduleEntry, Shrunk};
+use rashomon_sim::Override;
+use rashomon_workloads::Workload;
+
+use crate::replay::recorded;
+use crate::{Nemesis, Plan, RecordedFault};
+pub(crate) use clients::ScheduledClients;
+pub use file::{is_schedule, parse, read};
+
+/// How long a repeated run continues after its last event.
+const MARGIN: Duration = Duration::from_millis(1);
+
+/// A run as explicit lists of operations, faults and messages.
+#[derive(Clone, Debug)]
+pub struct Schedule {
+    /// The system, its size, the seed and the time limit. Its nemesis contains the recorded faults. Its rate
+    /// and number of clients are those of the original run, and matter only against real processes.
+    pub plan: Plan,
+    /// Whether the workload generates the operations from the seed, instead of `ops` listing them. The run
+    /// then ends like any other, with scenarios and final reads, and its faults may be random too.
+    pub generated: bool,
+    /// The operations of clients, in order of time.
+    pub ops: Vec<ScheduledOp>,
+    /// Overrides for individual messages, which take precedence over faults.
+    pub messages: BTreeMap<(Link, u64), Override>,
+    /// The original run, if this schedule was shrunk from one.
+    pub shrunk: Option<Shrunk>,
+}
+
+/// An operation of a client.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ScheduledOp {
+    /// When the operation starts. If its client is busy then, it starts as soon as the client is free.
+    pub at: Duration,
+    /// The number of the client.
+    pub process: u64,
+    /// The node to which the operation is sent first.
+    pub node: NodeId,
+    /// The operation.
+    pub invocation: Invocation,
+}
+
+impl Schedule {
+    /// The schedule of a finished run of `plan`. Final reads are operations like the others, and a failover
+    /// is a fault.
+    pub fn of(plan: &Plan, history: &History, entries: &[ScheduleEntry]) -> Schedule {
+        let names = plan.system.workload(&plan.workload).map_or(&[][..], |workload| workload.ops);
+        let invokes = history.ops().iter().filter(|op| op.kind == Kind::Invoke);
+        let ops = invokes
+            .filter_map(|op| {
+                let Process::Client(process) = op.process else { return None };
+                let f = names.iter().find(|name| **name == op.f)?;
+                let node = op.node.as_ref()?.parse().ok()?;
+                let invocation =
+                    Invocation { f: (*f).into(), key: op.key.clone(), value: op.value.clone(), node: None };
+                Some(ScheduledOp { at: Duration::from_nanos(op.time.0), process, node, invocation })
+            })
+            .collect();
+        let end = history.ops().iter().map(|op| op.time).max().unwrap_or(Time::ZERO);
+        let time_limit = end.since(Time::ZERO).max(plan.time_limit) + MARGIN;
+        let plan = Plan {
+            nemesis: Nemesis::Recorded(recorded(entries)),
+            time_limit,
+            scenarios: Vec::new(),
+            ..plan.clone()
+        };
+        Schedule { plan, generated: false, ops, messages: BTreeMap::new(), shrunk: None }
+    }
+
+    /// A schedule that generates its operations from `plan` instead of listing them.
+    pub fn generated(plan: Plan) -> Schedule {
+        Schedule { plan, generated: true, ops: Vec::new(), messages: BTreeMap::new(), shrunk: None }
+    }
+
+    /// The recorded faults.
+    pub fn faults(&self) -> &[RecordedFault] {
+        match &self.plan.nemesis {
+            Nemesis::Recorded(faults) => faults,
+            Nemesis::Random(_) | Nemesis::Script(_) => &[],
+        }
+    }
+
+    /// A copy of the schedule with other faults.
+    pub fn with_faults(&self, faults: Vec<RecordedFault>) -> Schedule {
+        let plan = Plan { nemesis: Nemesis::Recorded(faults), ..self.plan.clone() };
+        Schedule { plan, ..self.clone() }
+    }
+
+    /// The clients, each with the node that it prefers.
+    pub fn clients(&self) -> Vec<(u64, NodeId)> {
+        let homes: BTreeMap<u64, NodeId> = self.ops.iter().map(|op| (op.process, op.node)).collect();
+        homes.into_iter().collect()
+    }
+
+    /// The plan for the interpreter: as many clients as the schedule has, without a rate.
+    pub fn script(&self) -> Plan {
+        if self.generated {
+            return self.plan.clone();
+        }
+        Plan { rate: 0, concurrency: self.clients().len(), ..self.plan.clone() }
+    }
+
+    /// The workload that repeats the listed operations.
+    pub fn workload(&self, inner: Box<dyn Workload>) -> impl Workload + use<> {
+        ScheduledClients::new(inner, &self.clients(), &self.ops)
+    }
+
+    /// The plan for real processes: the recorded faults, under the load of the original run.
+    pub fn live(&self) -> Plan {
+        const TO_SETTLE: Duration = Duration::from_secs(2);
+        Plan { time_limit: self.plan.time_limit + TO_SETTLE, ..self.plan.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

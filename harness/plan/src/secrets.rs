@@ -1,0 +1,10 @@
+//! Replaces secrets in text that enters the results.
+
+#[cfg(feature = "live")]
+pub use rashomon_system_file::secrets::redact;
+
+/// Only system files define secrets, so this build has none.
+#[cfg(not(feature = "live"))]
+pub fn redact(text: &str) -> String {
+    text.to_owned()
+}

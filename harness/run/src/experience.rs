@@ -1,0 +1,197 @@
+//! The state that the runs of a search of real processes share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rashomon_core::Time;
+use rashomon_plan::{Learned, Nemesis, Plan};
+use rashomon_results::measurement::Recovery;
+use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
+
+use crate::{FinishedRun, TimeBudget};
+
+/// What the runs of a search have learned about the system and about their own duration. Clones share their
+/// state.
+#[derive(Clone, Debug, Default)]
+pub struct Experience(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The observations of the finished runs.
+    learned: Learned,
+    /// The runs that are under way, by their seeds.
+    running: BTreeMap<u64, Running>,
+    /// The time that the latest finished run needed for its start and its final checks.
+    overhead: Duration,
+    /// Why the latest run ended long after the deadline, if it did.
+    overrun: Option<Note>,
+    /// Whether a trial of any run has had an effect.
+    has_effect: bool,
+}
+
+#[derive(Debug, Default)]
+struct Running {
+    /// The observations of the run so far. `None` before its first trial.
+    learned: Option<Learned>,
+    /// Whether another run has been under way at the same time.
+    has_overlapped: bool,
+    /// The run's latest estimate of the time that its start and its final checks take.
+    overhead: Duration,
+}
+
+impl State {
+    fn total(&self) -> Learned {
+        let mut total = self.learned.clone();
+        self.running.values().flat_map(|run| &run.learned).for_each(|learned| total.add(learned));
+        total
+    }
+}
+
+impl Experience {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the budget has time for a run of this plan.
+    pub fn fits(&self, plan: &Plan, budget: TimeBudget) -> bool {
+        let state = self.state();
+        let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
+        match plan.nemesis.adaptive() {
+            Some(_) => budget.fits_run(overhead),
+            // With faults on a timer, a run cannot be shortened by leaving out trials, so its whole time
+            // limit must fit.
+            None => budget.fits(overhead + plan.time_limit),
+        }
+    }
+
+    /// Adds what was learned to a plan whose run is about to begin.
+    pub fn begin(&self, plan: &mut Plan) -> SearchRun {
+        let mut state = self.state();
+        if let Nemesis::Random(random) = &mut plan.nemesis
+            && random.adaptive().is_some()
+        {
+            random.learned.add(&state.total());
+        }
+        state.running.insert(plan.seed.0, Running::default());
+        if state.running.len() > 1 {
+            state.running.values_mut().for_each(|run| run.has_overlapped = true);
+        }
+        SearchRun { search: self.clone(), seed: plan.seed.0 }
+    }
+
+    /// The number of runs that are under way.
+    pub fn running(&self) -> usize {
+        self.state().running.len()
+    }
+
+    /// The number of runs under way that have begun their trials.
+    pub fn testing(&self) -> usize {
+        self.state().running.values().filter(|run| run.learned.is_some()).count()
+    }
+
+    /// Says by how much and why the search has exceeded its budget, if it has.
+    pub fn overrun(&self) -> Option<Note> {
+        self.state().overrun.clone()
+    }
+}
+
+/// The handle through which one run exchanges observations with its search.
+#[derive(Clone, Debug)]
+pub struct SearchRun {
+    search: Experience,
+    seed: u64,
+}
+
+impl SearchRun {
+    /// Whether another run has been under way at the same time.
+    pub fn has_overlapped(&self) -> bool {
+        self.search.state().running.get(&self.seed).is_some_and(|run| run.has_overlapped)
+    }
+
+    /// Publishes the observations of this run, and the `overhead` that it needs for its start and final
+    /// checks. Returns the merged observations of all runs, or `None` if no other run has overlapped with
+    /// this one.
+    pub(crate) fn exchange(&self, own: Learned, overhead: Duration) -> Option<Learned> {
+        let mut state = self.search.state();
+        let run = state.running.get_mut(&self.seed)?;
+        run.learned = Some(own);
+        run.overhead = overhead;
+        run.has_overlapped.then(|| state.total())
+    }
+
+    /// Publishes whether a trial of this run has had an effect. Returns whether that is true of any run.
+    pub(crate) fn share_effect(&self, has_effect: bool) -> bool {
+        let mut state = self.search.state();
+        state.has_effect |= has_effect;
+        state.has_effect
+    }
+
+    /// Records that the run has ended, with its result if it has one.
+    pub fn end(self, run: Option<&FinishedRun>, budget: TimeBudget) {
+        let mut state = self.search.state();
+        let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
+        let Some(run) = run else { return };
+        let verdict = &run.verdict;
+        state.learned.add(&run.learned);
+        let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
+        // A run without trials has made no estimate.
+        state.overhead = estimate.max(run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO));
+        state.overrun = budget.excess().map(|excess| {
+            let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
+            Note::new(NoteKind::Budget, text)
+        });
+    }
+}
+
+/// The reason why a run has ended long after the deadline.
+fn explain(verdict: &RunVerdict) -> String {
+    let start = verdict.totals.start.as_secs_f64();
+    let end = verdict.info.seconds - start - verdict.totals.tested.as_secs_f64();
+    match &verdict.recoveries[..] {
+        _ if verdict.ended == Ended::TimeLimit && verdict.trials.is_empty() => {
+            "a plan with timed faults runs to its time limit".to_owned()
+        }
+        [.., last] if last.recovered.is_none() => "a failing recovery check was under way".to_owned(),
+        _ if verdict.trials.len() == 1 || verdict.recoveries.len() <= 1 => {
+            format!(
+                "not even one trial fits between the start ({start:.0} s) and the final checks ({end:.0} s)"
+            )
+        }
+        [.., last] if last.until.since(last.healed).as_secs_f64() > end => {
+            "the last recovery check took longer than the earlier ones".to_owned()
+        }
+        _ => format!("the final checks took {end:.0} s, and are never cut short"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_plan::{Faults, parse};
+
+    use super::*;
+
+    #[test]
+    fn a_run_needs_time_for_its_overhead_and_gets_what_others_have_learned() {
+        crate::register_systems();
+        let assemble = |text: &str| {
+            Plan::assemble(parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
+        };
+        let learned: Learned = serde_json::from_str(r#"{"reactions": {"kill": {"after": "7s"}}}"#).unwrap();
+        let overhead = Duration::from_hours(1);
+        let experience = Experience::default();
+        let mut plan = assemble(r#"{"version": 1, "system": "raft", "black-box": true}"#);
+        let first = experience.begin(&mut plan);
+        assert_eq!(first.exchange(learned.clone(), overhead), None);
+        assert!(!experience.fits(&plan, TimeBudget::start(overhead)));
+        assert!(experience.fits(&plan, TimeBudget::start(overhead * 2)));
+        plan.seed.0 += 1;
+        let second = experience.begin(&mut plan);
+        assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
+        assert!(!second.share_effect(false));
+        assert!(first.share_effect(true));
+        assert!(second.share_effect(false));
+        let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
+        assert_eq!(stored.nemesis.random().unwrap().learned, learned);
+    }
+}

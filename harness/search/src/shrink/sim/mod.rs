@@ -1,0 +1,188 @@
+//! Shrinks a failing simulated run to a minimal one that fails in the same way.
+//!
+//! The run becomes a [`Schedule`] of its faults and operations. Each attempt removes or simplifies something
+//! and runs the rest again. If the same checker still finds an anomaly of the same name, the simpler run
+//! replaces the old one. Attempts remove whole faults first, then clients and operations, then nodes and
+//! links of the remaining faults, idle time between events, and finally the effects of faults on single
+//! messages: see `passes`.
+//!
+//! The result depends only on the run and the number of attempts. Attempts run in parallel, but the first one
+//! in order that fails is used, whichever ends first. The time limit is real time, so a faster machine
+//! shrinks further.
+
+mod keep;
+mod passes;
+pub(super) mod search;
+
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use rashomon_core::{Class, Time, Trace, TraceEvent, Validity, Verdict, WorldError};
+use rashomon_plan::Plan;
+use rashomon_plan::schedule::Schedule;
+use rashomon_results::{Finding, RunVerdict, Shrunk, Size, StoreError};
+use rashomon_run::progress::NoObserver;
+use rashomon_run::{FinishedRun, SimulatedRun, Source, simulate};
+use rashomon_verdict::check::Limits;
+use thiserror::Error;
+
+pub use keep::{Kept, keep};
+use search::Shrinker;
+pub use search::{Effort, Progress};
+
+/// For a run that was not shrunk, how long before the anomaly the trace starts.
+const BEFORE: Duration = Duration::from_millis(500);
+
+/// Why a run was not shrunk.
+#[derive(Debug, Error)]
+pub enum NotShrunk {
+    /// The system did not start.
+    #[error("the system did not start: {0}")]
+    Start(#[from] WorldError),
+    /// The run is not invalid.
+    #[error("the run is {0}, not invalid")]
+    NotInvalid(Validity),
+    /// The time limit or an interruption came before the first attempt.
+    #[error("there was no time for an attempt")]
+    NoTime,
+    /// The schedule of the run does not fail.
+    #[error("repeated from its schedule, the run does not fail with {0}")]
+    NotRepeated(Finding),
+    /// Two runs of the same plan or schedule were different.
+    #[error("the run is not deterministic; the report shows the one that failed")]
+    Nondeterministic,
+    /// The user has turned shrinking off.
+    #[error("shrinking is turned off")]
+    Disabled,
+}
+
+/// Shrinks the run of `plan`. `command` repeats that run; `watch` is called before every attempt.
+pub fn shrink(
+    plan: &Plan,
+    command: &str,
+    effort: &Effort,
+    interrupted: &AtomicBool,
+    watch: &(dyn Fn(&Progress) + Sync),
+) -> Result<Schedule, NotShrunk> {
+    let begun = Instant::now();
+    let limits = Limits::default();
+    let run = |plan: &Plan| simulate(Source::Plan(plan), limits, None, &mut NoObserver, interrupted);
+    // Drop the trailing scenarios that the finding does not need. A schedule checks recovery only after its
+    // last fault, and by then the restarts of such a scenario could have repaired the damage.
+    let mut plan = plan.clone();
+    let mut original = run(&plan)?;
+    for count in 0..plan.scenarios.len() {
+        let shorter = Plan { scenarios: plan.scenarios[..count].to_vec(), ..plan.clone() };
+        let candidate = run(&shorter)?;
+        if Finding::first(&candidate.verdict.checkers) == Finding::first(&original.verdict.checkers) {
+            plan = shorter;
+            original = candidate;
+            break;
+        }
+    }
+    let finding = match Finding::first(&original.verdict.checkers) {
+        Some(finding) if original.verdict.valid == Validity::Invalid => finding,
+        _ => return Err(NotShrunk::NotInvalid(original.verdict.valid)),
+    };
+    let whole = Schedule::of(&plan, &original.history, &original.schedule);
+    let search = Shrinker::new(finding.clone(), effort, begun, interrupted, watch);
+    let generated = Schedule::generated(plan.clone());
+    // A finding that work is stuck holds only if the system had the whole closing phase to finish that work.
+    // A list of operations has no such phase, so the operations must stay generated.
+    let needs_closing = original
+        .verdict
+        .checkers
+        .iter()
+        .any(|checker| checker.checker == finding.checker && is_stuck(checker, &plan));
+    let current = if !needs_closing && search.fails(&whole).is_some() {
+        passes::all(&search, &whole)
+    } else if search.fails(&generated).is_some() {
+        passes::generated::all(&search, generated, whole.faults())
+    } else {
+        return Err(if search.is_over() { NotShrunk::NoTime } else { NotShrunk::NotRepeated(finding) });
+    };
+    // The result is measured even after an interruption.
+    let never = AtomicBool::new(false);
+    let description =
+        simulate(Source::Schedule(&current), limits, Some(Time::ZERO), &mut NoObserver, &never)?;
+    let listed = Schedule::of(&current.plan, &description.history, &description.schedule);
+    let shrunk = Shrunk {
+        finding,
+        seed: plan.seed.0,
+        command: command.to_owned(),
+        before: size(&whole, &original),
+        after: size(if current.generated { &listed } else { &current }, &description),
+        attempts: search.attempts(),
+        took_ms: begun.elapsed().as_millis() as u64,
+        unfinished: search.is_over(),
+    };
+    Ok(Schedule { shrunk: Some(shrunk), ..current })
+}
+
+fn is_stuck(verdict: &Verdict, plan: &Plan) -> bool {
+    let is_own = plan.system.own_checkers.iter().any(|own| own.name == verdict.checker);
+    rashomon_verdict::check::is_stuck(verdict) || is_own && verdict.class == Class::Liveness
+}
+
+fn size(schedule: &Schedule, run: &SimulatedRun) -> Size {
+    let between_nodes = || run.network.links.iter().filter(|report| !report.link.is_of_clients());
+    let counts = || between_nodes().map(|report| report.counts);
+    let traced = |choose: fn(&TraceEvent) -> bool| {
+        run.trace.events.iter().filter(|event| choose(event)).count() as u64
+    };
+    let is_message = |event: &TraceEvent| matches!(event, TraceEvent::Message { .. });
+    let (messages, touched) = if traced(is_message) > 0 && run.trace.left_out == 0 {
+        // Prefer the trace to the counters, since only the trace shows which messages were exempted from a
+        // fault.
+        (traced(is_message), traced(|event| search::touched(event).is_some()))
+    } else {
+        let touched = counts()
+            .map(|link| {
+                link.cut
+                    + link.lost
+                    + link.overflowed
+                    + link.delayed
+                    + link.duplicated
+                    + link.reordered
+                    + link.corrupted
+            })
+            .sum();
+        (counts().map(|link| link.sent).sum(), touched)
+    };
+    Size {
+        faults: schedule.faults().len() as u64,
+        nodes: schedule.plan.nodes.into(),
+        clients: schedule.clients().len() as u64,
+        ops: schedule.ops.len() as u64,
+        messages,
+        touched,
+        lasts: schedule.plan.time_limit,
+    }
+}
+
+/// Adds a trace of the events around the anomaly to a run that was not shrunk, and rewrites its report.
+pub fn trace(plan: &Plan, outcome: &FinishedRun, interrupted: &AtomicBool) -> Result<(), StoreError> {
+    let found = found_at(&outcome.verdict, &outcome.history);
+    let from = found.unwrap_or_default() - BEFORE;
+    let run = simulate(Source::Plan(plan), Limits::default(), Some(from), &mut NoObserver, interrupted);
+    // The verdict stands even if the traced run fails to start; the report then has no drawing.
+    let Ok(SimulatedRun { trace, verdict, .. }) = run else { return Ok(()) };
+    // If the second run has another finding, the system is not deterministic, and this trace would mislead.
+    if Finding::first(&verdict.checkers) != Finding::first(&outcome.verdict.checkers) {
+        return Ok(());
+    }
+    let until = found.map_or(Time::MAX, |found| found + BEFORE / 10);
+    let (kept, late): (Vec<_>, Vec<_>) = trace.events.into_iter().partition(|event| event.at() <= until);
+    let left_out = trace.left_out + late.len() as u64;
+    outcome.folder.write_trace(Trace { events: kept, left_out })?;
+    outcome.folder.write_report().map(|_| ())
+}
+
+/// The time of the first anomaly: that of the probe, or of the last operation, that shows it.
+fn found_at(verdict: &RunVerdict, history: &rashomon_core::History) -> Option<Time> {
+    let finding = Finding::first(&verdict.checkers)?;
+    search::found_at(&finding, verdict, history)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! Reduces the number of nodes and of clients.
+
+use std::collections::BTreeMap;
+
+use rashomon_core::{Disruption, Link, NodeId};
+use rashomon_plan::schedule::{Schedule, ScheduledOp};
+use rashomon_plan::{Nemesis, Plan, RecordedFault};
+
+use super::super::search::Shrinker;
+use super::faults::{with_disruption, with_nodes};
+
+/// Runs the remaining faults and all operations of the original run in a smaller cluster. All random
+/// decisions differ there, so the run fails differently, if at all. This pass is therefore tried only once,
+/// and with all operations.
+pub(super) fn smaller(search: &Shrinker<'_>, whole: &Schedule, current: Schedule) -> Schedule {
+    let nodes = current.plan.nodes;
+    for left in [3, 4].into_iter().filter(|left| *left < nodes) {
+        let groups = subsets(nodes, left);
+        let faults = current.faults().to_vec();
+        let candidate = |number: usize| {
+            let plan = Plan { time_limit: whole.plan.time_limit, nodes: left, ..whole.plan.clone() };
+            within(&Schedule { plan, ..whole.clone() }.with_faults(faults.clone()), &groups[number])
+        };
+        if let Some(number) = search.first(groups.len(), &candidate) {
+            return candidate(number);
+        }
+    }
+    current
+}
+
+/// The first few subsets that have `left` of the `nodes`.
+fn subsets(nodes: u16, left: u16) -> Vec<Vec<NodeId>> {
+    const MAX: usize = 24;
+    let all = NodeId::first(nodes);
+    let mut chosen = vec![Vec::new()];
+    for _ in 0..left {
+        chosen = chosen
+            .into_iter()
+            .flat_map(|group: Vec<NodeId>| {
+                let after = group.last().copied();
+                let later = all.iter().filter(move |node| Some(**node) > after).copied();
+                later.map(move |node| group.iter().copied().chain([node]).collect()).collect::<Vec<_>>()
+            })
+            .collect();
+    }
+    chosen.truncate(MAX);
+    chosen
+}
+
+/// The schedule for only these nodes, renumbered from 1.
+fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
+    let numbers = nodes.iter().copied().zip(NodeId::first(nodes.len() as u16));
+    let names: BTreeMap<NodeId, NodeId> = numbers.chain([(NodeId::CLIENTS, NodeId::CLIENTS)]).collect();
+    let renamed = |link: &Link| Some(Link { from: *names.get(&link.from)?, to: *names.get(&link.to)? });
+    let faults = current.faults().iter().filter_map(|fault| {
+        let disruption = match &fault.disruption {
+            Disruption::Links { kind, links, rule } => {
+                let links: Vec<Link> = links.iter().filter_map(renamed).collect();
+                (!links.is_empty()).then_some(Disruption::Links { kind: *kind, links, rule: *rule })
+            }
+            Disruption::Membership { steps } => {
+                let renamed = |step: &Vec<NodeId>| -> Vec<NodeId> {
+                    step.iter().filter_map(|node| names.get(node)).copied().collect()
+                };
+                let steps: Vec<Vec<NodeId>> = steps.iter().map(renamed).collect();
+                steps.iter().all(|step| !step.is_empty()).then_some(Disruption::Membership { steps })
+            }
+            on_nodes @ (Disruption::Kill { .. }
+            | Disruption::PowerOff { .. }
+            | Disruption::Pause { .. }
+            | Disruption::Restart { .. }
+            | Disruption::SlowDisk { .. }
+            | Disruption::SlowNode { .. }
+            | Disruption::Wipe { .. }
+            | Disruption::Operational { .. }
+            | Disruption::FullDisk { .. }
+            | Disruption::Clock { .. }) => {
+                let nodes: Vec<NodeId> =
+                    on_nodes.nodes().iter().filter_map(|node| names.get(node)).copied().collect();
+                (!nodes.is_empty()).then(|| with_nodes(on_nodes, nodes))
+            }
+        }?;
+        Some(with_disruption(fault, disruption))
+    });
+    let faults: Vec<RecordedFault> = faults.collect();
+    let home = |node: NodeId| names.get(&node).copied().unwrap_or(NodeId(node.0 % nodes.len() as u16 + 1));
+    let ops = current.ops.iter().map(|op| ScheduledOp { node: home(op.node), ..op.clone() }).collect();
+    let plan = Plan { nodes: nodes.len() as u16, nemesis: Nemesis::Recorded(faults), ..current.plan.clone() };
+    Schedule { plan, ops, ..current.clone() }
+}
+
+/// Merges clients, and numbers the rest from 0, as long as the run still fails.
+pub(super) fn fewest_clients(search: &Shrinker<'_>, mut current: Schedule) -> Schedule {
+    let clients = current.clients();
+    for (place, (process, home)) in clients.iter().enumerate().rev() {
+        let earlier = || clients[..place].iter();
+        // Clients with the same preferred node come first.
+        let same = earlier().filter(|(_, node)| node == home);
+        let others = earlier().filter(|(_, node)| node != home);
+        let hosts: Vec<(u64, NodeId)> = same.chain(others).copied().collect();
+        let candidate = |number: usize| renamed(&current, &BTreeMap::from([(*process, hosts[number])]));
+        if let Some(number) = search.first(hosts.len(), &candidate) {
+            current = candidate(number);
+        }
+    }
+    let numbers =
+        current.clients().into_iter().zip(0..).map(|((process, home), number)| (process, (number, home)));
+    let numbered = renamed(&current, &numbers.collect());
+    if search.first(1, &|_| numbered.clone()).is_some() { numbered } else { current }
+}
+
+/// The schedule with other numbers and preferred nodes for some clients.
+fn renamed(current: &Schedule, names: &BTreeMap<u64, (u64, NodeId)>) -> Schedule {
+    let ops = current.ops.iter().map(|op| {
+        let (process, node) = names.get(&op.process).copied().unwrap_or((op.process, op.node));
+        ScheduledOp { process, node, ..op.clone() }
+    });
+    Schedule { ops: ops.collect(), ..current.clone() }
+}

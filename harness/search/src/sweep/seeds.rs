@@ -1,0 +1,198 @@
+//! The results of simulated seeds, for `rashomon sim` and for tests.
+//!
+//! Seeds run in memory. For each finding, the simplest failing seed then runs again and writes its files.
+//! Those files show the same failure only if the system is deterministic, so the first run stays in memory
+//! until the two have been compared.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
+
+use rashomon_core::Validity;
+use rashomon_plan::Plan;
+use rashomon_plan::draw::describe;
+use rashomon_results::{Case, RunInfo, RunVerdict, Status, Suite};
+use rashomon_run::progress::NoObserver;
+use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
+use rashomon_verdict::is_vacuous;
+use serde_json::json;
+
+use crate::shrink::sim::{Kept, NotShrunk};
+use crate::sweep::determinism::{self, Difference};
+
+/// Maximum number of findings for which a sweep stores and shrinks a run.
+const MAX_KEPT: usize = 5;
+
+/// The case name of a seed in a suite.
+pub fn seed_name(seed: u64) -> String {
+    format!("seed {seed}")
+}
+
+/// Creates the test case that represents a seed in the results, with a description of its random plan.
+pub fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
+    let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
+    case.details.insert("profile".to_owned(), describe(plan).into());
+    case
+}
+
+fn is_failure(verdict: &RunVerdict) -> bool {
+    verdict.valid != Validity::Valid && !is_vacuous(verdict)
+}
+
+/// The result of one seed.
+#[derive(Debug)]
+pub struct SeedRun {
+    /// The seed's test case in the results of the sweep.
+    pub case: Case,
+    plan: Plan,
+    settings: Settings,
+    /// `None` if the system did not start.
+    run: Option<SimulatedRun>,
+    difference: Option<Difference>,
+}
+
+impl SeedRun {
+    /// Simulates a plan. Failing seeds and the first seed of a sweep run twice, to check determinism. The
+    /// worse of the two verdicts counts.
+    pub fn new(plan: Plan, settings: Settings, is_first: bool) -> SeedRun {
+        let begun = Instant::now();
+        let result = determinism::run(&plan, None);
+        let info = RunInfo {
+            command: Some(settings.command.clone()),
+            system_version: Some(settings.system_version.clone()),
+            ..info(&plan).timed(begun.elapsed())
+        };
+        let mut run = match result {
+            Ok(run) => run,
+            Err(error) => {
+                let verdict =
+                    RunVerdict { info, ..not_run(&plan, format!("the system did not start: {error}")) };
+                return SeedRun {
+                    case: swept_case(&plan, &verdict),
+                    plan,
+                    settings,
+                    run: None,
+                    difference: None,
+                };
+            }
+        };
+        let mut difference = None;
+        if is_first || is_failure(&run.verdict) {
+            match determinism::run(&plan, None) {
+                Ok(rerun) => {
+                    difference = Difference::between(&plan, [&run, &rerun]);
+                    if rerun.verdict.valid > run.verdict.valid && is_failure(&rerun.verdict) {
+                        run = rerun;
+                    }
+                }
+                Err(error) => difference = Some(Difference::of_start(&plan, &error)),
+            }
+        }
+        run.verdict.info = info;
+        SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference }
+    }
+
+    /// Whether the run is invalid, or unknown although its faults took effect.
+    pub fn has_failed(&self) -> bool {
+        self.case.valid != Validity::Valid && !self.case.vacuous
+    }
+
+    /// The key by which the simplest run with a finding is selected. It matches the order of
+    /// [`Suite::findings`].
+    fn complexity(&self) -> (u64, u64) {
+        (self.case.findings[0].events, self.plan.seed.0)
+    }
+
+    /// Stores the run of a violation, and passes it to `shrink` if a second run gives the same result.
+    fn keep(&mut self, shrink: &Shrink<'_>) -> Result<Kept, RunError> {
+        let mut run = self.run.take().expect("a system with a violation has started");
+        if self.difference.is_none() {
+            let rerun = simulated(&self.plan, &self.settings, &mut NoObserver, &AtomicBool::new(false))?;
+            self.difference = Difference::with_stored(&self.plan, &run, &rerun)?;
+            if self.difference.is_none() {
+                return shrink(&self.plan, &self.settings, rerun);
+            }
+            rerun.folder.remove()?;
+        }
+        run.verdict.notes.extend(self.difference.iter().map(Difference::note));
+        Ok(Kept::unshrunk(run.store(&self.plan, &self.settings)?, NotShrunk::Nondeterministic))
+    }
+}
+
+/// Shrinks the stored run of a plan.
+type Shrink<'a> = dyn Fn(&Plan, &Settings, FinishedRun) -> Result<Kept, RunError> + 'a;
+
+/// Collects the seeds of a sweep.
+#[derive(Debug, Default)]
+pub struct SeedResults {
+    cases: Vec<Case>,
+    /// The simplest violation of each symptom.
+    simplest: BTreeMap<String, SeedRun>,
+    difference: Option<Difference>,
+}
+
+/// The results of a whole sweep.
+#[derive(Debug)]
+pub struct SweepOutcome {
+    /// The verdict on all seeds.
+    pub suite: Suite,
+    /// One run of each of the most frequent violations.
+    pub kept: Vec<Kept>,
+    /// The first sign that the system is not deterministic.
+    pub difference: Option<Difference>,
+}
+
+impl SeedResults {
+    /// Adds a seed.
+    pub fn add(&mut self, seed: SeedRun) {
+        self.cases.push(seed.case.clone());
+        if self.difference.is_none() {
+            self.difference.clone_from(&seed.difference);
+        }
+        if let Some(finding) = seed.case.findings.first()
+            && finding.status() == Status::Invalid
+            && self.simplest.get(&finding.symptom).is_none_or(|other| seed.complexity() < other.complexity())
+        {
+            self.simplest.insert(finding.symptom.clone(), seed);
+        }
+    }
+
+    /// The number of seeds so far.
+    pub fn count(&self) -> u64 {
+        self.cases.len() as u64
+    }
+
+    /// Decides the verdict on `expected` seeds, and writes the folders of their violations.
+    ///
+    /// If two runs of a seed differed, a valid sweep becomes unknown, unless `allows_nondeterminism` is set.
+    pub fn conclude(
+        self,
+        info: RunInfo,
+        expected: u64,
+        allows_nondeterminism: bool,
+        shrink: &Shrink<'_>,
+    ) -> Result<SweepOutcome, RunError> {
+        let SeedResults { mut cases, mut simplest, mut difference } = self;
+        cases.sort_by_key(|case| case.info.seed);
+        let errors = match &difference {
+            Some(difference) if !allows_nondeterminism => vec![difference.note().text],
+            Some(_) | None => Vec::new(),
+        };
+        let name = format!("sim {}", info.system.as_deref().unwrap_or_default());
+        let mut suite = Suite::new(name, info, expected, cases, errors);
+        let violations: Vec<SeedRun> =
+            suite.findings().iter().filter_map(|group| simplest.remove(&group.finding.symptom)).collect();
+        let mut kept = Vec::new();
+        for mut seed in violations.into_iter().take(MAX_KEPT) {
+            let run = seed.keep(shrink)?;
+            let case = suite.cases.iter_mut().find(|case| case.name == seed.case.name);
+            let case = case.expect("each seed has a case");
+            case.info.run = Some(run.outcome.folder.path().display().to_string());
+            case.details.insert("shrunk".to_owned(), json!(run.shrunk.as_ref().ok()));
+            difference = difference.or(seed.difference);
+            kept.push(run);
+        }
+        suite.notes.extend(difference.iter().map(Difference::note));
+        Ok(SweepOutcome { suite, kept, difference })
+    }
+}

@@ -1,0 +1,87 @@
+//! Simulations that take minutes without optimisation. `.ci/run sweeps` runs them in a release build.
+
+use std::sync::Once;
+
+use rashomon_core::Validity;
+use rashomon_plan::draw::plan_of;
+use rashomon_plan::registry::{self, Extensions};
+use rashomon_plan::{Faults, Plan, PlanFile, System};
+use rashomon_run::interpreter::scenarios;
+use rashomon_search::sweep::check;
+use rashomon_verdict::is_vacuous;
+
+fn register_systems() {
+    static REGISTER: Once = Once::new();
+    REGISTER
+        .call_once(|| registry::extend(Extensions::default().systems(rashomon_systems::systems())).unwrap());
+}
+
+/// Parses a plan. Its default seed is 1.
+fn plan(text: &str) -> Plan {
+    register_systems();
+    Plan::assemble(rashomon_plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1).unwrap()
+}
+
+fn correct_systems() -> impl Iterator<Item = System> {
+    rashomon_systems::systems().into_iter().map(System::from).filter(|system| system.flaw.is_none())
+}
+
+#[test]
+fn every_scenario_passes_alone_and_has_its_row() {
+    for system in correct_systems() {
+        let name = &system.name;
+        let short = plan(&format!(r#"{{"version": 1, "system": "{name}", "time-limit": "2s", "rate": 50}}"#));
+        for scenario in scenarios::supported(&system) {
+            let verdict = check(&Plan { scenarios: vec![scenario], ..short.clone() });
+            let has_row = verdict.checkers.iter().any(|row| row.checker == scenario.name());
+            assert!(has_row && verdict.class.is_none(), "{name}, {}: {}", scenario.name(), verdict.summary);
+        }
+    }
+}
+
+#[test]
+fn short_runs_with_the_default_faults_are_valid() {
+    for System { name, .. } in correct_systems() {
+        for (limit, seed) in [("2s", 0), ("2s", 1), ("5s", 0), ("5s", 1)] {
+            let text =
+                format!(r#"{{"version": 1, "system": "{name}", "time-limit": "{limit}", "seed": {seed}}}"#);
+            let verdict = check(&plan(&text));
+            assert_eq!(verdict.valid, Validity::Valid, "{text}: {}", verdict.summary);
+        }
+    }
+}
+
+#[test]
+fn gfs_repairs_hundreds_of_chunks_in_time() {
+    let verdict = check(&plan(
+        r#"{"version": 1, "system": "gfs", "nodes": 7, "time-limit": "2s", "rate": 600,
+        "options": {"chunk-size": 4}, "scenarios": ["failover-under-load"]}"#,
+    ));
+    assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+}
+
+#[test]
+fn gfs_repairs_chunks_that_lack_many_replicas_in_time() {
+    let text = r#"{"version": 1, "system": "gfs", "nodes": 14, "time-limit": "8s", "rate": 600,
+        "options": {"chunk-size": 4, "copies": 11},
+        "nemesis": {"script": [{"at": "0s", "do": {"fault": "kill",
+            "target": {"nodes": ["n6", "n7", "n8", "n9", "n10", "n11", "n12", "n13", "n14"]}}}]},
+        "simulation": {"timing": {"message": {"at-least": "100us", "at-most": "500us"}}}}"#;
+    let verdict = check(&plan(text));
+    assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);
+}
+
+#[test]
+fn most_vacuous_seeds_become_valid_with_backoff() {
+    register_systems();
+    let flags = PlanFile { system: Some("gfs".to_owned()), ..PlanFile::default() };
+    let is_vacuous_without = |plan: &Plan| {
+        let mut plan = plan.clone();
+        plan.simulation.backoff_at = None;
+        is_vacuous(&check(&plan))
+    };
+    let plans: Vec<Plan> =
+        (0..30).map(|seed| plan_of(seed, &flags).unwrap()).filter(is_vacuous_without).collect();
+    let valid = plans.iter().filter(|plan| check(plan).valid == Validity::Valid).count();
+    assert!(2 * valid > plans.len(), "{valid} of {}", plans.len());
+}

@@ -1,0 +1,80 @@
+//! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
+//! is unknown.
+
+use rashomon_core::{Cause, FaultKind, Problem};
+use rashomon_results::{Ended, Note, NoteKind};
+
+use super::{Guarantees, Work};
+use crate::Record;
+
+/// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
+const MIN_EXECUTED: u64 = 20;
+/// A run is also vacuous if it had few successes and served clients for less than `1 / MIN_SERVED` of its
+/// time.
+const MIN_SERVED: u64 = 10;
+const FEW_OPERATIONS: u64 = 20;
+
+/// Adds a problem to the record for each way in which the run is vacuous.
+pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
+    if record.ended == Ended::Shell {
+        report_shell(record);
+        return;
+    }
+    if guarantees.is_black_box {
+        mark_idle_faults(record);
+    }
+    // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
+    // not make the run vacuous; the verdict lists those kinds as untested.
+    for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
+        // A custom fault that was injected without effect has a failing command, which more time would not
+        // fix.
+        if matches!(fault.kind, FaultKind::Custom(_)) && fault.injected > 0 {
+            continue;
+        }
+        fault.idle |= record.ended == Ended::Budget || guarantees.is_selection && fault.injected > 0;
+    }
+    let faults = || record.coverage.values();
+    let all_idle = !guarantees.may_avoid_faults
+        && faults().any(|fault| fault.idle)
+        && faults().all(|fault| fault.took_effect == 0);
+    let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
+    for gap in all_idle.into_iter().chain(too_little_work(record)) {
+        record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));
+    }
+}
+
+/// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault
+/// without effect is listed as untested.
+fn report_shell(record: &mut Record) {
+    record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
+    if record.operations.executed == 0 {
+        record
+            .problems
+            .push(Problem::new(Cause::Vacuous, "vacuous: no request of the shell succeeded".to_owned()));
+    }
+}
+
+fn too_little_work(record: &Record) -> Option<String> {
+    let Work { ended, executed } = record.operations;
+    let served = record.totals.served;
+    let tested = record.totals.tested;
+    let is_rare = |work: Work| work.executed * MIN_EXECUTED < work.ended;
+    let was_down = served.0 < tested.0 / MIN_SERVED && executed < FEW_OPERATIONS && executed * 2 < ended;
+    if is_rare(record.operations) || was_down {
+        return Some(format!("only {executed} of {ended} operations succeeded before the final reads"));
+    }
+    let Work { ended, executed } = record.writes;
+    is_rare(record.writes).then(|| format!("only {executed} of {ended} writes succeeded"))
+}
+
+/// Marks the faults that were active while a program gave them nothing to affect.
+fn mark_idle_faults(record: &mut Record) {
+    for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
+        let silence = (fault.kind.is_link() && record.messages == Some(0))
+            .then_some("the nodes never sent each other a message");
+        let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };
+        fault.idle = true;
+        let text = format!("{} had nothing to affect: {reason}", fault.kind);
+        record.notes.push(Note::new(NoteKind::IdleFault, text));
+    }
+}

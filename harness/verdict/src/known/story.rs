@@ -1,0 +1,245 @@
+//! Describes what led to a finding: the faults before it, and the lines that were new in the logs.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::{FaultKind, HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
+use rashomon_results::logs::without_colours;
+use rashomon_results::{counted, is_error, quotes};
+use rashomon_system_file::secrets;
+
+use super::Triage;
+use super::occurrence::{Occurrence, detail};
+use crate::{InjectedFault, RECOVERY_CHECK};
+
+/// Maximum number of faults that a sentence names.
+const MAX_FAULTS: usize = 3;
+/// Maximum number of silent connections that a finding names.
+const MAX_SILENT: usize = 4;
+/// Maximum number of new log lines that a finding shows.
+const MAX_LINES: usize = 3;
+/// Maximum number of those lines from one node.
+const MAX_LINES_OF_NODE: usize = 2;
+/// For this long after a fault has ended, even a healthy system may still log errors about it.
+const AFTERMATH: Duration = Duration::from_secs(1);
+/// Maximum number of different lines that are counted for each node.
+const MAX_PATTERNS: usize = 20_000;
+
+/// The occurrences of one log line. Lines that differ only in words with digits count as the same.
+#[derive(Default)]
+struct Tally {
+    /// The counts in three periods: before any fault, from then until the suspected faults, and since those
+    /// began.
+    counts: [u64; 3],
+    /// The count since the suspected faults ended.
+    after_healing: u64,
+    /// Whether the line still occurred in the second half of the time after the healing.
+    continues: bool,
+    text: String,
+}
+
+impl Tally {
+    fn describe(&self) -> String {
+        let times = |count| if count == 1 { "once".to_owned() } else { counted(count, "time", "times") };
+        let counts = match self.counts {
+            _ if self.continues => format!("{} after the fault had ended", times(self.after_healing)),
+            [_, 0, count] => format!("{}, none before the fault", times(count)),
+            [_, earlier, count] => format!("{}, and {} after earlier faults", times(count), times(earlier)),
+        };
+        format!("{:.200} ({counts})", secrets::redact(&self.text))
+    }
+}
+
+impl Triage<'_> {
+    /// The indices of the faults that may have caused an anomaly: those since the last recovery check that
+    /// could have shown it.
+    ///
+    /// `near` are the faults around the anomaly's span of time. If `is_exact`, that span is reliable, and
+    /// other faults are not suspected.
+    pub(super) fn suspects(
+        &self,
+        (from, until): (Time, Time),
+        near: &[&InjectedFault],
+        is_exact: bool,
+    ) -> Vec<usize> {
+        let recovery_check = self.recovery_checks.iter().rfind(|at| **at <= from);
+        let is_recent = |fault: &InjectedFault| {
+            let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
+            // Faults at messages come in a series that forms one trial, so all of them are suspects.
+            let is_of_round = fault.is_at_message();
+            recovery_check.map_or(is_near || is_of_round, |at| {
+                fault.from >= *at && (is_near || is_of_round || !is_exact)
+            })
+        };
+        // A crash is a suspect even without a measured effect, since the restart can go wrong.
+        let could_harm =
+            |fault: &InjectedFault| fault.from <= until && (fault.took_effect || fault.kind.ends_process());
+        let earlier: Vec<usize> = (0..self.faults.len()).filter(|at| could_harm(&self.faults[*at])).collect();
+        let recent: Vec<usize> = earlier.iter().copied().filter(|at| is_recent(&self.faults[*at])).collect();
+        // Prefer other suspects to slow disks, which usually only prepare a power failure, and to restarts
+        // that repair a failed disk.
+        let has_disk_error = recent.iter().any(|at| self.faults[*at].kind.is_disk_error());
+        let is_main = |at: &usize| match self.faults[*at].kind {
+            FaultKind::SlowDisk => false,
+            kind => kind != FaultKind::Restart || !has_disk_error,
+        };
+        let main = |all: &[usize]| all.iter().copied().filter(is_main).collect::<Vec<_>>();
+        [main(&recent), main(&earlier), earlier]
+            .into_iter()
+            .find(|found| !found.is_empty())
+            .unwrap_or_default()
+    }
+
+    /// Describes the one suspect that all these occurrences share, such as `kill db`. `None` if they share
+    /// none or several.
+    pub(super) fn common_fault(&self, all: &[&Occurrence]) -> Option<String> {
+        let label = |fault: &InjectedFault| match fault.services.join(" | ") {
+            services if services.is_empty() || self.names.is_empty() => fault.kind.to_string(),
+            services => format!("{} {services}", fault.kind),
+        };
+        let labels = |found: &&Occurrence| {
+            found.suspects.iter().map(|at| label(&self.faults[*at])).collect::<BTreeSet<_>>()
+        };
+        let mut common = all.iter().map(labels).reduce(|one, other| &one & &other)?;
+        if common.len() == 1 { common.pop_first() } else { None }
+    }
+
+    /// One sentence about an occurrence with this symptom, and the faults before it.
+    pub(super) fn sentence(&self, first: &Occurrence, symptom: &str) -> String {
+        let suspects: Vec<&InjectedFault> = first.suspects.iter().map(|at| &self.faults[*at]).collect();
+        let advice = "`rashomon shrink` finds the faults that this needs";
+        match suspects[..] {
+            [] if self.faults.is_empty() => symptom.to_owned(),
+            [] => format!("before any fault had an effect, {symptom}"),
+            [fault] if fault.is_at_message() => format!("after {}, {symptom}", fault.text),
+            [one, ..] if suspects.iter().all(|fault| fault.kind == one.kind && fault.is_at_message()) => {
+                format!("after `{}` at {} messages, {symptom} ({advice})", one.kind, suspects.len())
+            }
+            [fault] if first.at < fault.until => format!("during `{}`, {symptom}", fault.text),
+            [fault] => format!("after `{}`{}, {symptom}", fault.text, length(fault)),
+            _ if suspects.len() > MAX_FAULTS => {
+                format!("after {} faults, {symptom} ({advice})", suspects.len())
+            }
+            _ => {
+                let texts: Vec<&str> = suspects.iter().map(|fault| fault.text.as_str()).collect();
+                format!("after `{}`, {symptom} ({advice})", texts.join("` and `"))
+            }
+        }
+    }
+
+    /// Names the silent connections that may explain a hang, in further sentences.
+    pub(super) fn silence(&self, found: &Occurrence) -> Option<String> {
+        let is_hang = found.checker == RECOVERY_CHECK;
+        // Other checkers see a hang as work that is missing at the end.
+        let is_at_end = self.faults.last().is_some_and(|last| last.from < found.at);
+        let explains =
+            |own: &&SilentConnection| own.since < found.at && (is_hang || own.is_awaited && is_at_end);
+        let mut pairs = BTreeSet::new();
+        let silent =
+            self.silent.iter().filter(explains).filter(|own| pairs.insert((own.link, own.port, own.open_at)));
+        let mut sentences = Vec::new();
+        let mut tcp = "";
+        for SilentConnection { link, port, open_at, cause, since, is_repeating, .. } in
+            silent.take(MAX_SILENT)
+        {
+            let [from, to, open_at] = [link.from, link.to, *open_at].map(|node| self.names.of(node));
+            let since = since.as_secs_f64();
+            sentences.push(format!(
+                ". The connection {from} -> {to}:{port} fell silent after `{cause}` at {since:.1} s, and {open_at} keeps it open"
+            ));
+            if *is_repeating {
+                tcp = ". TCP repeats lost data for 15 minutes, unless you set `tcp-retries`";
+            }
+        }
+        let advice = ". If a timeout or heartbeat is only slower, raise `recovery-timeout`";
+        (!sentences.is_empty()).then(|| sentences.concat() + advice + tcp)
+    }
+
+    /// Names a request that has never succeeded again since the last suspected fault ended.
+    pub(super) fn lasting_failure(&self, all: &[&Occurrence]) -> Option<String> {
+        let since = all[0].suspects.iter().map(|at| self.faults[*at].until).max()?;
+        let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
+        let operation: String = detail(anomaly, "operation")?;
+        let request: String = detail(anomaly, "request")?;
+        let mut later = self.history.ops().iter().rev().take_while(|op| op.time > since);
+        let has_succeeded = later.any(|op| op.kind == Kind::Ok && op.f == operation);
+        (!has_succeeded).then(|| format!("`{request}` never succeeded again"))
+    }
+
+    /// The log lines that may explain an occurrence: those that appeared after its suspected faults began,
+    /// and never before the first fault. Lines that continue after the healing come first, since any outage
+    /// causes errors while it lasts.
+    pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
+        let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
+            return Vec::new();
+        };
+        let since = self.faults[*first].from;
+        let calm = self
+            .faults
+            .iter()
+            .map(|fault| fault.from)
+            .find(|from| self.start.is_some_and(|start| *from >= start));
+        let Some(calm) = calm.filter(|calm| *calm <= since) else { return Vec::new() };
+        // Ignore lines after the last operation, which may be about the shutdown at the end of the run.
+        let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
+        let found_at = if found.at == Time::MAX { end } else { found.at };
+        let until = self.faults.get(last + 1).map_or(end, |next| next.from).max(found_at);
+        let healed = self.faults[*last].ready.unwrap_or(self.faults[*last].until).min(until);
+        let rank = |tally: &Tally| {
+            Reverse((tally.continues, is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]))
+        };
+        let mut lines = Vec::new();
+        for node in NodeId::first(self.nodes) {
+            // Show only the errors of a node that a fault has hit, since any restart logs many new lines.
+            let was_hit = found.suspects.iter().any(|at| self.faults[*at].nodes.contains(&node));
+            let mut own = self.tallies(node, [calm, since, until], healed);
+            own.retain(|tally| (!was_hit || is_error(&tally.text)) && !quotes(sentence, &tally.text));
+            own.sort_by_cached_key(rank);
+            lines.extend(own.into_iter().take(MAX_LINES_OF_NODE).map(|tally| (node, tally)));
+        }
+        lines.sort_by_cached_key(|(_, tally)| rank(tally));
+        if lines.iter().any(|(_, tally)| tally.continues && is_error(&tally.text)) {
+            lines.retain(|(_, tally)| tally.continues);
+        }
+        lines.truncate(MAX_LINES);
+        lines.iter().map(|(node, tally)| format!("{}: {}", self.names.of(*node), tally.describe())).collect()
+    }
+
+    /// Counts the log lines of a node in three periods, which end at `ends`. Returns the lines that occur in
+    /// the last period and not in the first.
+    fn tallies(&self, node: NodeId, ends: [Time; 3], healed: Time) -> Vec<Tally> {
+        let late = healed + AFTERMATH.max(ends[2].since(healed) / 2);
+        let mut all = BTreeMap::<String, Tally>::new();
+        self.evidence.for_each_line(node, &mut |time, line| {
+            let line = without_colours(line);
+            let is_frame = rashomon_core::is_backtrace(&line)
+                || ["Traceback ", "The above exception ", "During handling of "]
+                    .iter()
+                    .any(|start| line.starts_with(start));
+            let Some(period) = ends.iter().position(|end| time < *end) else { return };
+            let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+            let pattern = words.collect::<Vec<_>>().join(" ");
+            let has_room = all.len() < MAX_PATTERNS * (period + 1) || all.contains_key(&pattern);
+            if has_room
+                && !is_frame
+                && !line.starts_with(HARNESS_LOG_PREFIX)
+                && pattern.contains(char::is_alphabetic)
+            {
+                let tally = all.entry(pattern).or_default();
+                tally.counts[period] += 1;
+                tally.after_healing += u64::from(time >= healed);
+                tally.continues |= time >= late;
+                tally.text = line;
+            }
+        });
+        all.into_values().filter(|tally| tally.counts[0] == 0 && tally.counts[2] > 0).collect()
+    }
+}
+
+/// How long a fault lasted, for the middle of a sentence.
+fn length(fault: &InjectedFault) -> String {
+    let (word, end) =
+        if fault.kind.ends_process() { ("back", fault.ready) } else { ("healed", Some(fault.until)) };
+    end.map(|end| format!(" ({word} after {:.1} s)", end.since(fault.from).as_secs_f64())).unwrap_or_default()
+}

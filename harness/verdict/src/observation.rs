@@ -1,0 +1,173 @@
+//! The inputs of a verdict: failures that were observed, and faults that were injected.
+
+use std::time::Duration;
+
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, Point, ProcessExit, Time};
+
+/// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
+/// never tolerated, so they are not represented here.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    /// The row of the verdict to which the failure belongs.
+    pub check: String,
+    /// What was observed.
+    pub symptom: Symptom,
+    /// The anomaly to report if the failure is a violation.
+    pub anomaly: Anomaly,
+    /// How often it occurred.
+    pub count: u64,
+}
+
+/// The kind of a failure, with the circumstances that may excuse it.
+#[derive(Clone, Debug)]
+pub enum Symptom {
+    /// The process of a node has ended.
+    Exit(ProcessExit),
+    /// The system has missed a deadline.
+    Late(Late),
+}
+
+impl Symptom {
+    pub(super) fn class(&self) -> Class {
+        match self {
+            Symptom::Exit(_) => Class::Crash,
+            Symptom::Late(_) => Class::Liveness,
+        }
+    }
+}
+
+/// A missed deadline, with the state of the cluster and the machine.
+#[derive(Clone, Debug)]
+pub struct Late {
+    /// The deadline that was missed.
+    pub deadline: Deadline,
+    /// The span of time in which the system was observed.
+    pub from: Time,
+    /// The end of that span.
+    pub until: Time,
+    /// The largest measured delay in any [window](Deadline::window) of that span. `None` in virtual time.
+    pub delay: Option<Duration>,
+    /// The nodes that had damaged files.
+    pub damaged: Vec<NodeId>,
+}
+
+impl Late {
+    /// Whether the machine's delay is large enough to explain the missed deadline.
+    pub fn is_starved(&self) -> bool {
+        self.delay.is_some_and(|delay| !delay.is_zero() && delay >= self.deadline.margin())
+    }
+}
+
+/// The kind of deadline that a system has missed.
+#[derive(Clone, Copy, Debug)]
+pub enum Deadline {
+    /// The system made no progress for this long.
+    Timeout(Duration),
+    /// A restarted node neither got ready nor exited for this long.
+    Start(Duration),
+    /// One operation or heartbeat was late.
+    Operation,
+    /// A measured time was above its limit.
+    Limit {
+        /// The time that was measured.
+        measured: Duration,
+        /// The longest time that the plan allows.
+        limit: Duration,
+    },
+}
+
+impl Deadline {
+    /// The length of time in which delays add up to a missed deadline.
+    pub fn window(self) -> Duration {
+        match self {
+            Deadline::Timeout(length)
+            | Deadline::Start(length)
+            | Deadline::Limit { measured: length, .. } => length,
+            Deadline::Operation => Duration::from_millis(500),
+        }
+    }
+
+    /// The smallest delay within one window that can explain the miss.
+    pub(super) fn margin(self) -> Duration {
+        match self {
+            // How much more time the system would have needed is unknown, so assume that a quarter could have
+            // been enough.
+            Deadline::Timeout(length) | Deadline::Start(length) => length / 4,
+            // This is about one heartbeat interval.
+            Deadline::Operation => Duration::from_millis(50),
+            Deadline::Limit { measured, limit } => measured.saturating_sub(limit),
+        }
+    }
+}
+
+/// A fault that was injected.
+#[derive(Clone, Debug)]
+pub struct InjectedFault {
+    /// The number of the fault in the schedule.
+    pub id: FaultId,
+    /// What the fault does.
+    pub kind: FaultKind,
+    /// The nodes that the fault targets.
+    pub nodes: Vec<NodeId>,
+    /// The crash point or message point at which the fault was injected, if any.
+    pub point: Option<Point>,
+    /// When the fault was injected.
+    pub from: Time,
+    /// [`Time::MAX`] while the fault is active.
+    pub until: Time,
+    /// How far wall clocks jump back when the fault is healed.
+    pub sets_back: Duration,
+    /// The kind and the target: `kill n2`.
+    pub text: String,
+    /// The roles that the fault affected without affecting others. A partition between two roles counts for
+    /// both.
+    pub services: Vec<String>,
+    /// Whether the fault affected anything. That is measured when it is healed, and assumed until then.
+    pub took_effect: bool,
+    /// Whether it is a custom fault that could not be healed.
+    pub has_failed_heal: bool,
+    /// When all nodes were ready again. `None` if the next fault or the end of the run came first.
+    pub ready: Option<Time>,
+}
+
+impl InjectedFault {
+    /// Whether the fault was injected at a message point.
+    pub fn is_at_message(&self) -> bool {
+        matches!(self.point, Some(Point::Message(_)))
+    }
+
+    /// An active fault without a target.
+    pub fn new(kind: FaultKind, from: Time) -> InjectedFault {
+        InjectedFault {
+            id: FaultId(0),
+            kind,
+            nodes: Vec::new(),
+            point: None,
+            from,
+            until: Time::MAX,
+            sets_back: Duration::ZERO,
+            text: kind.to_string(),
+            services: Vec::new(),
+            took_effect: true,
+            has_failed_heal: false,
+            ready: None,
+        }
+    }
+}
+
+/// How many operations of the workload have ended, and how many of them a node executed.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Work {
+    /// The number of operations that have ended.
+    pub ended: u64,
+    /// The number of those that a node executed.
+    pub executed: u64,
+}
+
+impl Work {
+    /// Counts an operation that has ended.
+    pub fn count(&mut self, is_executed: bool) {
+        self.ended += 1;
+        self.executed += u64::from(is_executed);
+    }
+}

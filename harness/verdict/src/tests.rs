@@ -1,0 +1,252 @@
+//! Tables of observations and faults, each with the expected verdict.
+
+use std::time::Duration;
+
+use libc::{SIGABRT, SIGILL, SIGINT, SIGKILL, SIGSEGV, SIGTERM};
+use rashomon_core::FaultKind::{
+    self, BitFlip, Clock, FsyncError, FullDisk, Kill, KillChild, Membership, Partition, RollingRestart, Stop,
+};
+use rashomon_core::Validity::{Invalid, Unknown, Valid};
+use rashomon_core::{Class, FaultId, NodeId, ProcessExit as Exit, Time, ToleranceRule as E};
+use rashomon_results::{Coverage, Totals};
+
+use super::*;
+use crate::Failure;
+
+const PROGRAM: Guarantees = Guarantees {
+    is_black_box: true,
+    may_avoid_faults: false,
+    is_selection: false,
+    availability: None,
+    recovery_time: Duration::from_secs(30),
+};
+const SECOND: Duration = Duration::from_secs(1);
+
+const fn time(seconds: u64) -> Time {
+    Time(seconds * 1_000_000_000)
+}
+
+/// A node that was serving exits with a status, during the fault.
+const EXIT: Exit = Exit {
+    node: NodeId(1),
+    started: time(0),
+    at: time(15),
+    signal: None,
+    ready_for: SECOND,
+    has_served: true,
+    has_failed_sync: false,
+    has_damage: false,
+    stop_request: None,
+    last_outside: None,
+    restarts: false,
+    is_outside_policy: false,
+};
+const STOPPED: Exit = Exit { stop_request: Some((FaultId(0), SIGINT)), ..EXIT };
+const LEFT: Exit = Exit { last_outside: Some(time(15)), ..EXIT };
+const REFUSED: Exit = Exit { has_damage: true, has_served: false, ..EXIT };
+
+/// No recovery in 30 s, which begin at `from`.
+fn timeout(from: u64, delay: u32) -> Late {
+    Late {
+        deadline: Deadline::Timeout(SECOND * 30),
+        from: time(from),
+        until: time(from + 30),
+        delay: Some(SECOND * delay),
+        damaged: Vec::new(),
+    }
+}
+
+/// A run with faults at n1 from 10 to 20 s. Healing a clock sets it back by 100 s.
+fn record(kinds: &[FaultKind], symptom: Option<Symptom>) -> Record {
+    let fault = |(kind, id): (&FaultKind, u32)| InjectedFault {
+        id: FaultId(id),
+        nodes: vec![NodeId(1)],
+        until: time(20),
+        sets_back: SECOND * 100,
+        ..InjectedFault::new(*kind, time(10))
+    };
+    let anomaly = Failure::new(Class::Crash, "failure", "it failed").anomaly;
+    let observation =
+        symptom.map(|symptom| Observation { check: "recovery".to_owned(), symptom, anomaly, count: 1 });
+    Record {
+        faults: kinds.iter().zip(0..).map(fault).collect(),
+        observations: observation.into_iter().collect(),
+        totals: Totals { ops: 100, ok: 100, served: time(30), tested: time(30), ..Totals::default() },
+        ..Record::new([].into())
+    }
+}
+
+fn verdict(record: Record, control_run: Option<&RunVerdict>) -> RunVerdict {
+    decide(vec![Verdict::valid("set", "")], record, PROGRAM, control_run)
+}
+
+fn lost_write() -> Verdict {
+    Verdict::invalid("set", "", vec![Failure::new(Class::Safety, "lost", "").anomaly])
+}
+
+/// Checks a row, and that neither unrelated faults nor the tolerated failure can hide anything.
+fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Option<ToleranceRule>) {
+    for other in FaultKind::builtin().filter(|other| other.spec().tolerances.is_empty()) {
+        let record = record(&[kind, other], Some(symptom.clone()));
+        assert_eq!(decide(vec![lost_write()], record.clone(), PROGRAM, None).valid, Invalid);
+        let verdict = verdict(record, None);
+        let used = verdict.tolerated_failures.first().map(|used| used.tolerance);
+        assert_eq!((verdict.valid, used), (valid, tolerance), "{kind} and {other}: {symptom:?}");
+        assert!(!crate::is_vacuous(&verdict), "a suite would drop it");
+    }
+}
+
+#[test]
+fn exits() {
+    for (kind, exit, valid, tolerance) in [
+        (Kill, EXIT, Invalid, None),
+        (Kill, Exit { restarts: true, ..EXIT }, Valid, Some(E::RestartPolicy)),
+        (Stop, EXIT, Invalid, None),
+        (Stop, STOPPED, Valid, Some(E::AskedToStop)),
+        (Stop, Exit { signal: Some(SIGINT), ..STOPPED }, Valid, Some(E::AskedToStop)),
+        (RollingRestart, Exit { signal: Some(SIGTERM), ..STOPPED }, Valid, Some(E::AskedToStop)),
+        (Stop, Exit { signal: Some(SIGABRT), ..STOPPED }, Invalid, None),
+        (Stop, Exit { signal: Some(SIGKILL), ..STOPPED }, Invalid, None),
+        (Membership, EXIT, Invalid, None),
+        (Membership, LEFT, Valid, Some(E::LeftCluster)),
+        (Membership, Exit { at: time(21), ..LEFT }, Invalid, None),
+        (Membership, Exit { signal: Some(SIGABRT), ..LEFT }, Invalid, None),
+        (FullDisk, Exit { signal: Some(SIGABRT), ..EXIT }, Valid, Some(E::FullDisk)),
+        (FullDisk, Exit { at: time(9), ..EXIT }, Invalid, None),
+        (FullDisk, Exit { at: time(25), ..EXIT }, Valid, Some(E::FullDisk)),
+        (FullDisk, Exit { at: time(26), ..EXIT }, Invalid, None),
+        (FullDisk, Exit { started: time(21), at: time(22), ..EXIT }, Invalid, None),
+        (FullDisk, Exit { node: NodeId(2), ..EXIT }, Invalid, None),
+        (FsyncError, EXIT, Invalid, None),
+        (FsyncError, Exit { has_failed_sync: true, ..EXIT }, Valid, Some(E::FailedSync)),
+        (BitFlip, REFUSED, Valid, Some(E::RefusedDamagedFile)),
+        (BitFlip, Exit { has_damage: false, ..REFUSED }, Invalid, None),
+        (BitFlip, Exit { has_served: true, ..REFUSED }, Unknown, Some(E::DamagedFile)),
+        (BitFlip, Exit { ready_for: SECOND * 6, ..REFUSED }, Unknown, Some(E::DamagedFile)),
+        (KillChild, EXIT, Valid, Some(E::ChildKilled)),
+        (KillChild, Exit { is_outside_policy: true, ..EXIT }, Invalid, None),
+        (KillChild, Exit { at: time(71), ..EXIT }, Invalid, None),
+        (KillChild, Exit { started: time(11), ..EXIT }, Invalid, None),
+        (KillChild, Exit { node: NodeId(2), ..EXIT }, Invalid, None),
+        (Clock, EXIT, Invalid, None),
+    ] {
+        for fatal in [SIGSEGV, SIGILL] {
+            assert_row(kind, &Symptom::Exit(Exit { signal: Some(fatal), ..exit }), Invalid, None);
+        }
+        assert_row(kind, &Symptom::Exit(exit), valid, tolerance);
+    }
+}
+
+#[test]
+fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
+    let server = |started, at| Exit { started: time(started), at: time(at), restarts: true, ..EXIT };
+    let idle = |started, at| Exit { has_served: false, ..server(started, at) };
+    // The number is the second at which the workload begins.
+    for (faults, start, exit, valid) in [
+        (&[][..], 2, server(0, 5), Invalid),
+        (&[], 0, idle(40, 41), Valid),
+        (&[], 50, idle(40, 41), Valid),
+        (&[], 2, idle(0, 12), Valid),
+        (&[], 2, idle(0, 13), Invalid),
+        (&[Kill], 2, server(0, 9), Invalid),
+        (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 500) }, Valid),
+        (&[Kill], 2, server(50, 60), Valid),
+        (&[Kill], 2, server(51, 60), Invalid),
+        (&[Kill], 25, server(20, 30), Invalid),
+    ] {
+        let mut run = record(faults, Some(Symptom::Exit(exit.clone())));
+        run.totals.start = time(start);
+        for fault in &mut run.faults {
+            fault.sets_back = Duration::ZERO;
+        }
+        assert_eq!(verdict(run, None).valid, valid, "{faults:?}, {start}: {exit:?}");
+    }
+}
+
+#[test]
+fn missed_deadlines() {
+    let outage = |limit, delay| Late {
+        deadline: Deadline::Limit { measured: SECOND * 6, limit: SECOND * limit },
+        ..timeout(20, delay)
+    };
+    let damaged = |late| Late { damaged: vec![NodeId(1)], ..late };
+    for (kind, late, valid, tolerance) in [
+        (Kill, timeout(20, 0), Invalid, None),
+        (Kill, timeout(20, 7), Invalid, None),
+        (Kill, timeout(20, 8), Unknown, Some(E::Starvation)),
+        (Kill, outage(1, 4), Invalid, None),
+        (Kill, outage(5, 1), Unknown, Some(E::Starvation)),
+        (FullDisk, timeout(20, 0), Invalid, None),
+        (Clock, timeout(20, 0), Unknown, Some(E::ClockSetBack)),
+        (Clock, timeout(115, 0), Invalid, None),
+        (Clock, outage(1, 0), Invalid, None),
+        (BitFlip, timeout(20, 0), Invalid, None),
+        (BitFlip, damaged(timeout(20, 0)), Unknown, Some(E::DamagedFile)),
+        (BitFlip, damaged(outage(1, 0)), Invalid, None),
+    ] {
+        assert_row(kind, &Symptom::Late(late), valid, tolerance);
+    }
+    let reference = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
+    assert_eq!(decide(Vec::new(), reference, Guarantees::default(), None).valid, Invalid);
+    let mut unread = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
+    unread.faults[0].took_effect = false;
+    assert_eq!(verdict(unread, None).valid, Invalid);
+}
+
+#[test]
+fn control_runs() {
+    let late = |kind, delay| {
+        record(&[kind], Some(Symptom::Late(Late { damaged: vec![NodeId(1)], ..timeout(20, delay) })))
+    };
+    let [passes, fails, starves] =
+        [record(&[], None), late(Kill, 0), late(Kill, 20)].map(|run| verdict(run, None));
+    let loses = decide(vec![lost_write()], record(&[], None), PROGRAM, None);
+    for (run, control_run, valid, text) in [
+        (late(Clock, 0), &fails, Invalid, "also fails without `clock`"),
+        (late(Clock, 0), &passes, Invalid, "does not recover from `clock`"),
+        (late(Clock, 0), &starves, Unknown, "set back"),
+        (late(BitFlip, 0), &fails, Invalid, "also fails without `bit-flip`"),
+        (late(BitFlip, 0), &passes, Unknown, "may refuse"),
+        (late(Kill, 20), &fails, Invalid, "not starved"),
+        (late(Clock, 20), &passes, Unknown, "was starved"),
+        (late(Kill, 20), &loses, Invalid, "lost, found by control-run"),
+    ] {
+        let verdict = verdict(run, Some(control_run));
+        assert!(verdict.valid == valid && format!("{verdict:?}").contains(text), "{text}: {verdict:#?}");
+    }
+}
+
+#[test]
+fn too_little_work() {
+    let work = |executed, ended| Work { ended, executed };
+    for (operations, writes, served, valid) in [
+        (work(50, 98), work(20, 40), 15, Valid),
+        (work(2, 98), work(2, 30), 15, Unknown),
+        (work(100, 200), work(2, 98), 30, Unknown),
+        (work(5, 25), work(2, 12), 1, Unknown),
+        (work(15, 15), work(7, 7), 0, Valid),
+    ] {
+        let mut run = Record { operations, writes, ..record(&[], None) };
+        run.totals.served = time(served);
+        assert_eq!(verdict(run, None).valid, valid, "{operations:?}, {writes:?}");
+    }
+}
+
+#[test]
+fn some_fault_must_have_an_effect() {
+    for (kills, valid) in [(0, Unknown), (1, Valid)] {
+        let coverage = [(Partition, 0), (Kill, kills)]
+            .map(|(kind, took_effect)| (kind, Coverage { injected: 1, took_effect, ..Coverage::new(kind) }));
+        assert_eq!(verdict(Record { coverage: coverage.into(), ..record(&[], None) }, None).valid, valid);
+    }
+}
+
+#[test]
+fn a_full_disk_without_an_effect_does_not_make_an_exit_valid() {
+    for (disks, valid) in [(0, Unknown), (1, Valid)] {
+        let coverage = [(FullDisk, disks), (Kill, 1)]
+            .map(|(kind, took_effect)| (kind, Coverage { injected: 1, took_effect, ..Coverage::new(kind) }));
+        let run = Record { coverage: coverage.into(), ..record(&[FullDisk], Some(Symptom::Exit(EXIT))) };
+        assert_eq!(verdict(run, None).valid, valid);
+    }
+}

@@ -1,0 +1,139 @@
+//! The conditions under which a failure is tolerated.
+
+use std::time::Duration;
+
+use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
+use rashomon_core::{ProcessExit, Time, ToleranceRule};
+use rashomon_results::ToleratedFailure;
+
+use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
+
+/// Signals that always show a bug in the program.
+const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
+/// How long a program may need to notice a problem and shut down.
+const SHUTDOWN: Duration = Duration::from_secs(5);
+/// How long a program's own supervisor may need to notice a dead child, and to stop its other processes.
+const SUPERVISION: Duration = Duration::from_mins(1);
+/// For this long after the workload has begun, an exit may still belong to the first start. A service without
+/// a health check counts as ready before it has connected to its dependencies.
+const LATE_START: Duration = Duration::from_secs(10);
+
+/// Finds the rule that tolerates a failure. If there is none, the failure is a violation.
+///
+/// The result depends only on faults that began before the failure, so it can be computed during the run.
+/// `start` is when the workload began, and zero until then.
+pub fn tolerate(
+    symptom: &Symptom,
+    guarantees: Guarantees,
+    start: Time,
+    faults: &[InjectedFault],
+) -> Option<ToleratedFailure> {
+    let without_fault = |tolerance, nodes, from, until| ToleratedFailure {
+        tolerance,
+        fault: None,
+        id: None,
+        nodes,
+        from,
+        until,
+        observed: String::new(),
+        count: 0,
+    };
+    let general = match symptom {
+        Symptom::Exit(exit) if is_fatal(exit) => return None,
+        Symptom::Exit(exit) => {
+            let is_covered = exit.restarts && has_outside_cause(exit, guarantees, start, faults);
+            is_covered
+                .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
+        }
+        Symptom::Late(late) => late
+            .is_starved()
+            .then(|| without_fault(ToleranceRule::Starvation, Vec::new(), late.from, late.until)),
+    };
+    let of_faults = faults.iter().rev().flat_map(|fault| {
+        fault.kind.spec().tolerances.iter().filter_map(move |tolerance| {
+            let until = covered_until(*tolerance, fault, faults, symptom, guarantees)?;
+            Some(ToleratedFailure {
+                fault: Some(fault.kind),
+                id: Some(fault.id),
+                ..without_fault(*tolerance, fault.nodes.clone(), fault.from, until)
+            })
+        })
+    });
+    general.into_iter().chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
+}
+
+/// Whether the process ended by a signal that is never tolerated.
+pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
+    exit.signal.is_some_and(|signal| FATAL_SIGNALS.contains(&signal))
+}
+
+/// Whether the first start of the system or a fault may have caused an exit.
+///
+/// A fault at any node can break a connection that the process uses only much later. So what matters is
+/// whether the process started before the fault's effects were over, and not when it exited.
+fn has_outside_cause(
+    exit: &ProcessExit,
+    guarantees: Guarantees,
+    start: Time,
+    faults: &[InjectedFault],
+) -> bool {
+    let is_first_start = start == Time::ZERO || exit.at <= start + LATE_START;
+    let may_have_reached = |fault: &InjectedFault| {
+        // Crashes of the first start explain nothing once the system serves.
+        let is_over = fault.until < start && start <= exit.at;
+        let aftermath = guarantees.recovery_time + fault.sets_back;
+        !is_over && fault.from <= exit.at && exit.started.since(fault.until) <= aftermath
+    };
+    is_first_start && !exit.has_served || faults.iter().any(may_have_reached)
+}
+
+/// Returns the time of the failure if `tolerance` applies to it because of `fault`.
+fn covered_until(
+    tolerance: ToleranceRule,
+    fault: &InjectedFault,
+    faults: &[InjectedFault],
+    symptom: &Symptom,
+    guarantees: Guarantees,
+) -> Option<Time> {
+    let (at, exit, timeout) = match symptom {
+        Symptom::Exit(exit) => (exit.at, Some(exit).filter(|exit| fault.nodes.contains(&exit.node)), None),
+        // A limit such as `--max-outage` is a promise about behaviour under faults, so no fault is a reason
+        // to tolerate a miss.
+        Symptom::Late(Late { deadline: Deadline::Limit { .. }, .. }) => return None,
+        Symptom::Late(late) => (late.until, None, Some(late)),
+    };
+    let covers = match tolerance {
+        ToleranceRule::AskedToStop => {
+            let (id, sent) = exit?.stop_request?;
+            id == fault.id && exit?.signal.is_none_or(|signal| signal == sent || signal == SIGTERM)
+        }
+        ToleranceRule::LeftCluster => {
+            at <= exit?.last_outside? + SHUTDOWN && exit?.signal.is_none_or(|signal| signal == SIGTERM)
+        }
+        ToleranceRule::ChildKilled => {
+            let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
+            let limit = if is_last { SUPERVISION } else { SHUTDOWN };
+            !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
+        }
+        ToleranceRule::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
+        ToleranceRule::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
+        ToleranceRule::RefusedDamagedFile => {
+            exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN
+        }
+        ToleranceRule::DamagedFile => {
+            exit.is_some_and(|exit| exit.has_damage)
+                || timeout.is_some_and(|late| late.damaged.iter().any(|node| fault.nodes.contains(node)))
+        }
+        // A node must have read the wrong clock, which must then have been behind those readings for long
+        // enough to explain the missed deadline.
+        ToleranceRule::ClockSetBack => {
+            guarantees.is_black_box
+                && fault.took_effect
+                && (fault.until + fault.sets_back).since(timeout?.from.max(fault.until))
+                    > timeout?.deadline.margin()
+        }
+        ToleranceRule::FailedHeal => fault.has_failed_heal && timeout.is_some(),
+        ToleranceRule::RestartPolicy | ToleranceRule::Starvation => false,
+    };
+    (covers && fault.from <= at).then_some(at)
+}

@@ -1,0 +1,138 @@
+//! Gives each trial of the adaptive nemesis its result.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use rashomon_core::Time;
+use rashomon_plan::Plan;
+use rashomon_results::measurement::Recovery;
+use rashomon_results::services::Observed;
+use rashomon_results::trials::{TrialResult, TrialStatus};
+use rashomon_results::{Ended, RunFinding, Status, counted};
+
+use super::InjectedFault;
+use super::services::longest_outage;
+use crate::Record;
+
+/// When a trial took place.
+#[derive(Clone, Debug)]
+pub struct TrialSpan {
+    /// The name, such as `kill db`.
+    pub name: String,
+    /// Whether the trial injects no fault on purpose.
+    pub is_quiet: bool,
+    /// When the trial began.
+    pub from: Time,
+    /// When the trial ended. [`Time::MAX`] while it is running.
+    pub until: Time,
+    /// Whether its recovery check has passed.
+    pub has_passed: bool,
+    /// The number of the trial's faults that were skipped because of a limit such as `max-down`.
+    pub refused: u64,
+}
+
+impl TrialSpan {
+    /// The result of the trial, before findings are attributed to it. `outages` is `None` if the run has no
+    /// clients.
+    pub fn result(
+        &self,
+        faults: &[InjectedFault],
+        outages: Option<&[Range<Time>]>,
+        recoveries: &[Recovery],
+        observed: &BTreeMap<String, Observed>,
+    ) -> TrialResult {
+        let own: Vec<&InjectedFault> =
+            faults.iter().filter(|fault| (self.from..self.until).contains(&fault.from)).collect();
+        let recoveries: Vec<&Recovery> =
+            own.iter().filter_map(|fault| Recovery::after(fault.id, recoveries)).collect();
+        let start = own.iter().find(|fault| fault.kind.is_outage()).map_or(self.from, |fault| fault.from);
+        let outage = outages.map(|all| longest_outage(all, start..self.until, recoveries.last().copied()));
+        let has_effect = outage > Some(Duration::ZERO)
+            || own.iter().any(|fault| fault.took_effect || fault.kind.ends_process());
+        // A partition between two services counts as observed only as far as both of them are.
+        let observer_of = |fault: &&InjectedFault| {
+            let services = fault.services.iter().filter_map(|service| observed.get(service));
+            services.min().copied().unwrap_or(Observed::ByOthers)
+        };
+        let coverage = own.iter().filter(|fault| fault.kind.is_outage()).map(observer_of).max();
+        let recovery = recoveries.into_iter().filter_map(Recovery::length).max();
+        let (status, mut summary) = if !self.has_passed {
+            (TrialStatus::Skipped, "its recovery check came to no result".to_owned())
+        } else if coverage == Some(Observed::No) {
+            (TrialStatus::Unobserved, "not observed: no request, health check or test noticed it".to_owned())
+        } else if has_effect && coverage == Some(Observed::ByOwnHealthCheck) {
+            (TrialStatus::Passed, describe(None, recovery) + ", but only its own health check depends on it")
+        } else if has_effect || self.is_quiet {
+            (TrialStatus::Passed, describe(outage, recovery))
+        } else {
+            (TrialStatus::Skipped, "no fault took effect".to_owned())
+        };
+        if self.refused > 0 {
+            summary = format!("{summary}; {} skipped", counted(self.refused, "fault", "faults"));
+        }
+        TrialResult {
+            faults: own.iter().map(|fault| fault.id).collect(),
+            duration: self.until.since(self.from).into(),
+            ..TrialResult::new(self.name.clone(), status, summary)
+        }
+    }
+}
+
+fn describe(outage: Option<Duration>, recovery: Option<Duration>) -> String {
+    let outage = outage.map(|length| {
+        if length.is_zero() {
+            "no outage".to_owned()
+        } else {
+            format!("outage {:.1} s", length.as_secs_f64())
+        }
+    });
+    let recovery = recovery.map(|length| format!("recovered after {:.1} s", length.as_secs_f64()));
+    outage.into_iter().chain(recovery).collect::<Vec<_>>().join(", ")
+}
+
+/// The results of all planned trials. A finding belongs to the trial of the fault that it names. Without
+/// one, it belongs to the trial that has not passed its check, if there is one.
+///
+/// The observer gets the results that it has not seen during the run.
+pub fn conclude(
+    record: &Record,
+    plan: &Plan,
+    findings: &[RunFinding],
+    mut observer: impl FnMut(&TrialResult),
+) -> Vec<TrialResult> {
+    let outages = plan.has_clients().then_some(&record.outages[..]);
+    let mut results = Vec::new();
+    for span in &record.trials {
+        let mut result = span.result(&record.faults, outages, &record.recoveries, &record.observed);
+        let is_own =
+            |finding: &&RunFinding| finding.fault.map_or(!span.has_passed, |id| result.faults.contains(&id));
+        if let Some(finding) = findings.iter().rev().filter(is_own).max_by_key(|finding| finding.status()) {
+            result.summary = plan.system.names().apply(&finding.effect);
+            result.status = match finding.status() {
+                Status::Invalid => TrialStatus::Failed,
+                Status::Known => TrialStatus::Known,
+                Status::Valid | Status::Unknown => TrialStatus::Skipped,
+            };
+        }
+        if !span.has_passed || matches!(result.status, TrialStatus::Failed | TrialStatus::Known) {
+            observer(&result);
+        }
+        results.push(result);
+    }
+    let advice = match record.ended {
+        Ended::Interrupted | Ended::Failed => record.ended.to_string(),
+        Ended::TimeLimit if findings.is_empty() => "a longer --time-limit runs them".to_owned(),
+        Ended::Budget => "a longer --budget runs them".to_owned(),
+        _ => "--keep-going runs them".to_owned(),
+    };
+    // A search lists no remaining trials, since its later runs do them.
+    if plan.has_named_trials() {
+        for name in &record.remaining_trials {
+            if results.iter().all(|result| result.name != *name) {
+                results.push(TrialResult::new(name.clone(), TrialStatus::NotRun, advice.clone()));
+            }
+        }
+    }
+    results
+}
