@@ -2,7 +2,7 @@
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Phase, Value};
 
 use crate::{Backlog, Request, Workload};
 
@@ -78,7 +78,14 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.inner.final_reads(&self.keys)
+        let mut reads = self.inner.final_reads(&self.keys);
+        // Where work can be queued, only a final read proves a loss, so the checker must recognise it.
+        if self.backlog.is_some() {
+            for read in &mut reads {
+                read.value = Phase::Final.into();
+            }
+        }
+        reads
     }
 
     fn track_backlog(&mut self, has_settle: bool) {

@@ -4,4 +4,5 @@
 pub mod counters;
 pub mod queues;
 pub mod records;
+pub mod lag;
 pub mod set;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use rashomon_core::history::Pair;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{History, Kind, Phase, Value, Verdict};
+use rashomon_core::{History, Kind, Phase, Validity, Value, Verdict};
 
+use super::lag::Lag;
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
 use crate::undecided::Undecided;
@@ -24,13 +25,12 @@ use crate::undecided::Undecided;
 ///
 /// Each is *invalid*. Otherwise the verdict is *unknown* unless there are acknowledged records, and the last
 /// fetch of each has found it complete.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Records;
-
-/// The name of the statistic that reports a record which seems to have disappeared: a fetch found it, and two
-/// later fetches did not, although the system acknowledged another record between these two. This is not an
-/// anomaly, because a lagging replica can cause it.
-pub const VANISHED: &str = "vanished";
+#[derive(Clone, Debug, Default)]
+pub struct Records {
+    /// How far fetches may lag. If they never do, a record that disappears for a while makes the verdict
+    /// *unknown*: that is either a bug, or a cache that the system file does not mention.
+    pub lag: Option<Lag>,
+}
 
 /// The anomalies, the worst first.
 const ORDER: [&str; 4] = ["lost-record", "duplicate-id", "wrong-value", "unfinished-job"];
@@ -104,8 +104,9 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     }
 }
 
-/// Whether the fetches of a record show that it disappeared, as [`VANISHED`] defines it. `creates` has the
-/// acknowledged creates of all records, in the order of their completion.
+/// Whether a record disappeared: a fetch found it, and two later fetches did not, although the system
+/// acknowledged another record between these two. `creates` has the acknowledged creates of all records, in
+/// the order of their completion.
 fn has_vanished(fetches: &[Pair<'_>], creates: &[Pair<'_>]) -> bool {
     let Some(found) = fetches.iter().filter(|fetch| is_complete(fetch)).map(completed).min() else {
         return false;
@@ -153,10 +154,17 @@ impl Decide for Records {
             _ => Ok("; no fetch returned a value, so only ids and states were checked"),
         };
         let counts = [("records", records.len()), ("found", found), ("late", late)];
-        let mut verdict = anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts);
+        let verdict = anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts);
         let creates: Vec<Pair<'_>> = records.iter().map(|(create, _)| *create).collect();
-        if let Some((create, _)) = records.iter().find(|(_, fetches)| has_vanished(fetches, &creates)) {
-            verdict.stats.insert(VANISHED.to_owned(), create.invoke.value.clone());
+        if verdict.valid == Validity::Valid
+            && self.lag.as_ref().is_some_and(|lag| lag.settle.is_zero())
+            && let Some((create, _)) = records.iter().find(|(_, fetches)| has_vanished(fetches, &creates))
+        {
+            return Err(Undecided::inconclusive(&format!(
+                "record {} was found, then missing while new records were accepted, and then found again. \
+                 If reads may be stale, as with a cache or replicas, set `settle`",
+                create.invoke.value
+            )));
         }
         Ok(verdict)
     }

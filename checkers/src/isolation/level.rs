@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use rashomon_core::ParseError;
-use std::sync::LazyLock;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::named_enum;
 
@@ -277,6 +278,18 @@ impl Levels {
 
     pub(super) fn union(self, other: Levels) -> Levels {
         Levels(self.0 | other.0)
+    }
+}
+
+impl Serialize for Level {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Level {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Level, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 

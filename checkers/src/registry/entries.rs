@@ -138,7 +138,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         aliases: &["set-full"],
         is_by_key: true,
-        ..CheckerEntry::new("set", |_| Box::new(Set::default())).of("set")
+        ..CheckerEntry::new("set", |setup| Box::new(Set::with_lag(setup.lag))).of("set")
     },
     CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only())).of("set"),
     CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())),
@@ -153,7 +153,10 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())).of("counter"),
     CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())).of("counter"),
     CheckerEntry { is_conclusive: true, ..CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)) },
-    CheckerEntry { is_conclusive: true, ..CheckerEntry::new("records", |_| Box::new(Records)).of("record") },
+    CheckerEntry {
+        is_conclusive: true,
+        ..CheckerEntry::new("records", |setup| Box::new(Records { lag: setup.lag.cloned() })).of("record")
+    },
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
     CheckerEntry {

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 
 use rashomon_core::{Value, Verdict};
 
+use crate::collections::lag::Lag;
 use crate::formats::Format;
 use crate::isolation::Level;
 use crate::linearizable::models::Register;
@@ -74,6 +75,8 @@ pub(crate) struct Setup<'a> {
     /// Whether the history comes from our `bank` workload, in which transfers have ids and all banks start
     /// with the same balances.
     pub(crate) has_transfer_ids: bool,
+    /// How far reads may lag, if the system has said so.
+    pub(crate) lag: Option<&'a Lag>,
 }
 
 impl Setup<'_> {
@@ -86,6 +89,7 @@ impl Setup<'_> {
         format: Format::Jsonl,
         nil_reads_anything: false,
         has_transfer_ids: true,
+        lag: None,
     };
 
     /// The checker of linearizability for a model.
@@ -135,7 +139,12 @@ impl CheckerEntry {
 
     /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
-        (self.build)(&Setup { name: self.name, isolation, ..Setup::RUN })
+        self.checker_with_lag(isolation, None)
+    }
+
+    /// Like [`Self::checker`], for a system that may have said how far its reads lag.
+    pub fn checker_with_lag(&self, isolation: Option<Level>, lag: Option<&Lag>) -> Box<dyn Checker> {
+        (self.build)(&Setup { name: self.name, isolation, lag, ..Setup::RUN })
     }
 
     /// Whether its objects can begin with this value.
@@ -164,6 +173,11 @@ impl fmt::Debug for CheckerEntry {
 /// All checkers, in the order in which people should see them.
 pub fn checkers() -> impl Iterator<Item = &'static CheckerEntry> {
     EXTERNAL.get().into_iter().flatten().map(|(entry, _)| entry).chain(entries::CHECKERS)
+}
+
+/// Whether Rashomon itself has a checker of this name.
+pub fn is_builtin(name: &str) -> bool {
+    find(name).is_some() && external(name).is_none()
 }
 
 /// Why extensions cannot be registered.

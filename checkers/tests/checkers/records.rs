@@ -1,6 +1,8 @@
 //! Records with ids that the server makes.
 
-use rashomon_checkers::collections::records::VANISHED;
+use rashomon_checkers::collections::lag::Lag;
+use rashomon_checkers::collections::records::Records;
+use rashomon_checkers::{Budget, Checker, notation};
 use rashomon_core::Validity;
 
 use crate::verdicts::{assert_invalid, assert_respects_budget, assert_unknown, check};
@@ -65,7 +67,8 @@ fn a_record_has_vanished_only_if_it_was_found_and_the_system_went_on_without_it(
             [CREATE, &fetch(first), &fetch(MISSING), between, &fetch(MISSING), &fetch("7")].concat();
         let verdict = check(RECORDS, &history);
         assert_eq!(verdict.valid, Validity::Valid);
-        verdict.stats.contains_key(VANISHED)
+        let without_lag = Records { lag: Some(Lag::default()) };
+        without_lag.check(&notation::history(&history), &Budget::unlimited()).valid == Validity::Unknown
     };
     assert!(has_vanished("7", &other));
     assert!(!has_vanished("7", ""), "the server may still be starting");

@@ -28,7 +28,7 @@ pub struct ErrorCount {
 }
 
 /// Counts the errors of client operations, in bounded memory.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ErrorTally(BTreeMap<String, ErrorCount>);
 
 impl ErrorTally {

@@ -55,7 +55,7 @@ pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::recorded as check_recorded;
 pub use check::{LEAST_LATE, exists};
-pub use external::{CustomWorkloadInfo, ExternalProgram, KnownAnomaly, ValueCodec};
+pub use external::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
 pub(crate) use file::line_of;
 pub use file::{
     Nemesis, PlanError, PlanFile, ProbeMatch, RecordedFault, Script, ScriptStep, Simulation, parse, plain,

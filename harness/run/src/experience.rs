@@ -133,7 +133,7 @@ impl SearchRun {
         let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
         let Some(run) = run else { return };
         let verdict = &run.verdict;
-        state.learned.add(&run.learned);
+        state.learned.add(&run.facts.record.learned);
         let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
         // A run without trials has made no estimate.
         state.overhead = estimate.max(run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO));

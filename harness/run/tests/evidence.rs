@@ -11,7 +11,6 @@ use rashomon_plan::registry::{Extensions, extend};
 use rashomon_plan::{Faults, Plan, parse};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Settings, simulated};
-use rashomon_verdict::is_vacuous;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -102,7 +101,7 @@ fn the_log_is_in_the_report_and_a_rejected_request_is_no_pass() {
 
     let verdict = run("register").verdict;
     assert_eq!(verdict.valid, Validity::Unknown);
-    assert!(!is_vacuous(&verdict), "a sweep must not skip this run");
+    assert!(!verdict.is_vacuous(), "a sweep must not skip this run");
     let [problem] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
     assert_eq!(problem.cause, Cause::Rejected);
     assert!(problem.text.contains(r#""from":null"#), "{}", problem.text);

@@ -17,7 +17,6 @@ use rashomon_plan::{PlanFile, System};
 use rashomon_search::side_by_side;
 use rashomon_search::sweep::check;
 use rashomon_sim::Config;
-use rashomon_verdict::is_vacuous;
 
 /// The seed and the scenarios of each run.
 const RUNS: [&str; 4] = ["7:none", "9:none", "12:none", "3:all"];
@@ -79,7 +78,7 @@ fn run(system: &System, options: &Options, seed: u64, scenario: &str) -> Option<
     let settings: Vec<String> = options.iter().map(|(name, value)| format!("--set {name}={value}")).collect();
     let flags =
         format!("{} --rate {rate} --time-limit 8s --scenario {scenario} --seed {seed}", settings.join(" "));
-    let has_failed = verdict.valid != Validity::Valid && !is_vacuous(&verdict);
+    let has_failed = verdict.valid != Validity::Valid && !verdict.is_vacuous();
     has_failed.then(|| {
         format!("rashomon sim {} {flags}\n    {:?}: {}", system.name, verdict.valid, verdict.summary)
     })

@@ -8,7 +8,6 @@ use rashomon_plan::registry::{self, Extensions};
 use rashomon_plan::{Faults, Plan, PlanFile, System};
 use rashomon_run::interpreter::scenarios;
 use rashomon_search::sweep::check;
-use rashomon_verdict::is_vacuous;
 
 fn register_systems() {
     static REGISTER: Once = Once::new();

@@ -1,28 +1,23 @@
 //! Runs the checkers on a history.
 
 use std::any::Any;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use rashomon_checkers::collections::records;
+use rashomon_checkers::collections::lag::Lag;
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
-use rashomon_checkers::isolation::Level;
-use rashomon_checkers::registry::{ExternalChecker, find};
+use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
 use rashomon_checkers::{Budget, Checker, KeyByKey, check_stream};
-use rashomon_core::{
-    Anomaly, Cause, Class, History, HistoryError, Kind, Map, Problem, Serves, Validity, Value, Verdict,
-};
-use rashomon_plan::Plan;
-use rashomon_results::counted;
+use rashomon_core::{Class, History, HistoryError, Validity, Verdict};
+use rashomon_results::{RunFolder, StoreError};
 
-use crate::{Record, Threads};
-
-/// The name of the verdict on a system's invariants.
-pub const INVARIANTS: &str = "invariants";
+use crate::{Facts, MAX_MATCHED, Rules, Threads};
 
 /// Limits on the checkers of one run.
 #[derive(Clone, Copy, Debug)]
@@ -48,133 +43,161 @@ impl Default for Limits {
     }
 }
 
-/// Runs each of the named checkers. The verdict of a checker that panics is `unknown`.
-///
-/// `own` has the checkers that are not in the registry. Transactions are checked against the `isolation`
-/// level, or else against the strongest level.
+/// The commands with which a system file checks a workload of its own.
+pub trait Commands {
+    /// Executes all commands on the history of the run.
+    fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict>;
+
+    /// Executes only the model, if there is one, on any history.
+    fn model_verdict(&self, history: &History, limits: Limits) -> Option<Verdict>;
+}
+
+/// The input of [`judge`](crate::judge()): the facts and the history of a run, and what the checkers have found.
+pub struct CheckedRun {
+    /// The facts.
+    pub facts: Facts,
+    /// The history. For a very long history, only the operations around its anomalies.
+    pub history: History,
+    pub(crate) is_excerpt: bool,
+    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) limits: Limits,
+    /// The folder with the logs. A run of a sweep has none.
+    pub(crate) folder: Option<RunFolder>,
+    /// Without commands, nothing is executed, and the stored results count.
+    pub(crate) commands: Option<Box<dyn Commands>>,
+    /// The results that the model of `commands` has given to the judge.
+    pub(crate) model_results: RefCell<BTreeMap<u32, Verdict>>,
+}
+
+impl CheckedRun {
+    /// Checks a history in memory. `own` has the checkers that are not in the registry.
+    pub fn in_memory(facts: Facts, history: History, own: &[ExternalChecker], limits: Limits) -> CheckedRun {
+        let mut verdicts = ask(&facts.rules.checkers, own, &facts, &history, limits);
+        // The durability check takes linear time, so it runs even if the other checkers have used up the time
+        // limit.
+        let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &|| false) };
+        verdicts.extend(durability(&facts).map(|checker| ask_one(&checker, &history, &budget)));
+        CheckedRun::new(facts, history, verdicts, limits)
+    }
+
+    /// Checks the history in a folder. Fails if it cannot be read.
+    pub fn in_folder(
+        folder: &RunFolder,
+        facts: Facts,
+        own: &[ExternalChecker],
+        commands: Option<Box<dyn Commands>>,
+        mut limits: Limits,
+    ) -> Result<CheckedRun, StoreError> {
+        // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]` entry.
+        if facts.rules.is_program {
+            limits.described = MAX_MATCHED;
+        }
+        // The commands of a custom workload need the whole history.
+        let in_memory = if facts.rules.has_custom_workload { u64::MAX } else { limits.in_memory };
+        let mut run = if let Some(file) = HistoryFile::longer_than(in_memory, folder.history_file()) {
+            let (verdicts, excerpt) = ask_file(own, &facts, durability(&facts).as_ref(), &file, limits)
+                .map_err(|error| StoreError::history(&folder.history_file(), error))?;
+            CheckedRun { is_excerpt: true, ..CheckedRun::new(facts, excerpt, verdicts, limits) }
+        } else {
+            CheckedRun::in_memory(facts, folder.history()?.unwrap_or_default(), own, limits)
+        };
+        let Facts { rules, own_results, .. } = &mut run.facts;
+        let of_commands = commands.iter().flat_map(|commands| commands.verdicts(&run.history, limits));
+        let of_rust = run
+            .verdicts
+            .iter()
+            .filter(|row| !is_builtin(&row.checker) && rules.checkers.contains(&row.checker));
+        for new in of_commands.chain(of_rust.cloned()) {
+            own_results.retain(|old| old.checker != new.checker);
+            own_results.push(new);
+        }
+        let of_commands = own_results.iter().filter(|row| !rules.checkers.contains(&row.checker));
+        run.verdicts.splice(..0, of_commands.cloned());
+        Ok(CheckedRun { folder: Some(folder.clone()), commands, ..run })
+    }
+
+    fn new(facts: Facts, history: History, verdicts: Vec<Verdict>, limits: Limits) -> CheckedRun {
+        let model_results = RefCell::default();
+        CheckedRun {
+            facts,
+            history,
+            is_excerpt: false,
+            verdicts,
+            limits,
+            folder: None,
+            commands: None,
+            model_results,
+        }
+    }
+
+    /// The facts to store after the run has been judged, and the history.
+    pub fn into_parts(mut self) -> (Facts, History) {
+        self.facts.model_results.append(self.model_results.get_mut());
+        (self.facts, self.history)
+    }
+}
+
+/// Runs each of the named checkers, with the promises in `facts`. The verdict of a checker that panics is
+/// `unknown`.
 pub fn ask(
-    names: &[&str],
+    names: &[impl AsRef<str>],
     own: &[ExternalChecker],
-    isolation: Option<Level>,
+    facts: &Facts,
     history: &History,
     limits: Limits,
 ) -> Vec<Verdict> {
     let end = Instant::now() + limits.time;
     let expired = || Instant::now() >= end;
-    let threads = Threads;
     let budget =
-        Budget { described: limits.described, ..Budget::new(limits.bytes, &expired).with_workers(&threads) };
-    names
-        .iter()
-        .map(|name| match rashomon_plan::registry::checker(name, own, isolation) {
-            Some(checker) => ask_one(checker.as_ref(), history, &budget),
-            None => Verdict::unknown(*name, format!("unknown checker `{name}`")),
-        })
-        .collect()
+        Budget { described: limits.described, ..Budget::new(limits.bytes, &expired).with_workers(&Threads) };
+    let verdict = |name| match checker(name, own, facts) {
+        Some(checker) => ask_one(checker.as_ref(), history, &budget),
+        None => stored_result(name, facts),
+    };
+    names.iter().map(AsRef::as_ref).map(verdict).collect()
 }
 
-/// An extra checker for lost writes, if the system promises durability. It is needed when one of the named
+/// The checker of that name, among `own` or in the registry.
+fn checker(
+    name: &str,
+    own: &[ExternalChecker],
+    Facts { rules, record, .. }: &Facts,
+) -> Option<Box<dyn Checker>> {
+    if let Some(checker) = own.iter().find(|checker| checker.name == name) {
+        return Some((checker.make)());
+    }
+    // Without `settle`, only a single server is known not to lag.
+    let is_declared = if rules.settle.is_zero() { rules.has_one_server } else { rules.is_program };
+    let faults = record.faults.iter().map(|fault| fault.from..fault.until);
+    let lag = is_declared.then(|| Lag { settle: rules.settle, faults: faults.collect() });
+    Some(find(name)?.checker_with_lag(rules.isolation, lag.as_ref()))
+}
+
+/// The result of a checker that this program does not have.
+fn stored_result(name: &str, facts: &Facts) -> Verdict {
+    let stored = facts.own_results.iter().find(|row| row.checker == name).cloned();
+    stored.unwrap_or_else(|| Verdict::unknown(name, format!("unknown checker `{name}`")))
+}
+
+/// An extra checker for lost writes, if the system promises durability. It is needed when one of the run's
 /// checkers accepts stale final reads, and so would not notice a lost write.
-pub fn durability(names: &[&str], plan: &Plan, record: &Record) -> Option<Durability> {
-    let is_needed = names.iter().any(|name| find(name).is_some_and(|entry| entry.accepts_stale_reads));
-    let lagging_replica = match (plan.system.kind.is_program(), plan.system.settle.is_zero()) {
+fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
+    let Rules { isolation, is_program, .. } = *rules;
+    let is_needed =
+        rules.checkers.iter().any(|name| find(name).is_some_and(|entry| entry.accepts_stale_reads));
+    let lagging_replica = match (is_program, rules.settle.is_zero()) {
         (true, false) => Validity::Invalid,
-        (true, true) if plan.isolation.is_some() => Validity::Unknown,
+        (true, true) if isolation.is_some() => Validity::Unknown,
         // Session guarantees allow any lag, and reference systems have invariants about their replicas.
         _ => Validity::Valid,
     };
     // Without a disk, a system must still keep its writes for as long as its processes run.
-    let keeps_memory = plan.system.kind.is_program()
-        && plan.scenarios.is_empty()
-        && record.observations.is_empty()
-        && !plan.kinds().iter().any(|kind| kind.ends_process() || kind.is_operational());
-    (is_needed && (plan.system.durable || keeps_memory) && !record.final_reads.is_empty()).then(|| {
-        Durability { final_reads: record.final_reads.clone(), isolation: plan.isolation, lagging_replica }
+    let keeps_memory = is_program && !rules.may_restart && record.observations.is_empty();
+    (is_needed && (rules.is_durable || keeps_memory) && !record.final_reads.is_empty()).then(|| Durability {
+        final_reads: record.final_reads.clone(),
+        isolation,
+        lagging_replica,
     })
-}
-
-/// Runs the named checkers and the check of durability on the history of a finished run.
-pub fn ask_run(
-    names: &[&str],
-    plan: &Plan,
-    record: &Record,
-    history: &History,
-    limits: Limits,
-) -> Vec<Verdict> {
-    let mut verdicts = ask(names, &plan.system.own_checkers, plan.isolation, history, limits);
-    let servers = plan.system.roles.iter().filter(|role| role.serves != Serves::Nothing);
-    let has_one_server = plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]);
-    if has_one_server && plan.system.settle.is_zero() {
-        verdicts.iter_mut().for_each(doubt_vanished_records);
-    }
-    // The durability check takes linear time, so it runs even if the other checkers have used up the time
-    // limit.
-    let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &|| false) };
-    verdicts.extend(durability(names, plan, record).map(|checker| ask_one(&checker, history, &budget)));
-    verdicts
-}
-
-/// Makes a valid verdict unknown if a record was found, then missing, and then found again. Only a cache or a
-/// lagging replica explains that. The system file suggests neither, so it is either a bug or an incomplete
-/// file.
-fn doubt_vanished_records(verdict: &mut Verdict) {
-    let (Validity::Valid, Some(vanished)) = (verdict.valid, verdict.stats.get(records::VANISHED)) else {
-        return;
-    };
-    let reason = format!(
-        "inconclusive: record {vanished} was found, then missing while new records were accepted, and then found again. \
- If reads may be stale, as with a cache or replicas, set `settle`"
-    );
-    *verdict = Verdict { cause: Some(Cause::Inconclusive), ..Verdict::unknown(&verdict.checker, reason) };
-}
-
-/// For a system whose reads may lag by `settle`, replaces lost elements with an inconclusive result if all of
-/// them may just be late.
-///
-/// The checker `set` takes the last read of a set for its final state. If a run ends before its final reads,
-/// an element that this read lacks may just be on its way through a queue, or to a replica. It may also be
-/// lost, so a vacuous result alone would be wrong: searches and `[[known]]` entries ignore those.
-pub fn doubt_unproven_losses(
-    verdicts: &mut [Verdict],
-    record: &mut Record,
-    history: &History,
-    settle: Duration,
-) {
-    const LOST: &str = "lost-element";
-    if !record.final_reads.is_empty() {
-        return;
-    }
-    let Some(verdict) = verdicts.iter_mut().find(|verdict| verdict.checker == "set") else { return };
-    let losses: Vec<&Anomaly> = verdict.anomalies.iter().filter(|anomaly| anomaly.name == LOST).collect();
-    if losses.is_empty() || losses.iter().any(|loss| is_proven_loss(loss, record, history, settle)) {
-        return;
-    }
-    let text = format!("inconclusive: {}. No final read shows whether it is lost or late", losses[0].because);
-    record.problems.push(Problem::new(Cause::Inconclusive, text));
-
-    verdict.anomalies.retain(|anomaly| anomaly.name != LOST);
-    let Some(first) = verdict.anomalies.first() else {
-        *verdict = Verdict::vacuous(&verdict.checker, "the run ended before its final reads were complete");
-        return;
-    };
-    verdict.summary = format!("{}: {}", first.name, first.because);
-    if let Some(Value::Object(counts)) = verdict.stats.get_mut("anomalies") {
-        counts.remove(LOST);
-    }
-}
-
-/// Whether a final read lacks the element, or the element was visible and has then been gone for more than
-/// `settle` without a fault. An element that was visible is no longer waiting in a queue.
-fn is_proven_loss(loss: &Anomaly, record: &Record, history: &History, settle: Duration) -> bool {
-    if record.settled.is_some_and(|settled| loss.events.iter().any(|index| *index >= settled)) {
-        return true;
-    }
-    let events = loss.events.iter().filter_map(|index| history.op(*index));
-    let reads: Vec<_> = events.filter(|op| op.kind == Kind::Invoke && op.f == "read").collect();
-    let [.., shown, missing] = reads[..] else { return false };
-    let earlier_faults = record.faults.iter().filter(|fault| fault.from <= missing.time);
-    let healed = earlier_faults.map(|fault| fault.until).max().unwrap_or_default();
-    missing.time.since(shown.time.max(healed)) > settle
 }
 
 /// Whether a checker treats each key as an independent object.
@@ -182,65 +205,52 @@ pub fn is_by_key(checker: &str) -> bool {
     find(checker).is_some_and(|entry| entry.is_by_key)
 }
 
-/// The verdicts on a history that is too long for memory.
-pub struct Streamed {
-    /// The verdict of each checker.
-    pub verdicts: Vec<Verdict>,
-    /// The operations of the first anomalies, and some around them.
-    pub excerpt: History,
-}
-
 /// The time limit grows by one second per this many bytes of history.
 const BYTES_PER_SECOND: u64 = 10 << 20;
 
-/// Like [`ask_run`], but streams the history from a file in several passes.
-pub fn ask_file(
-    names: &[&str],
+/// Streams a history from a file through the run's checkers, in several passes. Returns their verdicts, and
+/// the operations around the first anomalies.
+fn ask_file(
     own: &[ExternalChecker],
-    isolation: Option<Level>,
+    facts: &Facts,
     durability: Option<&Durability>,
     file: &HistoryFile,
     limits: Limits,
-) -> Result<Streamed, HistoryError> {
+) -> Result<(Vec<Verdict>, History), HistoryError> {
     let end = Instant::now() + limits.time + Duration::from_secs(file.size / BYTES_PER_SECOND);
     let expired = || Instant::now() >= end;
-    let budget = Budget::new(limits.bytes, &expired).with_workers(&Threads);
-    let mut streamed = Streamed { verdicts: Vec::new(), excerpt: History::default() };
-    for name in names {
-        let Some(checker) = rashomon_plan::registry::checker(name, own, isolation) else {
-            streamed.verdicts.push(Verdict::unknown(*name, format!("unknown checker `{name}`")));
-            continue;
-        };
-        let by_key = KeyByKey(checker.as_ref());
-        let checker = if is_by_key(name) { &by_key as &dyn Checker } else { checker.as_ref() };
-        let result = catch_unwind(AssertUnwindSafe(|| check_stream(file, Format::Jsonl, checker, &budget)));
-        streamed.verdicts.push(match result {
+    let mut excerpt = History::default();
+    let mut stream = |checker: &dyn Checker, budget: Budget<'_>| {
+        let budget = budget.with_workers(&Threads);
+        match catch_unwind(AssertUnwindSafe(|| check_stream(file, Format::Jsonl, checker, &budget))) {
             Ok(Ok(Some(result))) => {
-                if streamed.excerpt.ops().is_empty() {
-                    streamed.excerpt = result.excerpt;
+                if excerpt.ops().is_empty() {
+                    excerpt = result.excerpt;
                 }
-                result.verdict
+                Ok(result.verdict)
             }
             Ok(Ok(None)) => {
-                let megabytes = file.size >> 20;
-                Verdict::unknown(
-                    *name,
-                    format!("{megabytes} MB are too long for a checker that needs all in memory"),
-                )
+                let reason =
+                    format!("{} MB are too long for a checker that needs all in memory", file.size >> 20);
+                Ok(Verdict::unknown(checker.name(), reason))
             }
-            Ok(Err(error)) => return Err(error),
-            Err(panic) => failed(name, panic.as_ref()),
+            Ok(Err(error)) => Err(error),
+            Err(panic) => Ok(failed(checker.name(), panic.as_ref())),
+        }
+    };
+    let mut verdicts = Vec::new();
+    for name in &facts.rules.checkers {
+        let budget = Budget::new(limits.bytes, &expired);
+        verdicts.push(match checker(name, own, facts) {
+            Some(checker) if is_by_key(name) => stream(&KeyByKey(checker.as_ref()), budget)?,
+            Some(checker) => stream(checker.as_ref(), budget)?,
+            None => stored_result(name, facts),
         });
     }
     if let Some(checker) = durability {
-        let budget = Budget::new(limits.bytes, &|| false).with_workers(&Threads);
-        let result = check_stream(file, Format::Jsonl, checker, &budget)?.expect("it can check a stream");
-        if streamed.excerpt.ops().is_empty() {
-            streamed.excerpt = result.excerpt;
-        }
-        streamed.verdicts.push(result.verdict);
+        verdicts.push(stream(checker, Budget::new(limits.bytes, &|| false))?);
     }
-    Ok(streamed)
+    Ok((verdicts, excerpt))
 }
 
 /// The history of a run on disk.
@@ -273,30 +283,6 @@ impl HistorySource for HistoryFile {
     }
 }
 
-/// Makes the verdict on availability invalid if less than this fraction of all operations succeeded.
-pub fn require_availability(verdicts: &mut [Verdict], required: f64) {
-    for verdict in verdicts.iter_mut().filter(|verdict| verdict.checker == "availability") {
-        let Some(fraction) = verdict.stats.get("fraction").and_then(Value::as_f64) else { continue };
-        if fraction < required {
-            let percent = |fraction: f64| format!("{:.2}%", 100.0 * fraction);
-            let because =
-                format!("{} of all operations succeeded, not {}", percent(fraction), percent(required));
-            let anomaly = Anomaly {
-                name: "low-availability".to_owned(),
-                key: None,
-                events: Vec::new(),
-                evidence: Vec::new(),
-                because: because.clone(),
-                details: Map::new(),
-            };
-            verdict.valid = Validity::Invalid;
-            verdict.class = Class::Liveness;
-            verdict.summary = because;
-            verdict.anomalies.push(anomaly);
-        }
-    }
-}
-
 fn ask_one(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Verdict {
     catch_unwind(AssertUnwindSafe(|| checker.check(history, budget)))
         .unwrap_or_else(|panic| failed(checker.name(), panic.as_ref()))
@@ -311,47 +297,6 @@ fn failed(checker: &str, panic: &(dyn Any + Send)) -> Verdict {
     Verdict::unknown(checker, format!("the checker failed: {reason}"))
 }
 
-/// The verdict of the system's invariants on the probes that its nodes emitted. `promises` has the name
-/// and the promise of each invariant that was checked.
-pub fn invariants(promises: &[(&str, &str)], record: &Record) -> Verdict {
-    let names: Vec<&str> = promises.iter().map(|(name, _)| *name).collect();
-    let promise = |name| promises.iter().find(|(own, _)| *own == name).map(|(_, promise)| *promise);
-    if record.probes == 0 {
-        return Verdict::vacuous(INVARIANTS, "no node emitted a probe");
-    }
-    let anomalies: Vec<Anomaly> = record
-        .violations
-        .iter()
-        .map(|(at, violation)| Anomaly {
-            name: violation.invariant.to_owned(),
-            key: None,
-            events: Vec::new(),
-            evidence: vec![format!("{at}: {}", violation.because)],
-            because: violation.because.clone(),
-            details: Map::from_iter([
-                ("time".to_owned(), at.0.into()),
-                ("promise".to_owned(), promise(violation.invariant).into()),
-            ]),
-        })
-        .collect();
-    let verdict = match anomalies.first() {
-        None => Verdict::valid(
-            INVARIANTS,
-            format!(
-                "{} held over {} probes",
-                counted(names.len() as u64, "invariant", "invariants"),
-                record.probes
-            ),
-        ),
-        Some(first) => {
-            let summary = format!("{} does not hold: {}", first.name, first.because);
-            let class = if record.is_unsafe { Class::Safety } else { Class::Liveness };
-            Verdict { class, ..Verdict::invalid(INVARIANTS, summary, anomalies) }
-        }
-    };
-    verdict.with_stat("probes", record.probes).with_stat("invariants", names)
-}
-
 /// Whether a checker of histories reports that the system made no progress.
 pub fn is_stuck(verdict: &Verdict) -> bool {
     verdict.valid == Validity::Invalid && verdict.class == Class::Liveness && find(&verdict.checker).is_some()
@@ -359,22 +304,21 @@ pub fn is_stuck(verdict: &Verdict) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{FaultKind, Time, Violation};
+    use rashomon_core::{Cause, FaultKind, Phase, Time, Value};
 
     use super::*;
     use crate::InjectedFault;
-
-    fn record(probes: u64, violations: Vec<(Time, Violation)>) -> Record {
-        Record { violations, probes, ..Record::new([].into()) }
-    }
+    use crate::Record;
 
     /// Checks a set with a `settle` of 5 s. The element 1 is added at the start. Each read is a time in
-    /// seconds and a result. Returns the cause of any doubt, and the anomalies.
-    fn check_lagging_set(reads: &[(u64, &[u64])], mut record: Record) -> (Option<Cause>, String) {
+    /// seconds and a result, and is final from second 100 on. Returns the cause of any doubt, and the anomalies.
+    fn check_lagging_set(reads: &[(u64, &[u64])], record: Record) -> (Option<Cause>, String) {
         let reads = reads.iter().map(|(second, result)| (*second, "read", Value::from(*result)));
         let mut ops = Vec::new();
         for (second, f, value) in [(0, "add", Value::from(1))].into_iter().chain(reads) {
             for kind in ["invoke", "ok"] {
+                let value =
+                    if kind == "invoke" && second >= 100 { Phase::Final.into() } else { value.clone() };
                 let op = serde_json::json!({
                     "index": ops.len(), "time": second * 1_000_000_000, "type": kind, "process": 0,
                     "f": f, "key": "a", "value": value,
@@ -383,11 +327,13 @@ mod tests {
             }
         }
         let history = History::new(ops).unwrap();
-        let mut verdicts = ask(&["set"], &[], None, &history, Limits::default());
-        doubt_unproven_losses(&mut verdicts, &mut record, &history, Duration::from_secs(5));
+        let mut facts = Facts { record, ..Facts::default() };
+        facts.rules.is_program = true;
+        facts.rules.settle = Duration::from_secs(5);
+        let verdicts = ask(&["set"], &[], &facts, &history, Limits::default());
         assert_eq!(verdicts[0].valid == Validity::Unknown, verdicts[0].anomalies.is_empty());
         let names: Vec<&str> = verdicts[0].anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        (record.problems.first().map(|problem| problem.cause), names.join(", "))
+        (verdicts[0].cause, names.join(", "))
     }
 
     #[test]
@@ -396,9 +342,8 @@ mod tests {
         let lost = (None, "lost-element".to_owned());
         let calm = || Record::new([].into());
         assert_eq!(check_lagging_set(&[(60, &[])], calm()), late);
-        assert_eq!(check_lagging_set(&[(60, &[])], Record { settled: Some(4), ..calm() }), late);
-        assert_eq!(check_lagging_set(&[(60, &[])], Record { settled: Some(2), ..calm() }), lost);
-        assert_eq!(check_lagging_set(&[(60, &[7])], calm()).1, "phantom-element");
+        assert_eq!(check_lagging_set(&[(100, &[])], calm()), lost);
+        assert_eq!(check_lagging_set(&[(60, &[7])], calm()), (late.0, "phantom-element".to_owned()));
 
         assert_eq!(check_lagging_set(&[(1, &[1]), (5, &[])], calm()), late);
         assert_eq!(check_lagging_set(&[(1, &[1]), (7, &[])], calm()), lost);
@@ -445,7 +390,7 @@ mod tests {
         std::fs::write(&temporary, text).unwrap();
         let file = HistoryFile::longer_than(0, temporary.path().to_owned()).unwrap();
         assert_eq!(
-            ask_file(&[], &[], None, Some(&checker), &file, Limits::default()).unwrap().verdicts[0],
+            ask_file(&[], &Facts::default(), Some(&checker), &file, Limits::default()).unwrap().0[0],
             verdict
         );
         verdict.valid
@@ -519,41 +464,8 @@ mod tests {
     }
 
     #[test]
-    fn a_required_availability_is_a_limit() {
-        let verdict = || Verdict::valid("availability", "95% ok").with_stat("fraction", 0.95);
-        let result = |required| {
-            let mut verdicts = [Verdict::valid("set", "fine"), verdict()];
-            require_availability(&mut verdicts, required);
-            verdicts.map(|verdict| (verdict.valid, verdict.summary))
-        };
-        let fine = (Validity::Valid, "fine".to_owned());
-        assert_eq!(result(0.95), [fine.clone(), (Validity::Valid, "95% ok".to_owned())]);
-        let low = "95.00% of all operations succeeded, not 100.00%".to_owned();
-        assert_eq!(result(1.0), [fine, (Validity::Invalid, low)]);
-    }
-
-    #[test]
     fn a_checker_that_does_not_exist_is_unknown() {
-        let verdicts = ask(&["nope"], &[], None, &History::default(), Limits::default());
+        let verdicts = ask(&["nope"], &[], &Facts::default(), &History::default(), Limits::default());
         assert_eq!(verdicts[0].valid, Validity::Unknown);
-    }
-
-    #[test]
-    fn a_violation_is_invalid_and_silence_is_vacuous() {
-        let violation =
-            Violation { invariant: "election-safety", because: "n1 and n2 both lead term 3".to_owned() };
-        let invalid =
-            invariants(&[("election-safety", "one leader")], &record(9, vec![(Time(1), violation)]));
-        assert_eq!(invalid.anomalies[0].details["promise"], "one leader");
-        assert_eq!(invalid.valid, Validity::Invalid);
-        assert_eq!(invalid.anomalies[0].name, "election-safety");
-        assert_eq!(
-            invariants(&[("election-safety", "one leader")], &record(9, vec![])).valid,
-            Validity::Valid
-        );
-        assert_eq!(
-            invariants(&[("election-safety", "one leader")], &record(0, vec![])).valid,
-            Validity::Unknown
-        );
     }
 }

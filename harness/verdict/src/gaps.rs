@@ -1,8 +1,8 @@
 //! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
 //! is unknown.
 
-use rashomon_core::{Cause, FaultKind, Problem};
-use rashomon_results::{Ended, Note, NoteKind};
+use rashomon_core::{Cause, FaultKind, Problem, Validity, Verdict};
+use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
 
 use super::{Guarantees, Work};
 use crate::Record;
@@ -14,11 +14,10 @@ const MIN_EXECUTED: u64 = 20;
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
 
-/// Adds a problem to the record for each way in which the run is vacuous.
-pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
+/// Marks the faults that could have no effect, and returns a problem for each way in which too little happened.
+pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem> {
     if record.ended == Ended::Shell {
-        report_shell(record);
-        return;
+        return Vec::from_iter(report_shell(record));
     }
     if guarantees.is_black_box {
         mark_idle_faults(record);
@@ -38,20 +37,18 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) {
         && faults().any(|fault| fault.idle)
         && faults().all(|fault| fault.took_effect == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
-    for gap in all_idle.into_iter().chain(too_little_work(record)) {
-        record.problems.push(Problem::new(Cause::Vacuous, format!("vacuous: {gap}")));
-    }
+    all_idle.into_iter().chain(too_little_work(record)).map(|gap| vacuous(&gap)).collect()
+}
+
+fn vacuous(reason: &str) -> Problem {
+    Problem::new(Cause::Vacuous, format!("vacuous: {reason}"))
 }
 
 /// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault
 /// without effect is listed as untested.
-fn report_shell(record: &mut Record) {
+fn report_shell(record: &mut Record) -> Option<Problem> {
     record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
-    if record.operations.executed == 0 {
-        record
-            .problems
-            .push(Problem::new(Cause::Vacuous, "vacuous: no request of the shell succeeded".to_owned()));
-    }
+    (record.operations.executed == 0).then(|| vacuous("no request of the shell succeeded"))
 }
 
 fn too_little_work(record: &Record) -> Option<String> {
@@ -77,4 +74,54 @@ fn mark_idle_faults(record: &mut Record) {
         let text = format!("{} had nothing to affect: {reason}", fault.kind);
         record.notes.push(Note::new(NoteKind::IdleFault, text));
     }
+}
+
+/// The problems that follow from the statistics: no operation succeeded, a requested fault never took effect,
+/// the run did not reach its end, or there is no checker.
+pub(super) fn shortcomings(
+    checkers: &[Verdict],
+    coverage: &[Coverage],
+    totals: &Totals,
+    ended: Ended,
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if totals.ops == 0 {
+        problems.push(vacuous("the history is empty"));
+    } else if totals.ok == 0 {
+        problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));
+    }
+    // Disks are slowed before a power failure. That has no effect on a system that syncs nothing.
+    let power_failed =
+        coverage.iter().any(|fault| fault.kind == FaultKind::PowerOff && fault.took_effect > 0);
+    let is_expected = |fault: &Coverage| fault.idle || fault.kind == FaultKind::SlowDisk && power_failed;
+    // A run that a violation ended early had no time for every fault.
+    let is_missing = |fault: &&Coverage| {
+        fault.took_effect == 0 && !is_expected(fault) && (ended != Ended::Violation || fault.injected > 0)
+    };
+    for fault in coverage.iter().filter(is_missing) {
+        problems.push(match fault.injected {
+            0 => vacuous(&format!("{} was requested and never injected", fault.kind)),
+            1 => vacuous(&format!("{} was injected once and never took effect", fault.kind)),
+            n => vacuous(&format!("{} was injected {n} times and never took effect", fault.kind)),
+        });
+    }
+    match ended {
+        Ended::Interrupted => problems.push(Problem::new(Cause::Interrupted, "interrupted before its end")),
+        Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),
+        Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
+            problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));
+        }
+        Ended::TimeLimit
+        | Ended::FaultsDone
+        | Ended::Budget
+        | Ended::Violation
+        | Ended::Complete
+        | Ended::Shell
+        | Ended::Crashed
+        | Ended::Recorded => {}
+    }
+    if checkers.is_empty() {
+        problems.push(vacuous("no checker ran"));
+    }
+    problems
 }

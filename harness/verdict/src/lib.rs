@@ -1,269 +1,57 @@
-//! Decides the verdict on a run.
+//! Turns the facts of a run into its verdict.
 //!
-//! Worlds and the interpreter only record facts; they do not decide which failures are tolerated. `decide` is
-//! a pure function of those facts, the guarantees of the system and the results of the checkers. Each exit of
-//! a program and each missed deadline is:
+//! ```text
+//! Facts + history -> CheckedRun -> judge -> RunVerdict
+//! ```
 //!
-//! - *allowed*, if it is a correct reaction to a fault, such as an exit when the disk is full;
-//! - *inconclusive*, if a fault or an overloaded machine may explain it. A control run then repeats the test
-//!   without that suspected cause;
-//! - a *violation* in every other case.
+//! Worlds and the interpreter only record [`Facts`]. A [`CheckedRun`] adds the results of the checkers, and
+//! [`judge()`] decides. A run calls it when it ends, and [`stored`] calls it on a folder at any later time.
 
-pub mod check;
-mod threads;
+#![cfg_attr(not(feature = "live"), expect(dead_code, reason = "only external programs have findings"))]
+
+mod rules;
 mod record;
 mod failure;
 mod observation;
+mod incident;
 
+pub mod check;
+mod threads;
+
+mod judge;
+mod rows;
 mod tolerance;
 mod gaps;
 #[cfg(feature = "live")]
 mod known;
+#[cfg(feature = "live")]
+mod evidence;
 pub mod services;
 pub mod trials;
+
+#[cfg(feature = "live")]
+pub mod clusters;
+#[cfg(feature = "live")]
+pub mod stored;
 
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
-
-use rashomon_checkers::registry::{find, noun};
-use rashomon_core::{Anomaly, Cause, FaultKind, Problem, ToleranceRule, Validity, Verdict};
-use rashomon_plan::Plan;
-use rashomon_results::{Note, NoteKind, RunVerdict, Status, ToleratedFailure, counted};
-
+pub use check::{CheckedRun, Commands};
 pub use failure::{Failure, RECOVERY_CHECK};
-#[cfg(feature = "live")]
-pub use known::{Evidence, Triage, add_run};
+pub use incident::Incident;
+pub use judge::{judge, judge_history, without_facts};
 pub use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
-pub use record::{MAX_KEPT, Record};
+pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, Record};
+pub use rows::INVARIANTS;
+pub use rules::{Guarantees, Rules};
 pub use threads::Threads;
 pub use tolerance::tolerate;
 
 /// Maximum number of anomalies, per checker and name, that are matched individually with `[[known]]` entries.
-pub const MAX_MATCHED: usize = 10_000;
-/// The name of the check in the verdict for violations that only the control run has shown.
-const CONTROL_RUN: &str = "control-run";
-
-/// What a system promises, apart from its deadlines and its consistency model.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Guarantees {
-    /// Whether the system is a black box. Its timers may then use the wall clock, and a fault may not affect
-    /// it.
-    pub is_black_box: bool,
-    /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
-    pub may_avoid_faults: bool,
-    /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
-    /// only idle services.
-    pub is_selection: bool,
-    /// The fraction of operations that must succeed.
-    pub availability: Option<f64>,
-    /// How long the system may need to recover from a fault and to settle.
-    pub recovery_time: Duration,
-}
-
-impl Guarantees {
-    /// The guarantees of the plan's system.
-    pub fn of(plan: &Plan) -> Guarantees {
-        Guarantees {
-            is_black_box: plan.system.kind.is_black_box(),
-            may_avoid_faults: matches!(plan.system.kind, rashomon_plan::SystemKind::Maelstrom),
-            is_selection: !plan.selected_trials().is_empty(),
-            availability: None,
-            recovery_time: plan.system.recovery.timeout + plan.system.settle,
-        }
-    }
-}
-
-/// Decides the verdict on a run. `control_run` is the verdict of its repetition without the suspected causes
-/// of its failures, if there was one.
-pub fn decide(
-    mut checkers: Vec<Verdict>,
-    mut record: Record,
-    guarantees: Guarantees,
-    control_run: Option<&RunVerdict>,
-) -> RunVerdict {
-    if let Some(fraction) = guarantees.availability {
-        check::require_availability(&mut checkers, fraction);
-    }
-    observe_stuck_work(&mut checkers, &mut record, guarantees);
-    let mut tolerated_failures = Vec::new();
-    for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
-        let used = tolerate(&symptom, guarantees, record.totals.start, &record.faults)
-            .map(|used| ToleratedFailure { observed: anomaly.because.clone(), count, ..used });
-        match used {
-            Some(used) if used.tolerance.spec().allows => {
-                tolerated_failures.push(used);
-                continue;
-            }
-            Some(used) => {
-                let Some((finding, needed)) =
-                    control_run.and_then(|control_run| settle(&used, &symptom, control_run))
-                else {
-                    record.problems.push(inconclusive(&used, &symptom, &anomaly));
-                    record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
-                    tolerated_failures.push(used);
-                    continue;
-                };
-                anomaly.because = format!("{}. {finding}", anomaly.because);
-                anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
-            }
-            None => explain_violation(&symptom, &mut anomaly),
-        }
-        record.checks.retain(|row| row.checker != check || row.valid != Validity::Valid);
-        record.add_anomaly(&check, symptom.class(), anomaly);
-    }
-    if let Some(control_run) = control_run {
-        report_control_run(control_run, &mut record);
-    }
-    // An exit under a full disk is inconclusive if no node was seen to run out of space. It is no violation,
-    // since a large allocation can be refused without filling the disk.
-    let had_space = |used: &&ToleratedFailure| {
-        used.tolerance == ToleranceRule::FullDisk
-            && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
-    };
-    if let Some(used) = tolerated_failures.iter().find(had_space) {
-        let text = format!("inconclusive: {}, but it was not seen to run out of space", used.observed);
-        record.problems.push(Problem::new(Cause::Inconclusive, text));
-    }
-    record.notes.extend(allowed_exits(&tolerated_failures));
-    gaps::report(&mut record, guarantees);
-    checkers.extend(record.checks);
-    let coverage = record.coverage.into_values().collect();
-    RunVerdict {
-        tolerated_failures,
-        assertions: record.assertions,
-        points: record.points,
-        controls: record.controls,
-        measurement: record.measurement,
-        recoveries: record.recoveries,
-        write_operations: record.write_operations,
-        notes: record.notes,
-        errors: record.errors.commonest(),
-        ..RunVerdict::new(checkers, coverage, record.problems, record.totals, record.ended).with_noun(noun)
-    }
-}
-
-/// Adds to a violation why it is not tolerated, where a reader might expect a restart policy or an overloaded
-/// machine to explain it.
-fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
-    if let Symptom::Exit(exit) = symptom
-        && exit.restarts
-        && !tolerance::is_fatal(exit)
-    {
-        anomaly.because += " (no fault explains that, so `restart` does not cover it)";
-    }
-    anomaly.evidence.extend(delay(symptom).map(|delay| format!("the machine was not starved: {delay}")));
-}
-
-/// Checkers of jobs also report missed deadlines. If such a miss may be tolerated, this replaces the
-/// checker's verdict with an observation, which is then treated like any other missed deadline.
-fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
-    let Some([timeout, operation]) = &record.closing else { return };
-    checkers.retain(|verdict| {
-        let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
-        let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
-        let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
-        let is_tolerated = check::is_stuck(verdict)
-            && tolerate(&symptom, guarantees, record.totals.start, &record.faults).is_some();
-        if is_tolerated {
-            let check = verdict.checker.clone();
-            let anomaly = verdict.anomalies[0].clone();
-            record.observations.push(Observation { check, symptom, anomaly, count: 1 });
-        }
-        !is_tolerated
-    });
-}
-
-/// Returns a sentence for the report if the control run shows that an inconclusive failure is a violation.
-/// Also returns the fault, if the system fails only with it.
-fn settle(
-    used: &ToleratedFailure,
-    symptom: &Symptom,
-    control_run: &RunVerdict,
-) -> Option<(String, Option<FaultKind>)> {
-    let fails_again =
-        control_run.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let passes = control_run.status <= Status::Known || crate::is_vacuous(control_run);
-    let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
-    match used.fault {
-        Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
-        None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
-        // A system need not recover from a fault that has never ended.
-        Some(_) if used.tolerance == ToleranceRule::FailedHeal => None,
-        // Refusing to serve from a damaged file is correct, so that case stays unknown.
-        Some(fault) if passes && (hangs || used.tolerance != ToleranceRule::DamagedFile) => Some((
-            format!("The system does not recover from `{fault}`: the same run passes without that fault"),
-            Some(fault),
-        )),
-        Some(_) | None => None,
-    }
-}
-
-fn inconclusive(used: &ToleratedFailure, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
-    let (cause, detail) = match used.fault {
-        Some(fault) => (Cause::Inconclusive, format!("{fault} at {}", used.from)),
-        None => (Cause::Starved, delay(symptom).unwrap_or_default()),
-    };
-    let reason = used.tolerance.spec().reason;
-    Problem::new(
-        cause,
-        format!("inconclusive: {reason} ({detail}), which may explain {}: {}", anomaly.name, anomaly.because),
-    )
-}
-
-fn delay(symptom: &Symptom) -> Option<String> {
-    let Symptom::Late(late) = symptom else { return None };
-    Some(format!("{} ms of delay in {} ms", late.delay?.as_millis(), late.deadline.window().as_millis()))
-}
-
-/// Notes the folder of the control run, and reports the violation classes that only the control run showed.
-fn report_control_run(control_run: &RunVerdict, record: &mut Record) {
-    let folder = control_run.info.run.as_ref().unwrap_or(&control_run.summary);
-    let text = format!(
-        "the run was repeated without the suspected cause of its failure, and was {}: {folder}",
-        control_run.status
-    );
-    record.notes.push(Note::new(NoteKind::ControlRun, text));
-    for row in control_run.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
-        if !record.checks.iter().any(|own| own.valid == Validity::Invalid && own.class == row.class) {
-            // Events and details refer to the history of the other run.
-            let anomaly = Anomaly {
-                events: Vec::new(),
-                details: rashomon_core::Map::new(),
-                ..row.anomalies[0].clone()
-            };
-            record.add_anomaly(CONTROL_RUN, row.class, anomaly);
-        }
-    }
-}
-
-/// One note for each kind of allowed node exit, except for those that a fault has asked for.
-fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
-    let mut counts = std::collections::BTreeMap::<_, u64>::new();
-    for used in tolerated_failures
-        .iter()
-        .filter(|used| used.tolerance.spec().allows && used.tolerance != ToleranceRule::AskedToStop)
-    {
-        *counts.entry((used.tolerance, &used.observed)).or_default() += used.count;
-    }
-    let note = |((tolerance, observed), count): ((ToleranceRule, _), _)| {
-        let times = counted(count, "time", "times");
-        let reason = tolerance.spec().reason;
-        Note::new(NoteKind::Exits, format!("{observed} ({times}); tolerated as `{tolerance}`: {reason}"))
-    };
-    counts.into_iter().map(note).collect()
-}
-
-/// Whether a run is unknown only because it proves nothing, for example because one of its faults never took
-/// effect.
-pub fn is_vacuous(verdict: &RunVerdict) -> bool {
-    let mut causes = verdict
-        .checkers
-        .iter()
-        .filter(|checker| checker.valid == Validity::Unknown)
-        .map(|checker| checker.cause);
-    verdict.status == rashomon_results::Status::Unknown
-        && verdict.problems.iter().all(|problem| problem.cause == Cause::Vacuous)
-        && causes.all(|cause| cause == Some(Cause::Vacuous))
-}
+const MAX_MATCHED: usize = 10_000;
+/// The name of the subfolder with a control run, and of the check for violations that only that run has shown.
+pub const CONTROL_RUN: &str = "control-run";
+/// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
+/// each control run removes one.
+pub const MAX_CONTROL_RUNS: u8 = 2;

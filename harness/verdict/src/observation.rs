@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, Point, ProcessExit, Time};
+use serde::{Deserialize, Serialize};
 
 /// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
 /// never tolerated, so they are not represented here.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Observation {
     /// The row of the verdict to which the failure belongs.
     pub check: String,
@@ -19,7 +20,8 @@ pub struct Observation {
 }
 
 /// The kind of a failure, with the circumstances that may excuse it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Symptom {
     /// The process of a node has ended.
     Exit(ProcessExit),
@@ -37,7 +39,7 @@ impl Symptom {
 }
 
 /// A missed deadline, with the state of the cluster and the machine.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Late {
     /// The deadline that was missed.
     pub deadline: Deadline,
@@ -59,7 +61,8 @@ impl Late {
 }
 
 /// The kind of deadline that a system has missed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Deadline {
     /// The system made no progress for this long.
     Timeout(Duration),
@@ -101,7 +104,7 @@ impl Deadline {
 }
 
 /// A fault that was injected.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct InjectedFault {
     /// The number of the fault in the schedule.
     pub id: FaultId,
@@ -156,7 +159,7 @@ impl InjectedFault {
 }
 
 /// How many operations of the workload have ended, and how many of them a node executed.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Work {
     /// The number of operations that have ended.
     pub ended: u64,

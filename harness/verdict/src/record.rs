@@ -1,24 +1,88 @@
-//! The record of a run.
+//! The facts of a run, which are stored as `facts.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::{
-    Anomaly, Assertion, Class, FaultKind, Kind, NodeId, Op, Problem, Process, Time, Validity, Value, Verdict,
-    Violation,
-};
+use rashomon_core::{Anomaly, Assertion, Class, FaultKind, Kind, Link, NodeId, Op, Process, Time, Verdict};
 use rashomon_plan::Learned;
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
-use rashomon_results::{Coverage, Ended, ErrorTally, Note, NoteKind, PointCoverage, SeenControl, Totals};
+use rashomon_results::{
+    Coverage, Ended, ErrorTally, Note, NoteKind, PointCoverage, RunInfo, SeenControl, Totals, UntestedFault,
+};
+use serde::{Deserialize, Serialize};
 
 use crate::trials::TrialSpan;
-use crate::{InjectedFault, Late, Observation, Work};
+use crate::{Incident, InjectedFault, Late, MAX_MATCHED, Observation, Rules, Work};
 
 /// Maximum number of violations kept per check.
 pub const MAX_KEPT: usize = 20;
 
-/// The facts about a run that are not in its history or schedule.
-#[derive(Clone, Debug)]
+/// Everything that the verdict on a run depends on, apart from the history and the logs of the nodes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Facts {
+    /// The system, the seed and the command of the run.
+    pub info: RunInfo,
+    /// What the run is checked against.
+    pub rules: Rules,
+    /// What the run has observed.
+    pub record: Record,
+    /// The results of the user's own checkers: commands, and checkers in a Rust test. A later check cannot
+    /// run those by itself.
+    pub own_results: Vec<Verdict>,
+    /// The results of the user's model on the history without its known anomalies, by checksum of that history.
+    pub model_results: BTreeMap<u32, Verdict>,
+    /// The name of the control run in the subfolder `control-run`, if there was one.
+    pub control_run: Option<String>,
+    /// If this run has the verdict of a test with several clusters: the names of all their folders, in order.
+    /// `None` stands for this folder, and the others lie beside it.
+    pub clusters: Vec<Option<String>>,
+    /// The command that repeats each trial that can run alone.
+    pub trial_commands: BTreeMap<String, String>,
+}
+
+/// What one of the interpreter's own checks has seen: of replies, crashes, limits, scenarios or recovery.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Check {
+    /// The row of the verdict to which the result belongs.
+    pub name: String,
+    /// The class of the violations that the check looks for.
+    pub class: Class,
+    /// What the check has seen.
+    pub result: CheckResult,
+}
+
+/// What a [`Check`] has seen.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckResult {
+    /// The check reached its end, with this evidence.
+    Completed(String),
+    /// The check had nothing to look at, for this reason.
+    NoEvidence(String),
+    /// An anomaly, and the number of anomalies of that name for which it stands.
+    Anomaly(Anomaly, u64),
+}
+
+impl Check {
+    /// The anomaly that the check has seen, if any.
+    pub fn anomaly(&self) -> Option<&Anomaly> {
+        if let CheckResult::Anomaly(anomaly, _) = &self.result { Some(anomaly) } else { None }
+    }
+}
+
+/// An invariant that did not hold.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BrokenInvariant {
+    /// The name of the invariant.
+    pub invariant: String,
+    /// The state that breaks it.
+    pub because: String,
+}
+
+/// What a run has observed, apart from its history and its schedule.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Record {
     /// The exits of programs and the missed deadlines.
@@ -26,9 +90,8 @@ pub struct Record {
     /// The nodes that have crashed. They stay down.
     pub crashed: BTreeSet<NodeId>,
     /// Whether one of the observations rules out a valid verdict.
+    #[serde(skip)]
     pub has_failed: bool,
-    /// Maximum number of anomalies in each of the `checks`.
-    pub max_anomalies: usize,
     /// The faults, in the order of their injection.
     pub faults: Vec<InjectedFault>,
     /// When the adaptive nemesis found the system healthy between two trials.
@@ -45,13 +108,12 @@ pub struct Record {
     pub writes: Work,
     /// The number of messages between nodes, if it is known.
     pub messages: Option<u64>,
-    /// The length of the history when the `settle` time was over. `None` if the run ended before that.
-    pub settled: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub final_reads: std::ops::Range<u64>,
     /// Whether the final reads succeeded while every node ran.
     pub is_complete: bool,
     /// The observations of the adaptive nemesis.
+    #[serde(skip)]
     pub learned: Learned,
     /// The crash points that the run has seen and tried.
     pub points: PointCoverage,
@@ -68,6 +130,7 @@ pub struct Record {
     /// The names of the trials that were still planned at the end.
     pub remaining_trials: Vec<String>,
     /// Whether the budget has ended the trials.
+    #[serde(skip)]
     pub is_out_of_time: bool,
     /// For each service, what would show that it is down. Empty unless a program has several services.
     pub observed: BTreeMap<String, Observed>,
@@ -76,7 +139,7 @@ pub struct Record {
     /// What each requested kind of fault did.
     pub coverage: BTreeMap<FaultKind, Coverage>,
     /// The violated invariants, each with the time of the probe that violated it.
-    pub violations: Vec<(Time, Violation)>,
+    pub violations: Vec<(Time, BrokenInvariant)>,
     /// Whether a violated invariant is a safety invariant, as opposed to a recovery invariant.
     pub is_unsafe: bool,
     /// Allowed behaviour that looks like a bug and was observed.
@@ -85,10 +148,18 @@ pub struct Record {
     pub assertions: Vec<Assertion>,
     /// The number of probes that the invariants checked.
     pub probes: u64,
-    /// Problems that make the verdict unknown even if all checkers say valid.
-    pub problems: Vec<Problem>,
-    /// The verdicts of the interpreter itself: on replies, crashes, scenarios and recovery.
-    pub checks: Vec<Verdict>,
+    /// The events that kept the test from checking something.
+    pub incidents: Vec<(Time, Incident)>,
+    /// What the interpreter's own checks have seen.
+    pub checks: Vec<Check>,
+    /// For each node with lines that match `fatal-log`: the pattern, and the number of those lines.
+    pub fatal_logs: BTreeMap<NodeId, (String, u64)>,
+    /// The connections that nodes have opened, each with its port.
+    pub connections: Vec<(Link, u16)>,
+    /// The faults that the run has left out, and those that could not affect all of a node's data.
+    pub untested: Vec<UntestedFault>,
+    /// In a Maelstrom test, the number of messages to and from Maelstrom's own services.
+    pub service_messages: Option<u64>,
     /// Notes to show with the verdict.
     pub notes: Vec<Note>,
     /// The errors of operations.
@@ -96,6 +167,7 @@ pub struct Record {
     /// Why the run ended.
     pub ended: Ended,
     /// The kind of fault of each [`NoteKind::FaultDetail`] note, to limit the number of such notes per kind.
+    #[serde(skip)]
     pub(crate) detailed: Vec<FaultKind>,
 }
 
@@ -117,45 +189,8 @@ impl Record {
 
     /// An empty record for a run with these kinds of fault.
     pub fn new(requested: BTreeSet<FaultKind>) -> Record {
-        Record {
-            totals: Totals::default(),
-            learned: Learned::default(),
-            points: PointCoverage::default(),
-            silent: Vec::new(),
-            measurement: None,
-            recoveries: Vec::new(),
-            trials: Vec::new(),
-            remaining_trials: Vec::new(),
-            is_out_of_time: false,
-            observed: BTreeMap::new(),
-            write_operations: Vec::new(),
-            coverage: requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect(),
-            violations: Vec::new(),
-            controls: Vec::new(),
-            assertions: Vec::new(),
-            probes: 0,
-            observations: Vec::new(),
-            crashed: BTreeSet::new(),
-            has_failed: false,
-            max_anomalies: MAX_KEPT,
-            faults: Vec::new(),
-            recovery_checks: Vec::new(),
-            outages: Vec::new(),
-            closing: None,
-            operations: Work::default(),
-            writes: Work::default(),
-            messages: None,
-            settled: None,
-            final_reads: 0..0,
-            is_complete: false,
-            problems: Vec::new(),
-            is_unsafe: false,
-            checks: Vec::new(),
-            notes: Vec::new(),
-            errors: ErrorTally::default(),
-            ended: Ended::TimeLimit,
-            detailed: Vec::new(),
-        }
+        let coverage = requested.into_iter().map(|kind| (kind, Coverage::new(kind))).collect();
+        Record { coverage, ..Record::default() }
     }
 
     /// Counts an event of the history.
@@ -185,21 +220,24 @@ impl Record {
         }
     }
 
-    /// Adds a violation to the verdict of a check. Returns whether it is the first.
+    /// Records what a check has seen.
+    pub fn add_check(&mut self, name: &str, class: Class, result: CheckResult) {
+        self.checks.push(Check { name: name.to_owned(), class, result });
+    }
+
+    /// Records an anomaly, or only counts it if there are very many. Returns whether it is the check's first.
     pub fn add_anomaly(&mut self, check: &str, class: Class, anomaly: Anomaly) -> bool {
-        let is_same = |verdict: &&mut Verdict| verdict.checker == check && verdict.valid == Validity::Invalid;
-        let Some(verdict) = self.checks.iter_mut().find(is_same) else {
-            self.checks
-                .push(Verdict { class, ..Verdict::invalid(check, anomaly.because.clone(), vec![anomaly]) });
-            return true;
-        };
-        let kept = verdict.anomalies.iter().filter(|other| other.name == anomaly.name).count() as u64;
-        let count = &mut verdict.stats.entry("anomalies").or_insert(Value::Null)[&anomaly.name];
-        *count = (count.as_u64().unwrap_or(kept) + 1).into();
-        if verdict.anomalies.len() < self.max_anomalies {
-            verdict.anomalies.push(anomaly);
+        let is_first = !self.checks.iter().any(|other| other.name == check && other.anomaly().is_some());
+        for other in self.checks.iter_mut().skip(MAX_MATCHED).filter(|other| other.name == check) {
+            if let CheckResult::Anomaly(similar, count) = &mut other.result
+                && similar.name == anomaly.name
+            {
+                *count += 1;
+                return false;
+            }
         }
-        false
+        self.add_check(check, class, CheckResult::Anomaly(anomaly, 1));
+        is_first
     }
 
     /// Adds notes for the first few details of a kind of operational fault. The schedule has all details.

@@ -9,26 +9,20 @@ use rashomon_results::services::{Connection, ServiceCell, ServiceTable};
 use rashomon_results::{RunFinding, Status};
 
 use super::InjectedFault;
-use crate::Record;
+use crate::{Record, Rules};
 
 /// Fills the table from the faults that hit one service while no other outage was active. Other faults are
 /// included only if a finding names them.
-pub fn table(
-    record: &Record,
-    plan: &rashomon_plan::Plan,
-    roles: &Roles,
-    connections: &[(Link, u16)],
-    findings: &[RunFinding],
-) -> ServiceTable {
+pub fn table(record: &Record, rules: &Rules, roles: &Roles, findings: &[RunFinding]) -> ServiceTable {
     let name = |node| roles.of(node).map_or_else(|| node.to_string(), |role| role.name.clone());
     let connection =
         |(link, port): &(Link, u16)| Connection { from: name(link.from), to: name(link.to), port: *port };
     let mut table = ServiceTable {
         services: roles.iter().map(|(role, _)| role.name.clone()).collect(),
-        faults: plan.kinds().into_iter().filter(|kind| kind.is_outage()).collect(),
+        faults: rules.kinds.iter().copied().filter(|kind| kind.is_outage()).collect(),
         cells: Vec::new(),
         observed: record.observed.clone(),
-        connections: connections.iter().map(connection).collect(),
+        connections: record.connections.iter().map(connection).collect(),
     };
     let faults: Vec<&InjectedFault> = record.faults.iter().filter(|fault| fault.kind.is_outage()).collect();
     let mut busy_until = Time::ZERO;
@@ -50,7 +44,7 @@ pub fn table(
                 fault: fault.kind,
                 tries: 1,
                 took_effect: fault.took_effect,
-                outage: plan.has_clients().then(|| longest.into()),
+                outage: rules.has_clients.then(|| longest.into()),
                 recovery: recovery.and_then(Recovery::length).map(Time::from),
                 status,
             });

@@ -7,8 +7,10 @@ use rashomon_core::FaultKind::{
     self, BitFlip, Clock, FsyncError, FullDisk, Kill, KillChild, Membership, Partition, RollingRestart, Stop,
 };
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
-use rashomon_core::{Class, FaultId, NodeId, ProcessExit as Exit, Time, ToleranceRule as E};
-use rashomon_results::{Coverage, Totals};
+use rashomon_core::{
+    Class, FaultId, NodeId, ProcessExit as Exit, Time, ToleranceRule, ToleranceRule as E, Validity, Verdict,
+};
+use rashomon_results::{Coverage, Ended, RunVerdict, Totals};
 
 use super::*;
 use crate::Failure;
@@ -76,6 +78,17 @@ fn record(kinds: &[FaultKind], symptom: Option<Symptom>) -> Record {
     }
 }
 
+fn decide(
+    checkers: Vec<Verdict>,
+    record: Record,
+    guarantees: Guarantees,
+    control_run: Option<&RunVerdict>,
+) -> RunVerdict {
+    let mut rules = Rules::default();
+    rules.guarantees = guarantees;
+    judge::decide(checkers, record, &rules, control_run)
+}
+
 fn verdict(record: Record, control_run: Option<&RunVerdict>) -> RunVerdict {
     decide(vec![Verdict::valid("set", "")], record, PROGRAM, control_run)
 }
@@ -92,7 +105,7 @@ fn assert_row(kind: FaultKind, symptom: &Symptom, valid: Validity, tolerance: Op
         let verdict = verdict(record, None);
         let used = verdict.tolerated_failures.first().map(|used| used.tolerance);
         assert_eq!((verdict.valid, used), (valid, tolerance), "{kind} and {other}: {symptom:?}");
-        assert!(!crate::is_vacuous(&verdict), "a suite would drop it");
+        assert!(!verdict.is_vacuous(), "a suite would drop it");
     }
 }
 
@@ -201,7 +214,9 @@ fn control_runs() {
     let [passes, fails, starves] =
         [record(&[], None), late(Kill, 0), late(Kill, 20)].map(|run| verdict(run, None));
     let loses = decide(vec![lost_write()], record(&[], None), PROGRAM, None);
+    let proves_nothing = verdict(Record::default(), None);
     for (run, control_run, valid, text) in [
+        (late(Clock, 0), &proves_nothing, Unknown, "set back"),
         (late(Clock, 0), &fails, Invalid, "also fails without `clock`"),
         (late(Clock, 0), &passes, Invalid, "does not recover from `clock`"),
         (late(Clock, 0), &starves, Unknown, "set back"),
@@ -249,4 +264,27 @@ fn a_full_disk_without_an_effect_does_not_make_an_exit_valid() {
         let run = Record { coverage: coverage.into(), ..record(&[FullDisk], Some(Symptom::Exit(EXIT))) };
         assert_eq!(verdict(run, None).valid, valid);
     }
+}
+
+#[test]
+fn each_shortcoming_makes_a_run_unknown_and_is_named() {
+    let fine = || record(&[], None);
+    let with_stops = |injected| Record {
+        coverage: [(Stop, Coverage { injected, ..Coverage::new(Stop) })].into(),
+        ..fine()
+    };
+    for (run, summary) in [
+        (Record::default(), "vacuous: the history is empty"),
+        (
+            Record { totals: Totals { ok: 0, ..fine().totals }, ..fine() },
+            "vacuous: none of 100 ops succeeded",
+        ),
+        (with_stops(0), "vacuous: stop was requested and never injected"),
+        (with_stops(2), "vacuous: stop was injected 2 times and never took effect"),
+        (Record { ended: Ended::Interrupted, ..fine() }, "interrupted before its end"),
+    ] {
+        let verdict = decide(vec![Verdict::valid("set", "")], run, Guarantees::default(), None);
+        assert_eq!((verdict.valid, verdict.summary.as_str()), (Unknown, summary));
+    }
+    assert_eq!(decide(Vec::new(), fine(), PROGRAM, None).summary, "vacuous: no checker ran");
 }

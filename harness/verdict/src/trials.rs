@@ -5,18 +5,18 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::Time;
-use rashomon_plan::Plan;
 use rashomon_results::measurement::Recovery;
 use rashomon_results::services::Observed;
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Ended, RunFinding, Status, counted};
+use serde::{Deserialize, Serialize};
 
 use super::InjectedFault;
 use super::services::longest_outage;
-use crate::Record;
+use crate::Facts;
 
 /// When a trial took place.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TrialSpan {
     /// The name, such as `kill db`.
     pub name: String,
@@ -93,30 +93,26 @@ fn describe(outage: Option<Duration>, recovery: Option<Duration>) -> String {
 
 /// The results of all planned trials. A finding belongs to the trial of the fault that it names. Without
 /// one, it belongs to the trial that has not passed its check, if there is one.
-///
-/// The observer gets the results that it has not seen during the run.
-pub fn conclude(
-    record: &Record,
-    plan: &Plan,
+pub(crate) fn conclude(
+    Facts { record, rules, trial_commands, .. }: &Facts,
     findings: &[RunFinding],
-    mut observer: impl FnMut(&TrialResult),
 ) -> Vec<TrialResult> {
-    let outages = plan.has_clients().then_some(&record.outages[..]);
+    let outages = rules.has_clients.then_some(&record.outages[..]);
     let mut results = Vec::new();
     for span in &record.trials {
         let mut result = span.result(&record.faults, outages, &record.recoveries, &record.observed);
         let is_own =
             |finding: &&RunFinding| finding.fault.map_or(!span.has_passed, |id| result.faults.contains(&id));
         if let Some(finding) = findings.iter().rev().filter(is_own).max_by_key(|finding| finding.status()) {
-            result.summary = plan.system.names().apply(&finding.effect);
+            result.summary = rules.names.apply(&finding.effect);
             result.status = match finding.status() {
                 Status::Invalid => TrialStatus::Failed,
                 Status::Known => TrialStatus::Known,
                 Status::Valid | Status::Unknown => TrialStatus::Skipped,
             };
         }
-        if !span.has_passed || matches!(result.status, TrialStatus::Failed | TrialStatus::Known) {
-            observer(&result);
+        if result.status == TrialStatus::Failed {
+            result.command = trial_commands.get(&span.name).cloned();
         }
         results.push(result);
     }
@@ -127,7 +123,7 @@ pub fn conclude(
         _ => "--keep-going runs them".to_owned(),
     };
     // A search lists no remaining trials, since its later runs do them.
-    if plan.has_named_trials() {
+    if rules.has_named_trials {
         for name in &record.remaining_trials {
             if results.iter().all(|result| result.name != *name) {
                 results.push(TrialResult::new(name.clone(), TrialStatus::NotRun, advice.clone()));

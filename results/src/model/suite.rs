@@ -270,8 +270,8 @@ impl Suite {
             cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
         let valid = if problems.is_empty() { worst } else { worst.max(Validity::Unknown) };
 
-        let counted = cases.iter().filter(|case| !case.vacuous).map(|case| case.status);
-        let status = counted.chain(problems.first().map(|_| Status::Unknown)).max().unwrap_or_default();
+        let worst = Status::of_runs(cases.iter().map(|case| (case.status, case.vacuous)));
+        let status = if problems.is_empty() { worst } else { worst.max(Status::Unknown) };
 
         let of = |status| count(&|case| case.status == status && !case.vacuous);
         let mut summary = format!(

@@ -6,6 +6,7 @@
 //! | `history.jsonl` | what the clients saw, written as it happened |
 //! | `schedule.jsonl` | the faults: intended, injected and healed |
 //! | `recovery.jsonl` | the samples from which each recovery was judged |
+//! | `facts.json` | all else that the verdict depends on, and checksums of the files above |
 //! | `network.json` | counters of messages for each link |
 //! | `messages.jsonl.gz` | the journal of single messages |
 //! | `verdict.json`, `junit.xml`, `report.html` | the verdict |
@@ -21,6 +22,7 @@
 mod crashes;
 pub(crate) mod document;
 mod error;
+mod facts;
 mod folder;
 mod history;
 mod journal;

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::assertions::{check, check_secrets, read_text};
 use super::format::{Step, Stop};
+use super::judge_again::judge_again;
 use super::load::Test;
 use super::sandbox::{Paths, Process, Sandbox};
 use super::variables::expand;
@@ -23,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs a case. With `keep_failed`, the folder of a failed case stays for inspection.
 pub(super) fn execute(test: &Test, paths: &Paths, keep_failed: bool) -> Result<()> {
     test.validate()?;
-    let mut execution = Execution { test, sandbox: Sandbox::create(test, paths)?, background: None };
+    let mut execution = Execution { test, paths, sandbox: Sandbox::create(test, paths)?, background: None };
     let mut result = Ok(());
     for (place, step) in &test.steps {
         if result.is_ok() || step.always {
@@ -53,6 +54,7 @@ pub(super) fn execute(test: &Test, paths: &Paths, keep_failed: bool) -> Result<(
 /// A case that is running.
 struct Execution<'a> {
     test: &'a Test,
+    paths: &'a Paths,
     sandbox: Sandbox,
     /// The command between its `start` and its `stop`.
     background: Option<Process>,
@@ -115,6 +117,15 @@ impl Execution<'_> {
             check_secrets(&self.test.fixture.secrets, &outcome.output, &work.join(out))?;
             if process.words[0] == "rashomon" {
                 await_none(EXIT_TIMEOUT, || leftovers::processes(work))?;
+            }
+        }
+        for (file, verdict) in &outcome.verdicts {
+            // A program under test may write a file of that name too.
+            if self.background.is_none() && file.with_file_name("plan.json").exists() {
+                let own = work.join(&process.words[0]);
+                let rashomon =
+                    if own.ends_with("rashomon") && own.is_file() { &own } else { &self.paths.rashomon };
+                judge_again(rashomon, &file.with_file_name(""), verdict)?;
             }
         }
         check(step, &outcome, work, out).map_err(|error| outcome.classify(error, step.may_miss))

@@ -5,6 +5,7 @@
 //! decides when the case runs.
 
 mod format;
+mod judge_again;
 mod load;
 mod variables;
 mod sandbox;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, index, junit, markdown};
+use rashomon_verdict::stored::{Options, judge_folder, other_clusters};
 
 use crate::exit::{Exit, fail};
 use crate::output::flags::FileArguments;
@@ -116,11 +117,11 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
 
 /// The suite of a single run. A run that was killed before its verdict counts as not run.
 fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
-    let Some(mut verdict) = run.verdict()? else {
+    if !run.facts_file().exists() {
         let problem = format!("{}: no verdict, since the run was killed", run.path().display());
         return Ok(Suite::new("several commands", RunInfo::default(), 0, Vec::new(), vec![problem]));
-    };
-    verdict.info.run = Some(run.path().display().to_string());
+    }
+    let verdict = judge_folder(run, Options::default())?.verdict;
     let name = verdict.info.seed.map_or_else(|| run.id(), rashomon_search::sweep::seed_name);
     let system = verdict.info.system.clone().unwrap_or_default();
     let case = Case::new(name, &verdict);
@@ -143,6 +144,13 @@ fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
         }
     }
     copy_content(run, &target).map_err(|error| failed(run, error))?;
+    for other in RunFolder::open(run).iter().flat_map(other_clusters) {
+        // The facts of the run name its other clusters, so these cannot be renamed.
+        let copy = out.join(other.id());
+        if fs::create_dir(&copy).is_ok() {
+            copy_content(other.path(), &copy).map_err(|error| failed(other.path(), error))?;
+        }
+    }
     Ok(target)
 }
 

@@ -4,10 +4,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rashomon_results::RunFolder;
+use rashomon_verdict::stored::{JudgedRun, Options, judge_folder};
 
 use crate::exit::{Exit, fail};
 
 /// Write the report of a run again, from its files.
+///
+/// The verdict is computed again. If the folder is damaged or unfinished, the report says so.
 #[derive(Debug, Args)]
 pub(crate) struct ReportArguments {
     /// The run's folder.
@@ -16,7 +19,15 @@ pub(crate) struct ReportArguments {
 }
 
 pub(crate) fn run(arguments: &ReportArguments) -> Exit {
-    match RunFolder::open(&arguments.run).and_then(|folder| folder.write_report()) {
+    let written = RunFolder::open(&arguments.run).and_then(|folder| {
+        let run = judge_folder(&folder, Options::default()).unwrap_or_else(|error| {
+            errln!("warning: {error}");
+            JudgedRun::unknown(&folder, &error)
+        });
+        run.folder.write_report_with(&run.verdict, run.history.as_ref())?;
+        Ok(run.folder.report_file())
+    });
+    match written {
         Ok(path) => {
             outln!("{}", path.display());
             Exit::Valid

@@ -27,13 +27,17 @@ pub(crate) enum Source {
     File(PathBuf),
     /// A folder with the logs of one history of Cobra.
     CobraLogs(PathBuf),
+    /// The folder of a run of Rashomon.
+    Run(PathBuf),
 }
 
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Source::StandardInput => f.pad("-"),
-            Source::File(path) | Source::CobraLogs(path) => f.pad(&path.display().to_string()),
+            Source::File(path) | Source::CobraLogs(path) | Source::Run(path) => {
+                f.pad(&path.display().to_string())
+            }
         }
     }
 }
@@ -135,6 +139,7 @@ impl Content {
                 }
                 Ok(Content::File { path: path.clone(), size: about.len(), _temporary: None })
             }
+            Source::Run(folder) => Content::open(&Source::File(folder.join("history.jsonl")), bar),
             Source::CobraLogs(folder) => Ok(Content::CobraLogs(folder.clone())),
         }
     }

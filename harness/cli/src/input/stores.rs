@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use rashomon_checkers::formats::{self, TestOptions, Unsupported};
+use rashomon_results::RunFolder;
 
 use super::history::{InputFailure, Source};
 
@@ -30,6 +31,9 @@ pub(crate) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     if !path.is_dir() {
         return Ok(vec![Source::File(path.to_owned())]);
     }
+    if RunFolder::is_run(path) {
+        return Ok(vec![Source::Run(path.to_owned())]);
+    }
     let (mut files, folders) = list(path)?;
     if let Some(file) = history_of_run(&files) {
         return Ok(vec![Source::File(file)]);
@@ -40,16 +44,15 @@ pub(crate) fn find(path: &Path) -> Result<Vec<Source>, InputFailure> {
     let runs = histories_of_runs(&folders, MAX_DEPTH)?;
     if !runs.is_empty() {
         // These files are reports, not histories.
-        files.retain(|file| !has_extension(file, &["html", "md", "xml"]));
+        files.retain(|file| !has_extension(file, &["html", "md", "xml"]) && !is_suite(file));
     }
-    files.extend(runs);
-    if files.is_empty() {
+    if files.is_empty() && runs.is_empty() {
         let content = if folders.is_empty() { "is empty" } else { "contains only other folders" };
         return Err(InputFailure::input(format!(
             "this folder {content}; name a history, or the folder of a run"
         )));
     }
-    Ok(files.into_iter().map(Source::File).collect())
+    Ok(files.into_iter().map(Source::File).chain(runs).collect())
 }
 
 /// The options of the Jepsen test that recorded a history, if its log is beside it.
@@ -76,9 +79,16 @@ fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), InputFailure> {
     Ok(paths.into_iter().partition(|path| path.is_file()))
 }
 
-fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<PathBuf>, InputFailure> {
+fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<Source>, InputFailure> {
     let mut histories = Vec::new();
     for folder in folders {
+        if RunFolder::is_run(folder) {
+            // The verdict of another run includes that of a continued one.
+            if !RunFolder::open(folder).is_ok_and(|run| run.is_continued()) {
+                histories.push(Source::Run(folder.clone()));
+            }
+            continue;
+        }
         let (files, folders) = list(folder)?;
         let is_client = folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with("client-"));
         if is_client
@@ -87,7 +97,7 @@ fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<PathBuf>, 
             return Err(InputFailure::input(Unsupported::EtcdReport));
         }
         match history_of_run(&files) {
-            Some(history) => histories.push(history),
+            Some(history) => histories.push(Source::File(history)),
             None if depth > 1 => histories.extend(histories_of_runs(&folders, depth - 1)?),
             None => {}
         }
@@ -110,6 +120,11 @@ fn history_of_run(files: &[PathBuf]) -> Option<PathBuf> {
         .filter_map(named)
         .min_by_key(|file| is_empty(file) || has_extension(file, &["jepsen", "fressian"]))
         .cloned()
+}
+
+fn is_suite(file: &Path) -> bool {
+    has_extension(file, &["json"])
+        && file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("suite"))
 }
 
 pub(crate) fn has_extension(file: &Path, extensions: &[&str]) -> bool {

@@ -297,7 +297,8 @@ fn a_harness_that_is_killed_leaves_no_process_and_a_readable_history() {
             (!String::from_utf8_lossy(&command).contains("\0node\0")).then_some(())
         });
     }
-    run(&folder, "check runs/latest").exits(0);
+    run(&folder, "check runs/latest").exits(2).prints("did not finish");
+    run(&folder, "check runs/latest/history.jsonl").exits(0);
     run(&folder, "report runs/latest").exits(0);
 }
 

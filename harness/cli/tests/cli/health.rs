@@ -2,7 +2,7 @@
 //! verdict.
 //!
 //! `verdict_table` checks the verdicts under all faults. The rules of recovery are tested on recorded
-//! timelines, in `checkers/tests/checkers/recovery.rs`.
+//! timelines, in `checkers/tests/checkers/recovery.rs`, and other rules of the verdict on stored runs.
 
 use std::process::Command;
 
@@ -195,27 +195,12 @@ fn a_deadlock_is_a_violation() {
 }
 
 #[test]
-fn a_crash_is_a_violation_with_its_last_error() {
-    store("aborts").run().violates("crash").shows("(SIGABRT)");
-    store("then-cannot-start").run().violates("crash").shows("corrupt log");
-}
-
-#[test]
 fn a_program_may_exit_if_its_file_says_so_but_must_start_again() {
     let node = r#"restart = "on-failure""#;
     Test { node, ..store("then-exits") }.run().exits(0).notes("exits");
     let run = Test { node, ..store("then-cannot-start") }.run();
     if run.verdict["class"] == "crash" { run.exits(1) } else { run.violates_liveness("not-ready") }
         .notes("exits");
-}
-
-#[test]
-fn a_restart_policy_covers_a_failed_first_start_but_no_crash_without_a_fault() {
-    let node = "restart = 'always'";
-    Test { node, script: "", ..store("aborts") }.run().violates("crash").shows("no fault explains that");
-    let node = r#"restart = 'always'
-        command = 'sh -c "mkdir tried && exit 1; exec test-store correct {node} {ip} {dir} {first}"'"#;
-    Test { node, script: "", ..store("correct") }.run().exits(0).notes("exits");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::stored::stored;
 use crate::support::{run, store};
 
 const KILL: &str = r#"{"version": 1, "time-limit": "3s", "rate": 100, "seed": 4,
@@ -23,10 +24,10 @@ fn expect(folder: &TempDir, command: &str, code: i32, status: &str) -> Value {
     result
 }
 
-/// A store with this flaw, whose file has the entries that a first run has printed.
+/// A store with this flaw, whose file has the entries that its stored run prints.
 fn accepted(flaw: &str) -> TempDir {
     let folder = store::folder(&format!("settings.behaviour = '{flaw}'\n"), KILL);
-    let verdict = expect(&folder, TEST, 1, "invalid");
+    let verdict = expect(&stored(flaw), "check run --json", 1, "invalid");
     let entries: String = store::list(&verdict["findings"]).filter_map(|one| one["entry"].as_str()).collect();
     fs::write(folder.path().join("store.toml"), read(&folder, "store.toml") + &entries).unwrap();
     folder
@@ -54,8 +55,6 @@ fn the_printed_entry_accepts_its_finding_in_every_output() {
 #[test]
 fn a_fresh_cluster_takes_over_after_a_known_crash() {
     let folder = accepted("then-cannot-start");
-    // The plan names the fault, so no run can avoid it.
-    assert_eq!(expect(&folder, TEST, 2, "unknown")["findings"][0]["known"]["place"], "store.toml:4");
     let test =
         "test store.toml --nemesis kill,pause --nemesis-interval 500ms --time-limit 3s --seed 1 --json";
     let verdict = expect(&folder, &format!("{test} --out test"), 0, "known");

@@ -29,6 +29,7 @@ mod records;
 mod results;
 mod scripted;
 mod shell;
+mod stored;
 mod suite;
 mod system_files;
 mod trials;

@@ -1,5 +1,7 @@
 //! Runs the binary for tests. Arguments are separated by spaces.
 
+#[path = "../../../../xtask/src/cases/judge_again.rs"]
+mod judge_again;
 pub(crate) mod machine;
 pub(crate) mod store;
 

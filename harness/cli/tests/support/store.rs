@@ -87,12 +87,19 @@ fn report_retry(command: &Command, reason: &str, attempt: u32) {
     }
 }
 
+/// Reads the verdict of each run, and asserts that its folder gives the same verdict again.
 fn verdicts(runs: &Path) -> Vec<Value> {
     let mut paths: Vec<_> = fs::read_dir(runs).into_iter().flatten().map(|run| run.unwrap().path()).collect();
     paths.retain(|path| !path.is_symlink());
     paths.sort();
-    let texts = paths.iter().filter_map(|path| fs::read_to_string(path.join("verdict.json")).ok());
-    texts.map(|text| text.parse().unwrap()).collect()
+    let mut verdicts = Vec::new();
+    for path in paths {
+        let Ok(text) = fs::read_to_string(path.join("verdict.json")) else { continue };
+        let verdict = text.parse().unwrap();
+        super::judge_again::judge_again(Path::new(super::BINARY), &path, &verdict).unwrap();
+        verdicts.push(verdict);
+    }
+    verdicts
 }
 
 /// The elements of an array that may be missing.

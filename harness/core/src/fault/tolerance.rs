@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A reason why a process exit or a missed deadline may not count as a violation.
 ///
-/// Only the verdict function in `rashomon-run` applies these rules.
+/// Only the verdict function in `rashomon-verdict` applies these rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ToleranceRule {

@@ -115,7 +115,7 @@ impl From<MessagePoint> for Written {
 }
 
 /// A connection that a fault has broken without notice, and that one end still keeps open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SilentConnection {
     /// The link from the node that opened the connection to the node that accepted it.
     pub link: Link,

@@ -59,9 +59,6 @@ pub trait ExternalProgram {
     /// Whether a power failure may lose acknowledged writes.
     fn allows_lost_writes(&self) -> bool;
 
-    /// The anomalies that the `[[known]]` entries of the system file accept.
-    fn known_anomalies(&self) -> Vec<KnownAnomaly>;
-
     /// Where the system file defines this command of `[tests]`, as file, line and key. `None` if it does not.
     fn test_command(&self, command: TestCommand) -> Option<&str>;
 
@@ -92,14 +89,6 @@ pub trait ExternalProgram {
 
     /// Notes about the keys of the system file that have no effect in a run of this workload.
     fn unused_keys(&self, workload: &str) -> Vec<Note>;
-}
-
-/// An anomaly that a `[[known]]` entry accepts. The verdict checks the other conditions of that entry.
-pub struct KnownAnomaly {
-    /// The name of the anomaly.
-    pub name: String,
-    /// The kind of fault that must precede the anomaly, if the entry names one.
-    pub fault: Option<FaultKind>,
 }
 
 /// A workload that a system file defines.

@@ -10,7 +10,7 @@ use rashomon_system_file::{CustomOperation, CustomWorkload, Domain, Durable, Pro
 use rashomon_workloads::{Field, Syntax};
 use serde_json::json;
 
-use super::{CustomWorkloadInfo, ExternalProgram, KnownAnomaly, ValueCodec};
+use super::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
 use crate::{PlanError, values};
 
 impl ExternalProgram for Program {
@@ -73,13 +73,6 @@ impl ExternalProgram for Program {
 
     fn allows_lost_writes(&self) -> bool {
         matches!(self.durable, Durable::ProcessCrash(_))
-    }
-
-    fn known_anomalies(&self) -> Vec<KnownAnomaly> {
-        let anomalies = self.known.iter().flat_map(|entry| {
-            entry.anomalies.iter().map(|name| KnownAnomaly { name: name.clone(), fault: entry.fault })
-        });
-        anomalies.collect()
     }
 
     fn test_command(&self, command: TestCommand) -> Option<&str> {

@@ -8,8 +8,6 @@ mod programs;
 
 use std::sync::OnceLock;
 
-use rashomon_checkers::Checker;
-use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
 use rashomon_workloads::WorkloadInfo;
@@ -119,12 +117,9 @@ pub fn workload(name: &str) -> Option<WorkloadInfo> {
     workloads().into_iter().find(|info| info.name == name)
 }
 
-/// The checker of that name, among `own` or in the registry. The isolation level defaults to the strongest.
-pub fn checker(name: &str, own: &[ExternalChecker], isolation: Option<Level>) -> Option<Box<dyn Checker>> {
-    match own.iter().find(|checker| checker.name == name) {
-        Some(checker) => Some((checker.make)()),
-        None => rashomon_checkers::registry::find(name).map(|entry| entry.checker(isolation)),
-    }
+/// Whether a checker has that name, among `own` or in the registry.
+pub fn has_checker(name: &str, own: &[ExternalChecker]) -> bool {
+    own.iter().any(|checker| checker.name == name) || rashomon_checkers::registry::find(name).is_some()
 }
 
 /// No reference system has this name. The message suggests the nearest one.
@@ -178,7 +173,7 @@ mod tests {
         assert_eq!(extend(system("town").workload(mine).checker(check)), Ok(()));
         assert_eq!(super::system("town").map(|entry| entry.info.name), Ok("town"));
         assert_eq!(workload("mine").map(|info| info.summary), Some(mine.summary));
-        assert!(checker("check", &[], None).is_some());
+        assert!(has_checker("check", &[]));
         // `check` and `list` use this list.
         assert_eq!(
             rashomon_checkers::registry::checkers().next().unwrap().description().summary,

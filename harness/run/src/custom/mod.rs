@@ -12,8 +12,8 @@ use rashomon_checkers::Budget;
 use rashomon_checkers::custom::{self, CHECK, MODEL};
 use rashomon_core::{History, Value, Verdict};
 use rashomon_live::command::{LineProtocol, Task, TaskError};
-use rashomon_plan::Plan;
 use rashomon_system_file::{CommandTemplate, CustomWorkload, Program, secrets};
+use rashomon_verdict::Commands;
 use rashomon_verdict::check::Limits;
 use rashomon_workloads::Workload;
 
@@ -22,14 +22,8 @@ use redactions::Redactions;
 /// How long a model or a generator may take for one answer, unless the file says otherwise.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The workload of a plan with its program, if a system file defines it.
-fn of(plan: &Plan) -> Option<(&Program, &CustomWorkload)> {
-    let program = plan.system.kind.program()?;
-    Some((program, program.custom_workloads.iter().find(|workload| workload.name == plan.workload)?))
-}
-
 /// The rules of a custom workload, in one run.
-pub(crate) struct CustomTest {
+pub struct CustomTest {
     workload: Arc<CustomWorkload>,
     check: Option<Task>,
     model: Option<Task>,
@@ -42,8 +36,8 @@ pub(crate) struct CustomTest {
 
 impl CustomTest {
     /// The rules of the run in this folder, if its workload is custom.
-    pub(crate) fn new(plan: &Plan, run: &Path, executable: &Path) -> Option<CustomTest> {
-        let (program, workload) = of(plan)?;
+    pub fn new(program: &Program, workload: &str, run: &Path, executable: &Path) -> Option<CustomTest> {
+        let workload = program.custom_workloads.iter().find(|own| own.name == workload)?;
         let task = |command: &Option<CommandTemplate>| {
             command.as_ref().map(|command| Task::of_workload(program, command, run, executable))
         };
@@ -87,9 +81,11 @@ impl CustomTest {
         let lines = [rashomon_core::history::HEADER.to_owned()].into_iter().chain(events);
         task.run_with_file(&self.history_file, &lines.map(|line| line + "\n").collect::<String>(), timeout)
     }
+}
 
-    /// The verdicts on the history of the run. If a checking program fails, its verdict is `unknown`.
-    pub(crate) fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
+impl Commands for CustomTest {
+    /// If a checking program fails, its verdict is `unknown`.
+    fn verdicts(&self, history: &History, limits: Limits) -> Vec<Verdict> {
         let generator = self.failure.get().map(|reason| failed("generator", reason));
         let check = self.check.as_ref().map(|task| {
             let output = self
@@ -104,8 +100,7 @@ impl CustomTest {
         [generator, check, self.model_verdict(history, limits)].into_iter().flatten().collect()
     }
 
-    /// The verdict of the model, if the workload has one.
-    pub(crate) fn model_verdict(&self, history: &History, limits: Limits) -> Option<Verdict> {
+    fn model_verdict(&self, history: &History, limits: Limits) -> Option<Verdict> {
         self.model.as_ref().map(|task| {
             let start = Instant::now();
             let expired = || start.elapsed() >= limits.time;

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Anomaly, Assertion, AssertionStatus, Cause, Class, Map, NodeId, Problem, Verdict};
+use rashomon_core::{Anomaly, Assertion, AssertionStatus, Class, Map, NodeId};
 use rashomon_live::{FalseAssertion, LogFindings, SdkFindings};
 use rashomon_results::assertions::{CHECK, listed};
 use rashomon_results::{Note, NoteKind, counted};
-use rashomon_verdict::Record;
+use rashomon_verdict::{CheckResult, Incident, Record};
 
 /// Records the violated assertions, those that never held, and unreadable input.
 pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {
@@ -24,7 +24,7 @@ pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     if violations.is_empty() && !all.is_empty() {
         let reached = all.iter().filter(|assertion| assertion.status != AssertionStatus::NotReached).count();
         let summary = format!("none violated; {reached} of {} reached", all.len());
-        record.checks.push(Verdict { class: Class::Assertion, ..Verdict::valid(CHECK, summary) });
+        record.add_check(CHECK, Class::Assertion, CheckResult::Completed(summary));
     }
     let never: Vec<Assertion> = all.iter().filter(|assertion| assertion.never_held()).cloned().collect();
     if !never.is_empty() {
@@ -55,10 +55,7 @@ fn anomaly(node: NodeId, FalseAssertion { at, assertion, details }: &FalseAssert
 fn report_gaps(node: NodeId, sdk: &SdkFindings, record: &mut Record) {
     let file = format!("nodes/{node}/sdk.jsonl");
     if sdk.is_incomplete {
-        let text = format!(
-            "the SDK of {node} wrote output that could not be read, and may have a violation; see {file}"
-        );
-        record.problems.push(Problem::new(Cause::Budget, text));
+        record.incidents.push((record.totals.duration, Incident::UnreadableAssertions { node }));
     }
     for (count, one, many) in [
         (sdk.malformed, "malformed line", "malformed lines"),

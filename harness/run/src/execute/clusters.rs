@@ -9,20 +9,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::{Cause, Problem, Seed, Time};
+use rashomon_core::{FaultKind, Seed, Time};
 use rashomon_nemesis::{can_select, select_trials};
-use rashomon_plan::{Learned, Nemesis, Pacing, Plan};
-use rashomon_results::services::ServiceTable;
+use rashomon_plan::{Avoidance, Learned, Nemesis, Pacing, Plan};
 use rashomon_results::trials::{TrialResult, TrialStatus};
-use rashomon_results::{RunVerdict, Status};
-use rashomon_verdict::{add_run, is_vacuous};
+use rashomon_results::{Note, NoteKind, RunVerdict, Status, index};
+use rashomon_verdict::{InjectedFault, MAX_CONTROL_RUNS, clusters};
 
-use super::{FinishedRun, RunError, Settings, write_results};
+use super::{FinishedRun, RunError, Settings};
 use crate::progress::{Event, Logged, Observer};
 
-/// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
-/// each control run removes one.
-const CONTROL_RUNS: u8 = 2;
 /// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure
 /// again.
 const MAX_REDRAWS: usize = 5;
@@ -46,16 +42,21 @@ pub fn live(
     let mut remainder = Remainder::default();
     let mut current = plan.clone();
     loop {
-        match super::live::run(&current, CONTROL_RUNS, None, settings, observer, interrupted) {
-            Ok(run) => runs.push(run),
+        match super::live::run(&current, MAX_CONTROL_RUNS, None, settings, observer, interrupted) {
+            Ok(mut run) => {
+                if run.verdict.is_cut_short {
+                    run.facts.record.learned.avoided = to_avoid(&run);
+                }
+                runs.push(run);
+            }
             Err(error) => {
                 let Some(failed) = runs.iter_mut().find(|run| run.verdict.status == Status::Invalid) else {
                     return Err(error);
                 };
-                failed
-                    .verdict
-                    .problems
-                    .push(Problem::new(Cause::Harness, format!("a fresh cluster: {error}")));
+                failed.add_note(Note::new(
+                    NoteKind::Scope,
+                    format!("a fresh cluster could not run: {error}"),
+                ))?;
                 break;
             }
         }
@@ -93,7 +94,7 @@ impl Remainder {
     /// Returns the plan for the next cluster, given the `verdict` of the previous one. `None` if the test is
     /// over.
     fn after(&mut self, plan: &Plan, verdict: &RunVerdict, keep_going: bool) -> Option<Plan> {
-        let is_acceptable = verdict.status <= Status::Known || is_vacuous(verdict);
+        let is_acceptable = verdict.status <= Status::Known || verdict.is_vacuous();
         let (not_run, run): (Vec<&TrialResult>, Vec<&TrialResult>) =
             verdict.trials.iter().partition(|trial| trial.status == TrialStatus::NotRun);
         if !is_acceptable && !keep_going || verdict.is_cut_short && run.is_empty() {
@@ -126,7 +127,7 @@ impl Remainder {
 /// `None` if no known failure ended that run, or if no kind of fault would be left.
 fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     let Nemesis::Random(mut random) = plan.nemesis.clone() else { return None };
-    random.learned.add(&last.learned);
+    random.learned.add(&last.facts.record.learned);
     random.kinds.retain(|kind| !random.learned.avoided.has_kind(*kind));
     let tested = Duration::from_secs(last.verdict.totals.tested.since(Time::ZERO).as_secs());
     if let Pacing::Adaptive(options) = &mut random.pacing {
@@ -141,46 +142,48 @@ fn avoiding_failure(plan: &Plan, last: &FinishedRun) -> Option<Plan> {
     })
 }
 
-/// Merges the results of all clusters into one run: the first with a violation, or else the last of those
-/// with the worst status.
+/// Selects the fault to avoid after a known failure has ended a run. This is the last fault of a kind
+/// that the matching entries of known failures have named, or else the last fault of the run.
+fn to_avoid(FinishedRun { facts, verdict, .. }: &FinishedRun) -> Avoidance {
+    let faults = &facts.record.faults;
+    let used = facts
+        .rules
+        .known
+        .iter()
+        .filter(|entry| verdict.unused_known.iter().all(|unused| unused.place != entry.place));
+    let named: Vec<FaultKind> = used.filter_map(|entry| entry.fault).collect();
+    // Slow disks and restarts usually only prepare or follow another fault, so they are unlikely causes.
+    let is_main = |fault: &&InjectedFault| !matches!(fault.kind, FaultKind::SlowDisk | FaultKind::Restart);
+    let last = faults.iter().rfind(|fault| named.contains(&fault.kind));
+    let fault = last.or(faults.iter().rfind(is_main)).or(faults.last());
+    fault.map(|fault| Avoidance::of(fault.kind, fault.point.as_ref())).unwrap_or_default()
+}
+
+/// Gives one run the verdict of the whole test, and the names of the others.
 fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Result<FinishedRun, RunError> {
     let mut learned = Learned::default();
-    let mut trials: Vec<TrialResult> = Vec::new();
     for run in &runs {
-        learned.add(&run.learned);
-        let selected = &run.plan["nemesis"]["only"];
-        let is_taken_over = |name: &String| selected.as_array().into_iter().flatten().any(|own| own == name);
-        trials.retain(|old| old.status != TrialStatus::NotRun || !is_taken_over(&old.name));
-        trials.extend(
-            run.verdict
-                .trials
-                .iter()
-                .map(|trial| TrialResult { run: run.verdict.info.run.clone(), ..trial.clone() }),
-        );
+        learned.add(&run.facts.record.learned);
     }
     learned.avoided.relax();
-    let services = ServiceTable::merged(runs.iter().map(|run| &run.verdict.services));
-    // A run that proves nothing is chosen only if no other run proves anything.
-    let worst = (0..runs.len()).max_by_key(|at| (!is_vacuous(&runs[*at].verdict), runs[*at].verdict.status));
-    let first_invalid = runs.iter().position(|run| run.verdict.status == Status::Invalid);
-    let mut main = runs.remove(first_invalid.or(worst).expect("there is a run"));
-    main.learned = learned;
+    let (position, verdict) = clusters::combine(runs.iter().map(|run| run.verdict.clone()).collect());
+    let mut main = FinishedRun { verdict, ..runs.remove(position) };
+    main.facts.record.learned = learned;
     if runs.is_empty() {
         return Ok(main);
     }
-    main.verdict.trials = trials;
-    main.verdict.services = services;
     if let Some(command) = settings.command_for(plan.selected_trials()) {
-        main.verdict.info.command = Some(command + if settings.keep_going { " --keep-going" } else { "" });
+        main.facts.info.command = Some(command + if settings.keep_going { " --keep-going" } else { "" });
+        main.verdict.info.command.clone_from(&main.facts.info.command);
     }
     for other in runs {
         other.folder.mark_continued()?;
-        add_run(&mut main.verdict, &other.verdict);
-        main.verdict.info.seconds += other.verdict.info.seconds;
+        main.facts.clusters.push(Some(other.folder.id()));
         main.failure = main.failure.or(other.failure);
     }
+    main.facts.clusters.insert(position, None);
     main.folder.make_latest()?;
-    let is_excerpt = (main.history.pairs().count() as u64) < main.verdict.totals.ops;
-    write_results(&main.folder, &main.verdict, is_excerpt.then_some(&main.history), &settings.out)?;
+    main.write()?;
+    index::write(&settings.out)?;
     Ok(main)
 }

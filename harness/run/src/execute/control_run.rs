@@ -10,6 +10,7 @@ use rashomon_core::{Disruption, Fault, Target, Time, ToleranceRule};
 use rashomon_plan::{Nemesis, Plan};
 use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 use rashomon_verdict::trials::TrialSpan;
+use rashomon_verdict::{CONTROL_RUN, Facts};
 
 use super::Settings;
 use crate::progress::{Event, NoObserver, Observer, Phase};
@@ -44,31 +45,41 @@ pub(super) fn plan(
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
 
-/// Executes a control run in the subfolder `control-run`, and returns its verdict. If the budget has no time
-/// for it, returns a note for the `original` verdict as the error.
+/// Executes a control run in the subfolder `control-run`, and returns its verdict. The facts of the
+/// `original` run get its name, or a note that says why it could not take place.
 pub(super) fn run(
     plan: &Plan,
     repeats: u8,
-    original: &RunVerdict,
+    original: &mut Facts,
     folder: &RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
-) -> Result<RunVerdict, Note> {
-    let needed = original.totals.start.since(Time::ZERO) + plan.time_limit + plan.system.settle;
+) -> Option<RunVerdict> {
+    let needed = original.record.totals.start.since(Time::ZERO) + plan.time_limit + plan.system.settle;
     if !settings.budget.with_tolerance().fits(needed) {
         let text = format!(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
             folder.path().display()
         );
-        return Err(Note::new(NoteKind::ControlRun, text));
+        original.record.notes.push(Note::new(NoteKind::ControlRun, text));
+        return None;
     }
     observer.event(&Event::Phase(Phase::Repeating));
-    let settings = Settings { out: folder.path().join("control-run"), ..settings.clone() };
-    Ok(match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
-        Ok(outcome) => outcome.verdict,
-        Err(error) => crate::not_run(plan, error.to_string()),
-    })
+    let settings = Settings { out: folder.path().join(CONTROL_RUN), ..settings.clone() };
+    match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
+        Ok(control) => {
+            original.control_run = Some(control.folder.id());
+            Some(control.verdict)
+        }
+        Err(error) => {
+            original
+                .record
+                .notes
+                .push(Note::new(NoteKind::ControlRun, format!("the control run failed: {error}")));
+            None
+        }
+    }
 }
 
 /// A plan that repeats the faults within `span` with the same seed, but without the `suspects`.
@@ -140,7 +151,13 @@ mod tests {
             });
         }
         let totals = Totals { start: at(5), tested: at(35), ..Totals::default() };
-        let mut verdict = RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), totals, Ended::FaultsDone);
+        let mut verdict = RunVerdict::new(
+            vec![rashomon_core::Verdict::unknown("recovery", "")],
+            Vec::new(),
+            Vec::new(),
+            totals,
+            Ended::FaultsDone,
+        );
         verdict.tolerated_failures.push(ToleratedFailure {
             tolerance: ToleranceRule::ClockSetBack,
             fault: Some(FaultKind::Clock),
@@ -159,7 +176,9 @@ mod tests {
         assert_eq!(faults, [(Some(20), 1), (Some(30), 11)]);
 
         let settings = Settings { budget: TimeBudget::start(Duration::ZERO), ..Settings::default() };
-        let result = run(&control, 1, &verdict, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
-        assert!(result.unwrap_err().text.contains("no time for a control run"));
+        let mut facts = Facts::default();
+        let result =
+            run(&control, 1, &mut facts, &folder, &settings, &mut NoObserver, &AtomicBool::new(false));
+        assert!(result.is_none() && facts.record.notes[0].text.contains("no time for a control run"));
     }
 }

@@ -9,6 +9,7 @@ use rashomon_checkers::isolation::Level;
 use rashomon_checkers::process_crash::is_power_failure;
 use rashomon_checkers::registry::find;
 use rashomon_core::{History, Op, Process, Validity};
+use rashomon_verdict::Facts;
 use rashomon_verdict::check::{self, Limits};
 
 use crate::progress::{Event, Observer};
@@ -84,6 +85,8 @@ impl Observer for Follower<'_> {
 /// Checks the events received so far, again and again, until they show a violation or no more can come.
 fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option<Level>) -> Option<String> {
     let mut window = Window::default();
+    let mut facts = Facts::default();
+    facts.rules.isolation = isolation;
     let mut checkers = checkers.to_vec();
     loop {
         window.extend([received.recv().ok()?].into_iter().chain(received.try_iter()));
@@ -97,7 +100,7 @@ fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option
         let begun = Instant::now();
         let history = History::excerpt(window.ops.clone()).ok()?;
         let limits = Limits { time: LONGEST, ..Limits::default() };
-        let verdicts = check::ask(&checkers, &[], isolation, &history, limits);
+        let verdicts = check::ask(&checkers, &[], &facts, &history, limits);
         let invalid = verdicts.iter().find(|verdict| verdict.valid == Validity::Invalid);
         if let Some(verdict) = invalid {
             return Some(verdict.summary.clone());

@@ -44,8 +44,11 @@ pub(super) fn run(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = start_log(&folder)?;
-    let rules = CustomTest::new(plan, folder.path(), &settings.executable);
-    let subject = rules.map_or_else(|| Subject::of(plan, false), Subject::custom);
+    let custom =
+        plan.system.kind.program().and_then(|program| {
+            CustomTest::new(program, &plan.workload, folder.path(), &settings.executable)
+        });
+    let subject = custom.map_or_else(|| Subject::of(plan, false), Subject::custom);
     // A shell may inject any fault.
     let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
     let subject = Subject { repeats, shell, ..subject };
@@ -55,11 +58,9 @@ pub(super) fn run(
     } else {
         // Check nothing early if a `[[known]]` entry may match. A known anomaly must not end the run, and
         // only the whole history shows whether an anomaly is known.
-        let may_match =
-            |entry: &rashomon_system_file::KnownEntry| entry.fault.is_none_or(|fault| kinds.contains(&fault));
+        let may_be_known = subject.rules(plan, settings).may_be_known(None, |kind| kinds.contains(&kind));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
-        let checkers =
-            if may_be_allowed || settings.known(plan).iter().any(may_match) { &[] } else { subject.checkers };
+        let checkers = if may_be_allowed || may_be_known { &[] } else { subject.checkers };
         follower = Follower::new(observer, checkers, plan.isolation);
         &mut follower
     };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_core::{Class, NodeId};
 use rashomon_live::{LogFindings, LogMatches};
 use rashomon_results::{Note, NoteKind};
-use rashomon_verdict::{Failure, Record};
+use rashomon_verdict::{Check, Failure, Record};
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
 pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
@@ -13,14 +13,15 @@ pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     let unseen = |matches: LogMatches, record: &Record| {
         let observations = if record.has_failed { &record.observations[..] } else { &[] };
         let failures = observations.iter().map(|seen| &seen.anomaly);
-        let anomalies = record.checks.iter().flat_map(|check| &check.anomalies).chain(failures);
+        let anomalies = record.checks.iter().filter_map(Check::anomaly).chain(failures);
         let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
         let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
         if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
     };
-    for (node, LogFindings { fatal, suspicious, .. }) in logs {
+    for (node, LogFindings { fatal, fatal_pattern, suspicious, .. }) in logs {
         let file = format!("nodes/{node}/stderr.log");
         if fatal.count > 0 {
+            record.fatal_logs.extend(fatal_pattern.map(|pattern| (node, (pattern, fatal.count))));
             let text = format!("{file} matches `fatal-log` {}", times(fatal.count));
             let mut anomaly = Failure::new(Class::Assertion, "fatal-log", &text).anomaly;
             anomaly.details.extend(fatal.at.map(|at| ("time".to_owned(), at.0.into())));

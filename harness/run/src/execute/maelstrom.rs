@@ -36,7 +36,7 @@ pub fn maelstrom(
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let _log = start_log(&folder)?;
     let subject = Subject {
-        rules: None,
+        commands: None,
         repeats: 0,
         shell: None,
         invariants: Vec::new(),

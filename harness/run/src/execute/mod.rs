@@ -5,8 +5,6 @@ mod assertions;
 #[cfg(feature = "live")]
 mod clusters;
 #[cfg(feature = "live")]
-mod evidence;
-#[cfg(feature = "live")]
 mod control_run;
 #[cfg(feature = "live")]
 mod follow;
@@ -23,33 +21,27 @@ mod settings;
 mod simulated;
 #[cfg(feature = "live")]
 pub(crate) mod starvation;
-#[cfg(feature = "live")]
-mod triage;
 mod watchdog;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
-#[cfg(feature = "live")]
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{
-    AnyProbe, Cause, Connections, FaultKind, History, Invariant, Link, NodeId, NodeNames, Problem, Roles,
-    Setup, Time, Value, Verdict, WorldError,
+    AnyProbe, Connections, FaultKind, History, Invariant, NodeId, NodeNames, Roles, Setup, Time, Value,
+    WorldError,
 };
-#[cfg(feature = "live")]
-use rashomon_live::LogFindings;
 use rashomon_plan::schedule::Schedule;
-use rashomon_plan::{Learned, Nemesis, Plan, SystemKind, secrets};
+use rashomon_plan::{Nemesis, Plan, SystemKind, secrets};
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
-use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, StoreError, Totals, UntestedFault, index};
-use rashomon_verdict::check::{self, HistoryFile, Limits};
-use rashomon_verdict::{Guarantees, Record, services, trials};
+use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
+use rashomon_verdict::{CheckedRun, Commands, Facts, Incident, Record, Rules, judge, without_facts};
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
@@ -82,8 +74,8 @@ pub struct FinishedRun {
     pub history: History,
     /// The error that stopped the harness before the end of the run, if any.
     pub failure: Option<InterpreterError>,
-    /// The observations of the adaptive nemesis, for the next runs of a search.
-    pub learned: Learned,
+    /// The facts from which the verdict follows.
+    pub facts: Facts,
 }
 
 impl FinishedRun {
@@ -97,6 +89,21 @@ impl FinishedRun {
             shrunk: shrunk.as_ref(),
             report: Some(&self.folder.report_file()),
         })
+    }
+
+    /// Adds a note to the facts, the verdict and the report.
+    pub fn add_note(&mut self, note: Note) -> Result<(), StoreError> {
+        self.facts.record.notes.push(note.clone());
+        self.verdict.notes.push(note);
+        self.write()
+    }
+
+    /// Writes the facts, the verdict and the reports.
+    fn write(&self) -> Result<(), StoreError> {
+        self.folder.write_facts(&self.facts)?;
+        self.folder.write_verdict(&self.verdict)?;
+        self.folder.write_junit(&self.verdict)?;
+        self.folder.write_report_with(&self.verdict, Some(&self.history))
     }
 
     /// The time that the system needed to start and warm up, before the first trial.
@@ -207,8 +214,7 @@ pub(crate) struct Subject {
     /// The fraction of operations that must succeed, if there is one.
     availability: Option<f64>,
     /// The check and the model of a custom workload.
-    #[cfg(feature = "live")]
-    rules: Option<CustomTest>,
+    commands: Option<Box<dyn Commands>>,
     /// How many control runs may follow if this run is inconclusive. Only real processes have control runs.
     repeats: u8,
     /// The shell that supplies the operations and faults, if there is one.
@@ -227,16 +233,29 @@ fn command(settings: &Settings, plan: &Plan, folder: &RunFolder, has_shell: bool
 impl Subject {
     /// A workload that a system file defines.
     #[cfg(feature = "live")]
-    fn custom(rules: CustomTest) -> Subject {
+    fn custom(test: CustomTest) -> Subject {
         Subject {
             invariants: Vec::new(),
-            clients: rules.clients(),
-            checkers: rules.checkers(),
+            clients: test.clients(),
+            checkers: test.checkers(),
             availability: None,
-            rules: Some(rules),
+            commands: Some(Box::new(test)),
             repeats: 0,
             shell: None,
         }
+    }
+
+    /// What a run of this plan is checked against.
+    #[cfg_attr(
+        not(feature = "live"),
+        expect(unused_variables, reason = "only system files have known findings")
+    )]
+    fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
+        let mut rules = Rules::of(plan, self.checkers, &self.invariants);
+        rules.guarantees.availability = self.availability;
+        #[cfg(feature = "live")]
+        rules.known.extend_from_slice(settings.known(plan));
+        rules
     }
 
     /// The plan's workload and checks. Recovery and timing invariants need a simulation; timing invariants
@@ -273,16 +292,7 @@ impl Subject {
         } else {
             workload.checkers
         };
-        Subject {
-            invariants,
-            clients,
-            checkers,
-            availability: None,
-            #[cfg(feature = "live")]
-            rules: None,
-            repeats: 0,
-            shell: None,
-        }
+        Subject { invariants, clients, checkers, availability: None, commands: None, repeats: 0, shell: None }
     }
 }
 
@@ -291,20 +301,8 @@ struct Performed {
     /// The plan. After a shell session, it contains the faults that the user has typed.
     plan: Plan,
     stored_plan: Value,
-    command: String,
-    checkers: &'static [&'static str],
-    record: Record,
+    facts: Facts,
     failure: Option<InterpreterError>,
-    roles: Roles,
-    connections: Vec<(Link, u16)>,
-    untested: Vec<UntestedFault>,
-    #[cfg(feature = "live")]
-    logs: BTreeMap<NodeId, LogFindings>,
-    server_messages: Option<u64>,
-    learned: Learned,
-    repeats: u8,
-    #[cfg(feature = "live")]
-    rules: Option<CustomTest>,
 }
 
 /// Runs `source` in the world that `start` creates, and ends that world.
@@ -317,8 +315,9 @@ fn perform(
     interrupted: &AtomicBool,
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<Performed, RunError> {
-    let Subject { invariants, clients, mut checkers, mut shell, repeats, .. } = subject;
     let mut plan = source.interpreter_plan();
+    let mut rules = subject.rules(&plan, settings);
+    let Subject { invariants, clients, mut shell, .. } = subject;
     let command = command(settings, &plan, folder, shell.is_some());
     let mut stored_plan = write_plan(source.plan(), &command, folder)?;
     #[cfg(feature = "live")]
@@ -353,8 +352,7 @@ fn perform(
     );
     #[cfg(feature = "live")]
     let interpreter = interpreter.with_monitor(monitor);
-    let known = settings.known_anomalies(source.plan());
-    let interpreter = source.with_clients(interpreter).with_known(&known);
+    let interpreter = source.with_clients(interpreter).with_rules(&rules);
     let (mut record, failure) = interpreter
         .with_budget(settings.budget)
         .with_search(settings.search.clone())
@@ -367,8 +365,9 @@ fn perform(
         folder.write_result(SCRIPT_FILE, &secrets::redact(&script))?;
         plan = with_injected_faults(plan, &record, folder)?;
         stored_plan = write_plan(&plan, &command, folder)?;
+        rules.kinds = Vec::from_iter(plan.kinds());
         if plan.custom_workload().is_none() {
-            checkers = Subject::of(&plan, false).checkers;
+            rules = Subject::of(&plan, false).rules(&plan, settings);
         }
     }
     if !state.is_empty() {
@@ -385,9 +384,9 @@ fn perform(
         });
     }
 
-    let untested = untested_faults(&plan, &mut record, world.as_mut());
+    record.untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
-    let connections = world.connections().map(Connections::opened).unwrap_or_default();
+    record.connections = world.connections().map(Connections::opened).unwrap_or_default();
     write_trace_and_logs(world.as_mut(), folder)?;
 
     observer.event(&Event::Phase(Phase::Stopping));
@@ -401,33 +400,26 @@ fn perform(
     #[cfg(feature = "live")]
     {
         assertions::check(&logs, &mut record);
-        log_matches::report(logs.clone(), &mut record);
+        log_matches::report(logs, &mut record);
     }
-    let server_messages = record_end(finished, &roles, folder, &mut record)?;
-    Ok(Performed {
-        plan,
-        stored_plan,
-        command,
-        checkers,
-        learned: std::mem::take(&mut record.learned),
-        repeats,
-        #[cfg(feature = "live")]
-        rules: subject.rules,
-        record,
-        failure,
-        roles,
-        connections,
-        untested,
-        #[cfg(feature = "live")]
-        logs,
-        server_messages,
-    })
+    record_end(finished, &roles, folder, &mut record)?;
+    notes::little_tested(&plan, &mut record);
+    let info = RunInfo {
+        command: Some(command),
+        system_version: Some(settings.system_version.clone()),
+        ..notes::with_seeded_bugs(info(source.plan()), &plan)
+    };
+    let trials: BTreeSet<&String> = record.trials.iter().map(|trial| &trial.name).collect();
+    let with_command = |name: &String| Some((name.clone(), settings.trial_command(&plan, folder, name)?));
+    let trial_commands = trials.into_iter().filter_map(with_command).collect();
+    let facts = Facts { info, rules, record, trial_commands, ..Facts::default() };
+    Ok(Performed { plan, stored_plan, facts, failure })
 }
 
 /// Runs `source` in the world that `start` creates, checks the history, and writes the results to `folder`.
 fn execute(
     source: Source<'_>,
-    subject: Subject,
+    mut subject: Subject,
     folder: RunFolder,
     settings: &Settings,
     observer: &mut dyn Observer,
@@ -435,66 +427,41 @@ fn execute(
     start: impl FnOnce(&Path) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<FinishedRun, RunError> {
     let begun = Instant::now();
-    let promises: Vec<_> =
-        subject.invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
-    let availability = subject.availability;
-    let mut run = perform(source, subject, &folder, settings, observer, interrupted, start)?;
+    let commands = subject.commands.take();
+    #[cfg(feature = "live")]
+    let repeats = subject.repeats;
+    let Performed { plan, stored_plan, facts, failure } =
+        perform(source, subject, &folder, settings, observer, interrupted, start)?;
 
     observer.event(&Event::Phase(Phase::Checking));
-    let (mut verdicts, history, is_excerpt) = check_history(&folder, &run, settings.limits(&run.plan))?;
-    let Performed { plan, record, server_messages, .. } = &mut run;
-    if plan.system.kind.is_program() && !plan.system.settle.is_zero() {
-        check::doubt_unproven_losses(&mut verdicts, record, &history, plan.system.settle);
-    }
-    verdicts
-        .extend(server_messages.map(|messages| notes::efficiency(messages, record.totals.ops, &verdicts)));
-    if record.violations.is_empty()
-        && !record.has_failed
-        && verdicts.iter().chain(&record.checks).all(|verdict| verdict.anomalies.is_empty())
-    {
-        notes::little_tested(plan, record);
-    }
-    if !promises.is_empty() {
-        verdicts.insert(0, check::invariants(&promises, record));
-    }
-    let guarantees = Guarantees { availability, ..Guarantees::of(plan) };
-    #[cfg(not(feature = "live"))]
-    let mut verdict = rashomon_verdict::decide(verdicts, run.record.clone(), guarantees, None);
+    let run = CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, commands, settings.limits)?;
+    let verdict = judge(&run, None);
     #[cfg(feature = "live")]
-    let mut verdict = triage::Checked { verdicts, history: &history, is_excerpt, guarantees }.decide(
-        &mut run,
-        &folder,
-        settings,
-        observer,
-        interrupted,
-    )?;
-    let Performed {
-        plan, stored_plan, command, record, failure, roles, connections, untested, learned, ..
-    } = run;
-    if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
-        verdict.notes.extend(folder.losses(anomaly, &history)?);
-    }
-    let info = RunInfo {
-        run: Some(folder.path().display().to_string()),
-        command: Some(command),
-        system_version: Some(settings.system_version.clone()),
-        ..notes::with_seeded_bugs(info(source.plan()), &plan)
+    let (run, verdict) = match control_run::plan(&plan, &verdict, &run.facts.record.trials, &folder)? {
+        Some(control) if repeats > 0 => {
+            let mut run = run;
+            let control =
+                control_run::run(&control, repeats, &mut run.facts, &folder, settings, observer, interrupted);
+            let verdict = judge(&run, control.as_ref());
+            (run, verdict)
+        }
+        _ => (run, verdict),
     };
-    if plan.system.kind.is_program() {
-        verdict.services = services::table(&record, &plan, &roles, &connections, &verdict.findings);
-        verdict.trials =
-            trials::conclude(&record, &plan, &verdict.findings, |trial| observer.event(&Event::Trial(trial)));
-        for trial in verdict.trials.iter_mut().filter(|trial| trial.status == TrialStatus::Failed) {
-            trial.command = settings.trial_command(&plan, &folder, &trial.name);
+    let verdict = RunVerdict { info: verdict.info.timed(begun.elapsed()), ..verdict };
+    let (mut facts, history) = run.into_parts();
+    facts.info = RunInfo { run: None, ..verdict.info.clone() };
+    // The observer has already seen the trials that passed.
+    for (span, trial) in facts.record.trials.iter().zip(&verdict.trials) {
+        if !span.has_passed || matches!(trial.status, TrialStatus::Failed | TrialStatus::Known) {
+            observer.event(&Event::Trial(trial));
         }
     }
-    let untested_faults = rashomon_results::untested::of_run(&verdict, &untested);
-    let verdict = RunVerdict { info: info.timed(begun.elapsed()), untested_faults, ..verdict }
-        .with_names(plan.system.names());
 
     observer.event(&Event::Phase(Phase::Reporting));
-    write_results(&folder, &verdict, is_excerpt.then_some(&history), &settings.out)?;
-    Ok(FinishedRun { folder, plan: stored_plan, verdict, history, failure, learned })
+    let run = FinishedRun { folder, plan: stored_plan, verdict, history, failure, facts };
+    run.write()?;
+    index::write(&settings.out)?;
+    Ok(run)
 }
 
 /// Runs the plan in a world that has already started.
@@ -554,74 +521,26 @@ fn write_trace_and_logs(world: &mut dyn RunWorld, folder: &RunFolder) -> Result<
     Ok(())
 }
 
-/// Writes the verdict and the reports. `excerpt` replaces a history that is too long to draw.
-fn write_results(
-    folder: &RunFolder,
-    verdict: &RunVerdict,
-    excerpt: Option<&History>,
-    out: &Path,
-) -> Result<(), StoreError> {
-    folder.write_verdict(verdict)?;
-    folder.write_junit(verdict)?;
-    excerpt.map_or_else(|| folder.write_report(), |excerpt| folder.write_report_on(excerpt))?;
-    index::write(out).map(drop)
-}
-
-/// Runs the checkers. Returns their verdicts, the history, and whether that is only an excerpt of a long
-/// history.
-fn check_history(
-    folder: &RunFolder,
-    run: &Performed,
-    limits: Limits,
-) -> Result<(Vec<Verdict>, History, bool), StoreError> {
-    let Performed { plan, record, checkers, .. } = run;
-    // The rules of a custom workload need the whole history.
-    let in_memory = if plan.custom_workload().is_some() { u64::MAX } else { limits.in_memory };
-    let long = HistoryFile::longer_than(in_memory, folder.history_file());
-    let (verdicts, history) = if let Some(file) = &long {
-        let durability = check::durability(checkers, plan, record);
-        let streamed = check::ask_file(
-            checkers,
-            &plan.system.own_checkers,
-            plan.isolation,
-            durability.as_ref(),
-            file,
-            limits,
-        )
-        .map_err(|error| StoreError::history(&folder.history_file(), error))?;
-        (streamed.verdicts, streamed.excerpt)
-    } else {
-        let history = folder.history()?.unwrap_or_default();
-        (check::ask_run(checkers, plan, record, &history, limits), history)
-    };
-    #[cfg(feature = "live")]
-    let verdicts =
-        run.rules.iter().flat_map(|rules| rules.verdicts(&history, limits)).chain(verdicts).collect();
-    Ok((verdicts, history, long.is_some()))
-}
-
-/// Stores the network counters of a finished world. For a Maelstrom test, returns the number of messages
-/// between servers.
+/// Stores the network counters of a finished world.
 fn record_end(
     finished: Result<Finished, WorldError>,
     roles: &Roles,
     folder: &RunFolder,
     record: &mut Record,
-) -> Result<Option<u64>, StoreError> {
+) -> Result<(), StoreError> {
     let Finished { network, service_messages } = match finished {
         Ok(finished) => finished,
         Err(error) => {
             record
-                .problems
-                .push(Problem::new(Cause::Harness, format!("the nodes did not end in order: {error}")));
-            return Ok(None);
+                .incidents
+                .push((record.totals.duration, Incident::ShutdownFailed { error: error.to_string() }));
+            return Ok(());
         }
     };
     let between_nodes = network.links.iter().filter(|report| !report.link.is_of_clients());
-    let messages: u64 = between_nodes.map(|report| report.counts.sent).sum();
-    record.messages = Some(messages);
-    folder.write_network(&network.with_roles(roles))?;
-    Ok(service_messages.map(|more| messages + more))
+    record.messages = Some(between_nodes.map(|report| report.counts.sent).sum());
+    record.service_messages = service_messages;
+    folder.write_network(&network.with_roles(roles))
 }
 
 /// The parts of a run's description that follow from its plan.
@@ -638,9 +557,5 @@ pub fn info(plan: &Plan) -> RunInfo {
 
 /// The verdict on a run that could not take place: `unknown`, with the reason.
 pub fn not_run(plan: &Plan, reason: String) -> RunVerdict {
-    let problems = vec![Problem::new(Cause::Harness, reason)];
-    RunVerdict {
-        info: info(plan),
-        ..RunVerdict::new(Vec::new(), Vec::new(), problems, Totals::default(), Ended::Failed)
-    }
+    without_facts(info(plan), reason)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{DataOutside, FaultKind, NodeId, Time, Verdict};
+use rashomon_core::{DataOutside, FaultKind, NodeId, Time};
 use rashomon_plan::{Nemesis, Plan};
 use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug, UntestedFault};
 use rashomon_verdict::Record;
@@ -19,6 +19,7 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
     let has_all_trials = record.ended == Ended::FaultsDone && plan.system.roles.len() > 1;
     if !matches!(record.ended, Ended::TimeLimit | Ended::FaultsDone)
         || has_all_trials
+        || record.has_failed
         || !plan.has_clients()
         || 2 * served >= tested
         || tested < Duration::from_secs(2)
@@ -63,25 +64,6 @@ pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> 
         plan.system.names().apply(&nodes.join(", "))
     );
     (!nodes.is_empty()).then(|| Note::new(NoteKind::Scope, text))
-}
-
-/// Reports the numbers by which Maelstrom grades efficiency. `messages` counts the messages between servers,
-/// including those to and from Maelstrom's own services.
-pub(super) fn efficiency(messages: u64, ops: u64, checkers: &[Verdict]) -> Verdict {
-    let per_op = messages as f64 / ops.max(1) as f64;
-    let latencies = checkers.iter().find_map(|verdict| {
-        let millis =
-            |quantile| Some(verdict.stats.get("stable_latency")?.get(quantile)?.as_u64()? / 1_000_000);
-        Some(format!(
-            "; stable latency: median {} ms, 99% {} ms, maximum {} ms",
-            millis("p50")?,
-            millis("p99")?,
-            millis("max")?
-        ))
-    });
-    let summary =
-        format!("{per_op:.1} messages per operation between servers{}", latencies.unwrap_or_default());
-    Verdict::valid("efficiency", summary).with_stat("messages", messages).with_stat("messages_per_op", per_op)
 }
 
 /// Adds descriptions of the plan's seeded bugs to `info`, and the path of the system's documentation page if

@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use rashomon_nemesis::can_select;
-use rashomon_plan::{KnownAnomaly, Plan};
+use rashomon_plan::Plan;
 use rashomon_results::RunFolder;
 #[cfg(feature = "live")]
 use rashomon_system_file::KnownEntry;
-use rashomon_verdict::MAX_MATCHED;
 use rashomon_verdict::check::Limits;
 
 use crate::{SearchRun, TimeBudget};
@@ -75,24 +74,6 @@ impl Settings {
         match plan.system.kind.program() {
             Some(program) if self.use_known => &program.known,
             Some(_) | None => &[],
-        }
-    }
-
-    /// The anomalies that the applicable `[[known]]` entries accept.
-    pub(super) fn known_anomalies(&self, plan: &Plan) -> Vec<KnownAnomaly> {
-        match plan.system.kind.external() {
-            Some(program) if self.use_known => program.known_anomalies(),
-            Some(_) | None => Vec::new(),
-        }
-    }
-
-    /// The limits of the checkers. With `[[known]]` entries, they describe many more anomalies than usual,
-    /// because an anomaly without a description cannot be matched with an entry.
-    pub(super) fn limits(&self, plan: &Plan) -> Limits {
-        if self.known_anomalies(plan).is_empty() {
-            self.limits
-        } else {
-            Limits { described: MAX_MATCHED, ..self.limits }
         }
     }
 }

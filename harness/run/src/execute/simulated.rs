@@ -8,15 +8,15 @@ use rashomon_core::client::Policy;
 use rashomon_core::{History, Op, Time, Trace, WorldError};
 #[cfg(feature = "seeded-entropy")]
 use rashomon_entropy::seeded;
+use rashomon_plan::Plan;
 use rashomon_plan::schedule::Schedule;
-use rashomon_plan::{Learned, Plan};
-use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
+use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError, index};
 use rashomon_sim::Config;
-use rashomon_verdict::check::{self, Limits};
-use rashomon_verdict::{Guarantees, decide};
+use rashomon_verdict::check::Limits;
+use rashomon_verdict::{CheckedRun, Facts, Rules, judge};
 
 use super::watchdog::watch;
-use super::{FinishedRun, RunError, RunWorld, Settings, Source, Subject, execute, write_plan, write_results};
+use super::{FinishedRun, RunError, RunWorld, Settings, Source, Subject, execute, write_plan};
 use crate::interpreter::{Interpreter, Sink};
 use crate::progress::{NoObserver, Observer};
 
@@ -87,23 +87,31 @@ pub struct SimulatedRun {
     pub trace: Trace,
     /// The counters of the network.
     pub network: Network,
+    facts: Facts,
 }
 
 impl SimulatedRun {
     /// Writes the folder of this run without running its plan again.
     pub fn store(self, plan: &Plan, settings: &Settings) -> Result<FinishedRun, StoreError> {
-        let SimulatedRun { mut verdict, history, schedule, network, .. } = self;
+        let SimulatedRun { verdict, history, schedule, network, facts, .. } = self;
         let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
-        let plan = write_plan(plan, &settings.command, &folder)?;
+        let stored_plan = write_plan(plan, &settings.command, &folder)?;
         let mut ops = folder.history_writer()?;
         history.ops().iter().try_for_each(|op| ops.write(op))?;
         ops.flush()?;
         let mut entries = folder.schedule_writer()?;
         schedule.iter().try_for_each(|entry| entries.write(entry))?;
         folder.write_network(&network)?;
-        verdict.info.run = Some(folder.path().display().to_string());
-        write_results(&folder, &verdict, None, &settings.out)?;
-        Ok(FinishedRun { folder, plan, verdict, history, failure: None, learned: Learned::default() })
+        folder.recovery_writer()?;
+        let facts = Facts { info: verdict.info, ..facts };
+        let checked =
+            CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, None, settings.limits)?;
+        let verdict = judge(&checked, None);
+        let (facts, history) = checked.into_parts();
+        let run = FinishedRun { folder, plan: stored_plan, verdict, history, failure: None, facts };
+        run.write()?;
+        index::write(&settings.out)?;
+        Ok(run)
     }
 }
 
@@ -136,10 +144,10 @@ fn simulate_in_this_thread(
     let trace = trace_from.map_or(0, |_| MAX_TRACE_EVENTS);
     let config = Config { trace, trace_from: trace_from.unwrap_or_default(), ..config(source) };
     let mut world = start(&plan, config)?;
-    let promises: Vec<_> = invariants.iter().map(|invariant| (invariant.name, invariant.promise)).collect();
+    let rules = Rules::of(&plan, checkers, &invariants);
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
-    // The error can be ignored, since the record also lists it as a problem.
+    // The error can be ignored, since the record also lists it as an incident.
     let (record, _) = watch(&plan, observer, |observer| {
         let world = world.as_mut();
         let clients = clients.as_mut();
@@ -150,12 +158,11 @@ fn simulate_in_this_thread(
     let trace = world.take_trace();
     let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
-    let mut verdicts = check::ask_run(checkers, &plan, &record, &history, limits);
-    if !promises.is_empty() {
-        verdicts.insert(0, check::invariants(&promises, &record));
-    }
-    let verdict = decide(verdicts, record, Guarantees::of(&plan), None);
-    Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network })
+    let facts = Facts { rules, record, ..Facts::default() };
+    let run = CheckedRun::in_memory(facts, history, &plan.system.own_checkers, limits);
+    let verdict = judge(&run, None);
+    let (facts, history) = run.into_parts();
+    Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network, facts })
 }
 
 fn start(plan: &Plan, config: Config) -> Result<Box<dyn RunWorld>, WorldError> {

@@ -55,7 +55,7 @@ fn each_role_is_hit_alone_and_no_failover_is_awaited_where_there_is_none() {
     for (role, nodes) in roles.iter().filter(|(role, _)| role.faults) {
         for kind in [FaultKind::Kill, FaultKind::Pause] {
             // A mixed trial may hit the role by chance.
-            assert!(run.learned.trials.contains_key(&format!("{kind} {}", role.name)));
+            assert!(run.facts.record.learned.trials.contains_key(&format!("{kind} {}", role.name)));
             let hits = |entry: &&rashomon_results::ScheduleEntry| {
                 let own = entry.disruption.as_ref().filter(|fault| fault.kind() == kind);
                 own.is_some_and(|fault| matches!(fault.nodes(), [node] if nodes.contains(node)))

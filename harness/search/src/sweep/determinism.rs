@@ -142,9 +142,7 @@ impl Difference {
             Err(error) => Some(Difference::of_start(plan, &error)),
         };
         if let Some(difference) = &difference {
-            stored.verdict.notes.push(difference.note());
-            stored.folder.write_verdict(&stored.verdict)?;
-            stored.folder.write_report()?;
+            stored.add_note(difference.note())?;
         }
         Ok(difference)
     }

@@ -25,7 +25,6 @@ use rashomon_plan::Plan;
 use rashomon_results::RunVerdict;
 use rashomon_run::{in_memory, info, not_run};
 use rashomon_verdict::check::Limits;
-use rashomon_verdict::is_vacuous;
 
 use crate::side_by_side;
 #[cfg(feature = "live")]
@@ -71,7 +70,7 @@ pub fn sweep(
         for seen in &verdict.controls {
             *sweep.controls.entry(seen.control.clone()).or_default() += 1;
         }
-        if verdict.valid == Validity::Valid || is_vacuous(&verdict) {
+        if verdict.valid == Validity::Valid || verdict.is_vacuous() {
             return ControlFlow::Continue(());
         }
         let is_last = is_last(&verdict);

@@ -14,7 +14,6 @@ use rashomon_plan::draw::describe;
 use rashomon_results::{Case, RunInfo, RunVerdict, Status, Suite};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
-use rashomon_verdict::is_vacuous;
 use serde_json::json;
 
 use crate::shrink::sim::{Kept, NotShrunk};
@@ -30,13 +29,13 @@ pub fn seed_name(seed: u64) -> String {
 
 /// Creates the test case that represents a seed in the results, with a description of its random plan.
 pub fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
-    let mut case = Case { vacuous: is_vacuous(verdict), ..Case::new(seed_name(plan.seed.0), verdict) };
+    let mut case = Case { vacuous: verdict.is_vacuous(), ..Case::new(seed_name(plan.seed.0), verdict) };
     case.details.insert("profile".to_owned(), describe(plan).into());
     case
 }
 
 fn is_failure(verdict: &RunVerdict) -> bool {
-    verdict.valid != Validity::Valid && !is_vacuous(verdict)
+    verdict.valid != Validity::Valid && !verdict.is_vacuous()
 }
 
 /// The result of one seed.
@@ -105,7 +104,7 @@ impl SeedRun {
 
     /// Stores the run of a violation, and passes it to `shrink` if a second run gives the same result.
     fn keep(&mut self, shrink: &Shrink<'_>) -> Result<Kept, RunError> {
-        let mut run = self.run.take().expect("a system with a violation has started");
+        let run = self.run.take().expect("a system with a violation has started");
         if self.difference.is_none() {
             let rerun = simulated(&self.plan, &self.settings, &mut NoObserver, &AtomicBool::new(false))?;
             self.difference = Difference::with_stored(&self.plan, &run, &rerun)?;
@@ -114,8 +113,11 @@ impl SeedRun {
             }
             rerun.folder.remove()?;
         }
-        run.verdict.notes.extend(self.difference.iter().map(Difference::note));
-        Ok(Kept::unshrunk(run.store(&self.plan, &self.settings)?, NotShrunk::Nondeterministic))
+        let mut stored = run.store(&self.plan, &self.settings)?;
+        if let Some(difference) = &self.difference {
+            stored.add_note(difference.note())?;
+        }
+        Ok(Kept::unshrunk(stored, NotShrunk::Nondeterministic))
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
         workloads.push(name);
     }
     for (position, name) in system.own_checkers.iter().map(|checker| checker.name).enumerate() {
-        if registry::checker(name, &system.own_checkers[..position], None).is_some() {
+        if registry::has_checker(name, &system.own_checkers[..position]) {
             return wrong(format!("there are two checkers `{name}`"));
         }
         if !system.own_workloads.iter().any(|info| info.checkers.contains(&name)) {
@@ -43,7 +43,7 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
             return wrong(format!("the workload `{name}` lists no checker"));
         }
         for checker in info.checkers {
-            if registry::checker(checker, &system.own_checkers, None).is_none() {
+            if !registry::has_checker(checker, &system.own_checkers) {
                 return wrong(format!("unknown checker `{checker}` (`with_checker` adds your own)"));
             }
         }

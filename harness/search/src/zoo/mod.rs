@@ -16,7 +16,6 @@ use rashomon_plan::{Environment, Faults, Plan, PlanError, PlanFile};
 use rashomon_results::RunVerdict;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Settings, live};
-use rashomon_verdict::is_vacuous;
 use serde::Serialize;
 
 use crate::sweep::{check, sweep};
@@ -184,7 +183,7 @@ fn is_find(verdict: &RunVerdict) -> bool {
     let mut invalid = verdict.checkers.iter().filter(|checker| checker.valid == Validity::Invalid);
     invalid.any(|checker| {
         checker.class == Class::Safety
-            || checker.checker == rashomon_verdict::check::INVARIANTS
+            || checker.checker == rashomon_verdict::INVARIANTS
             || rashomon_verdict::check::is_stuck(checker)
     })
 }
@@ -193,7 +192,7 @@ fn is_find(verdict: &RunVerdict) -> bool {
 /// always a problem.
 fn is_problem(verdict: &RunVerdict, has_bug: bool) -> bool {
     verdict.valid != Validity::Valid
-        && !is_vacuous(verdict)
+        && !verdict.is_vacuous()
         && !(has_bug && verdict.class == Some(Class::Liveness))
 }
 
@@ -385,6 +384,10 @@ fn median<T: Ord + Copy>(mut values: Vec<T>) -> Option<T> {
 mod tests {
     use rashomon_plan::registry;
 
+    use rashomon_core::History;
+    use rashomon_verdict::check::Limits;
+    use rashomon_verdict::{CheckedRun, Facts, judge};
+
     use super::*;
 
     #[test]
@@ -423,7 +426,9 @@ mod tests {
                     rashomon_verdict::Failure::new(*class, "", "").anomaly,
                 );
             }
-            let verdict = RunVerdict::new(record.checks, Vec::new(), Vec::new(), record.totals, record.ended);
+            let facts = Facts { record, ..Facts::default() };
+            let verdict =
+                judge(&CheckedRun::in_memory(facts, History::default(), &[], Limits::default()), None);
             assert!(!is_find(&verdict));
             is_problem(&verdict, has_bug)
         };

@@ -3,11 +3,12 @@
 use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::{FaultKind, NodePhase, unknown};
 use regex_lite::Regex;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::Program;
 
 /// An accepted finding. A failure matches if it meets all conditions.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownEntry {
     /// The names that the anomaly may have.
     pub anomalies: Vec<String>,
@@ -20,6 +21,7 @@ pub struct KnownEntry {
     /// The phase in which the failure must occur.
     pub during: Option<NodePhase>,
     /// The pattern that a line of an affected node must match.
+    #[serde(serialize_with = "serialize_log", deserialize_with = "deserialize_log")]
     pub log: Option<Regex>,
     /// Why the finding is accepted.
     pub reason: String,
@@ -107,4 +109,14 @@ fn read_log(field: &Field) -> Result<Regex, ProgramError> {
         return Err(field.error("this pattern matches almost any line"));
     }
     Ok(pattern)
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn serialize_log<S: Serializer>(pattern: &Option<Regex>, serializer: S) -> Result<S::Ok, S::Error> {
+    pattern.as_ref().map(Regex::as_str).serialize(serializer)
+}
+
+fn deserialize_log<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Regex>, D::Error> {
+    let pattern = Option::<String>::deserialize(deserializer)?;
+    pattern.as_deref().map(Regex::new).transpose().map_err(serde::de::Error::custom)
 }

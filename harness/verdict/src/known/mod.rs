@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
-use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
+use rashomon_results::{EntryInfo, RunFinding, RunVerdict, Status, headline};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
@@ -31,12 +31,10 @@ use signature::Signature;
 
 /// The anomaly name for any failure that disappeared in a control run without one particular fault.
 const NO_RECOVERY: &str = "no-recovery";
-/// The checker name of a finding that comes from another cluster of the same test.
-const OTHER_RUN: &str = "other-run";
 const CUT_SHORT: &str = "vacuous: a known failure ended the run before its final reads under faults";
 
 /// Access to the files and the checkers of a finished run.
-pub trait Evidence {
+pub(crate) trait Evidence {
     /// Whether a node printed a matching line in this span of time.
     fn has_line(&self, node: NodeId, pattern: &Regex, span: RangeInclusive<Time>) -> bool;
     /// The last lines that a node printed in this span of time.
@@ -51,7 +49,7 @@ pub trait Evidence {
 }
 
 /// The facts from which the findings of a run follow.
-pub struct Triage<'a> {
+pub(crate) struct Triage<'a> {
     pub entries: &'a [KnownEntry],
     /// All faults, in the order of their injection.
     pub faults: &'a [InjectedFault],
@@ -72,7 +70,7 @@ pub struct Triage<'a> {
 
 impl Triage<'_> {
     /// Adds the findings, the unused entries and the status to a verdict.
-    pub fn apply(&self, mut verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
+    pub(crate) fn apply(&self, mut verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
         let mut all = Vec::new();
         let invalid = verdict.checkers.iter_mut().filter(|row| row.valid == Validity::Invalid);
         for row in invalid.filter(|row| row.checker != CONTROL_RUN) {
@@ -93,14 +91,21 @@ impl Triage<'_> {
                 RunFinding { checkers: [CONTROL_RUN.into()].into(), fault: None, ..finding.clone() },
             );
         }
-        let has_known = verdict.findings.iter().any(|finding| finding.known.is_some());
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
         let used: Vec<_> = verdict.findings.iter().flat_map(|finding| &finding.known).collect();
         verdict.unused_known = self.entries.iter().map(info).filter(|entry| !used.contains(&entry)).collect();
-        if has_known && verdict.valid == Validity::Invalid {
-            conclude(&mut verdict, self.is_complete);
+        let mut rows = std::mem::take(&mut verdict.checkers);
+        if verdict.findings.iter().any(|finding| finding.known.is_some()) {
+            rows.sort_by_key(|row| verdict.status_of(row) != Status::Invalid);
         }
-        verdict
+        let verdict = RunVerdict { checkers: rows, ..verdict }.concluded();
+        let has_faults =
+            verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.took_effect > 0);
+        if verdict.status != Status::Known || self.is_complete && has_faults {
+            return verdict;
+        }
+        let problems = vec![Problem::new(Cause::Vacuous, format!("{CUT_SHORT}: {}", verdict.summary))];
+        RunVerdict { is_cut_short: true, problems, ..verdict }.concluded()
     }
 
     /// One finding for each entry that matches, and for each new symptom. The earliest comes first.
@@ -161,7 +166,7 @@ fn info(entry: &KnownEntry) -> EntryInfo {
     }
 }
 
-fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
+pub(crate) fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     let has_room = |all: &[RunFinding]| all.iter().filter(|old| old.known.is_none()).count() < MAX_KEPT;
     if let Some(old) = findings.iter_mut().find(|old| old.symptom == new.symptom && old.known == new.known) {
         old.checkers.extend(new.checkers);
@@ -192,64 +197,4 @@ fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
     }
     row.stats.entry("anomalies").or_insert_with(|| serde_json::json!(counts));
     row.anomalies = kept;
-}
-
-/// Adds the findings of another run of the same test, whose status is not worse.
-pub fn add_run(verdict: &mut RunVerdict, other: &RunVerdict) {
-    let folder = other.info.run.as_deref().unwrap_or_default();
-    let text = format!("another cluster of this test is in {folder}");
-    verdict.notes.push(Note::new(NoteKind::Continued, text));
-    for finding in &other.findings {
-        let checkers = [OTHER_RUN.to_owned()].into();
-        let run = other.info.run.clone();
-        add(&mut verdict.findings, RunFinding { checkers, fault: None, run, ..finding.clone() });
-    }
-    verdict.findings.sort_by_key(|finding| finding.known.is_some());
-    verdict.unused_known.retain(|entry| other.unused_known.contains(entry));
-    if verdict.status <= Status::Known && !verdict.findings.is_empty() {
-        verdict.status = Status::Known;
-        verdict.summary = signatures(verdict);
-    }
-}
-
-fn signatures(verdict: &RunVerdict) -> String {
-    verdict.findings.iter().map(|finding| &*finding.signature).collect::<Vec<_>>().join("; ")
-}
-
-/// Decides the status of a run that has a known finding.
-fn conclude(verdict: &mut RunVerdict, is_complete: bool) {
-    let mut rows = std::mem::take(&mut verdict.checkers);
-    rows.sort_by_key(|row| verdict.status_of(row) != Status::Invalid);
-    let new: Vec<_> = rows.iter().filter(|row| verdict.status_of(row) == Status::Invalid).cloned().collect();
-    verdict.checkers = rows;
-    // A run that has shown a violation is not vacuous.
-    let problems = verdict.problems.iter().filter(|problem| problem.cause != Cause::Vacuous);
-    let is_undecided = |row: &&Verdict| row.valid == Validity::Unknown && row.cause != Some(Cause::Vacuous);
-    let undecided = verdict.checkers.iter().filter(is_undecided).map(|row| row.summary.as_str());
-    let doubts: Vec<&str> = problems.map(|problem| problem.text.as_str()).chain(undecided).collect();
-    let has_faults =
-        verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.took_effect > 0);
-    if !new.is_empty() {
-        let new = RunVerdict::new(new, Vec::new(), Vec::new(), verdict.totals, verdict.ended)
-            .with_noun(|_| verdict.noun.as_deref());
-        verdict.status = Status::Invalid;
-        verdict.class = new.class;
-        verdict.summary = new.summary;
-    } else if verdict.findings[0].known.is_none() {
-        verdict.status = Status::Invalid;
-        verdict.summary = verdict.findings[0].sentence.clone();
-    } else if !doubts.is_empty() {
-        verdict.status = Status::Unknown;
-        verdict.class = None;
-        verdict.summary = doubts.join("; ");
-    } else if is_complete && has_faults {
-        verdict.status = Status::Known;
-        verdict.summary = signatures(verdict);
-    } else {
-        verdict.is_cut_short = true;
-        verdict.problems = vec![Problem::new(Cause::Vacuous, CUT_SHORT)];
-        verdict.status = Status::Unknown;
-        verdict.class = None;
-        verdict.summary = format!("{CUT_SHORT}: {}", signatures(verdict));
-    }
 }

@@ -39,7 +39,14 @@ impl Evidence for Log<'_> {
     }
 
     fn check(&self, checker: &str, history: &History) -> Verdict {
-        ask(&[checker], &[], None, history, Limits { described: MAX_MATCHED, ..Limits::default() }).remove(0)
+        ask(
+            &[checker],
+            &[],
+            &crate::Facts::default(),
+            history,
+            Limits { described: MAX_MATCHED, ..Limits::default() },
+        )
+        .remove(0)
     }
 }
 
@@ -175,7 +182,7 @@ fn many_known_losses_do_not_hide_one_after_another_fault() {
         (Status::Invalid, "lost-element after kill")
     );
     let history = history(&text("[]"));
-    let capped = ask(&["set"], &[], None, &history, Limits::default());
+    let capped = ask(&["set"], &[], &crate::Facts::default(), &history, Limits::default());
     assert_eq!(triage(capped, &history, &entry, &Log(&[])).status, Status::Unknown);
 }
 

@@ -64,14 +64,25 @@ impl RunFolder {
         Ok(self.report_file())
     }
 
-    /// Writes the report from an `excerpt` of a history that is too long to draw.
-    pub fn write_report_on(&self, excerpt: &History) -> Result<PathBuf, StoreError> {
-        let loaded = Loaded::read(self, false);
-        let ops = loaded.verdict.as_ref().map_or(0, |verdict| verdict.totals.ops);
-        let left_out = ops.saturating_sub(excerpt.pairs().count() as u64);
-        let page = render_with_logs(self, &Parts { history: excerpt, left_out, ..loaded.parts() });
-        document::write_whole(&self.report_file(), page.as_bytes())?;
-        Ok(self.report_file())
+    /// The page of this run with the given verdict. `history` may be an excerpt of a history that is too long to
+    /// draw. Without one, the page shows what can be read from the folder.
+    pub fn render_report(&self, verdict: &RunVerdict, history: Option<&History>) -> String {
+        let loaded = Loaded::read(self, history.is_none());
+        let mut parts = Parts { verdict: Some(verdict), ..loaded.parts() };
+        if let Some(history) = history {
+            parts.history = history;
+            parts.left_out = verdict.totals.ops.saturating_sub(history.pairs().count() as u64);
+        }
+        render_with_logs(self, &parts)
+    }
+
+    /// Writes the page of [`RunFolder::render_report`] to `report.html`.
+    pub fn write_report_with(
+        &self,
+        verdict: &RunVerdict,
+        history: Option<&History>,
+    ) -> Result<(), StoreError> {
+        document::write_whole(&self.report_file(), self.render_report(verdict, history).as_bytes())
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod coverage;
 mod notes;
+mod status;
 mod totals;
 
 use std::time::{Duration, SystemTime};
@@ -221,10 +222,11 @@ impl SeenControl {
 }
 
 /// Why a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ended {
     /// The time limit was reached.
+    #[default]
     TimeLimit,
     /// The adaptive nemesis was done with its faults before the time limit.
     FaultsDone,
@@ -266,33 +268,27 @@ impl std::fmt::Display for Ended {
 impl RunVerdict {
     /// Combines the verdicts of the checkers with the problems of the run itself.
     ///
-    /// `coverage` lists every kind of fault that was *requested*, also those never injected. More problems
-    /// follow from the statistics: no operation succeeded, a requested fault never took effect, the run was
-    /// interrupted, or there is no checker. Any problem makes the verdict `unknown` at best.
+    /// `coverage` lists every kind of fault that was *requested*, also those never injected. Any problem makes
+    /// the verdict `unknown` at best.
     pub fn new(
         checkers: Vec<Verdict>,
         coverage: Vec<Coverage>,
-        mut problems: Vec<Problem>,
+        problems: Vec<Problem>,
         totals: Totals,
         ended: Ended,
     ) -> RunVerdict {
-        problems.extend(shortcomings(&checkers, &coverage, &totals, ended));
-        let checked = checkers.iter().map(|verdict| verdict.valid).max().unwrap_or_default();
-        let valid = if problems.is_empty() { checked } else { checked.max(Validity::Unknown) };
-        let summary = summary(valid, &checkers, &problems, describe::KEY);
-        let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
         RunVerdict {
             version: 1,
-            valid,
-            status: valid.into(),
+            valid: Validity::Unknown,
+            status: Status::Unknown,
             findings: Vec::new(),
             unused_known: Vec::new(),
             is_cut_short: false,
-            class: invalid.map(|verdict| verdict.class).min(),
+            class: None,
             tolerated_failures: Vec::new(),
             notes: Vec::new(),
             errors: Vec::new(),
-            summary,
+            summary: String::new(),
             noun: None,
             names: NodeNames::default(),
             services: ServiceTable::default(),
@@ -311,14 +307,14 @@ impl RunVerdict {
             ended,
             info: RunInfo::default(),
         }
+        .concluded()
     }
 
     /// Rewrites the summary with the workload's word for a key, such as `job`. `find` chooses that word from
     /// the verdicts of the checkers.
     pub fn with_noun<'n>(mut self, find: impl FnOnce(&[Verdict]) -> Option<&'n str>) -> RunVerdict {
         self.noun = find(&self.checkers).map(str::to_owned);
-        self.summary = summary(self.valid, &self.checkers, &self.problems, &self.noun());
-        self
+        self.concluded()
     }
 
     /// The same verdict with names in place of the ids of nodes.
@@ -398,73 +394,6 @@ pub(crate) fn checks(rows: &[Verdict]) -> impl Iterator<Item = &Verdict> {
     rows.iter().filter(move |row| !has_checks || !is_statistic(row))
 }
 
-fn shortcomings(checkers: &[Verdict], coverage: &[Coverage], totals: &Totals, ended: Ended) -> Vec<Problem> {
-    let vacuous = |why: &str| Problem::new(Cause::Vacuous, format!("vacuous: {why}"));
-    let mut problems = Vec::new();
-    if totals.ops == 0 {
-        problems.push(vacuous("the history is empty"));
-    } else if totals.ok == 0 {
-        problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));
-    }
-    // Disks are slowed before a power failure. That has no effect on a system that syncs nothing.
-    let power_failed =
-        coverage.iter().any(|fault| fault.kind == FaultKind::PowerOff && fault.took_effect > 0);
-    let is_expected = |fault: &Coverage| fault.idle || fault.kind == FaultKind::SlowDisk && power_failed;
-    // A run that a violation ended early had no time for every fault.
-    let is_missing = |fault: &&Coverage| {
-        fault.took_effect == 0 && !is_expected(fault) && (ended != Ended::Violation || fault.injected > 0)
-    };
-    for fault in coverage.iter().filter(is_missing) {
-        problems.push(match fault.injected {
-            0 => vacuous(&format!("{} was requested and never injected", fault.kind)),
-            1 => vacuous(&format!("{} was injected once and never took effect", fault.kind)),
-            n => vacuous(&format!("{} was injected {n} times and never took effect", fault.kind)),
-        });
-    }
-    match ended {
-        Ended::Interrupted => problems.push(Problem::new(Cause::Interrupted, "interrupted before its end")),
-        Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),
-        Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
-            problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));
-        }
-        Ended::TimeLimit
-        | Ended::FaultsDone
-        | Ended::Budget
-        | Ended::Violation
-        | Ended::Complete
-        | Ended::Shell
-        | Ended::Crashed
-        | Ended::Recorded => {}
-    }
-    if checkers.is_empty() {
-        problems.push(vacuous("no checker ran"));
-    }
-    problems
-}
-
-fn summary(valid: Validity, checkers: &[Verdict], problems: &[Problem], noun: &str) -> String {
-    let of = |wanted: Validity| {
-        checkers.iter().filter(move |verdict| verdict.valid == wanted).map(|verdict| verdict.summary.as_str())
-    };
-    let parts: Vec<&str> = match valid {
-        Validity::Valid => {
-            let names: Vec<&str> = checks(checkers).map(|verdict| verdict.checker.as_str()).collect();
-            return format!("nothing wrong was found by {}", names.join(", "));
-        }
-        Validity::Invalid => {
-            let invalid = checkers.iter().filter(|verdict| verdict.valid == Validity::Invalid);
-            return invalid
-                .map(|verdict| crate::text::headline::of_checker(verdict, noun))
-                .collect::<Vec<_>>()
-                .join("; ");
-        }
-        Validity::Unknown => {
-            problems.iter().map(|problem| problem.text.as_str()).chain(of(Validity::Unknown)).collect()
-        }
-    };
-    parts.join("; ")
-}
-
 #[cfg(test)]
 mod tests {
     use rashomon_core::{Anomaly, Impact, Time};
@@ -507,34 +436,6 @@ mod tests {
     }
 
     #[test]
-    fn each_shortcoming_makes_it_unknown_and_is_named() {
-        let valid = || vec![Verdict::valid("stats", "fine")];
-        let problems = |checkers, coverage, totals, ended| {
-            let verdict = RunVerdict::new(checkers, coverage, vec![], totals, ended);
-            assert_eq!(verdict.valid, Validity::Unknown);
-            verdict.shown_problems().join("; ")
-        };
-        let end = Ended::TimeLimit;
-        assert_eq!(problems(valid(), vec![], Totals::default(), end), "vacuous: the history is empty");
-        let nothing = Totals { ok: 0, ..ok_totals() };
-        assert_eq!(problems(valid(), vec![], nothing, end), "vacuous: none of 10 ops succeeded");
-        let never = vec![effective(FaultKind::Kill), Coverage::new(FaultKind::Pause)];
-        assert_eq!(
-            problems(valid(), never, ok_totals(), end),
-            "vacuous: pause was requested and never injected"
-        );
-        let mut ineffective = Coverage::new(FaultKind::Kill);
-        ineffective.add(&Impact::default());
-        ineffective.add(&Impact::default());
-        assert_eq!(
-            problems(valid(), vec![ineffective], ok_totals(), end),
-            "vacuous: kill was injected 2 times and never took effect"
-        );
-        assert_eq!(problems(valid(), vec![], ok_totals(), Ended::Interrupted), "interrupted before its end");
-        assert_eq!(problems(vec![], vec![], ok_totals(), end), "vacuous: no checker ran");
-    }
-
-    #[test]
     fn unknown_never_masks_invalid() {
         let verdict = RunVerdict::new(
             vec![Verdict::unknown("set", "out of time"), invalid()],
@@ -545,7 +446,7 @@ mod tests {
         );
         assert_eq!(verdict.valid, Validity::Invalid);
         assert_eq!(verdict.summary, "nonlinearizable, found by linearizable");
-        assert_eq!(verdict.problems.len(), 2);
+        assert_eq!(verdict.problems.len(), 1);
     }
 
     #[test]

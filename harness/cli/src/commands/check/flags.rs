@@ -29,7 +29,10 @@ pub(crate) enum EventOrder {
     Times,
 }
 
-/// Check histories that Rashomon, Jepsen or another tool has recorded.
+/// Check runs again, or histories that Jepsen or another tool has recorded.
+///
+/// The folder of a run gets the whole verdict, with its crashes, recoveries and known findings. Nothing in the
+/// folder is changed or executed.
 ///
 /// With several files, each gets one line of output, and the worst result decides the exit code. An
 /// unreadable file is the worst result, followed by invalid and unknown.
@@ -37,15 +40,23 @@ pub(crate) enum EventOrder {
 #[command(after_help = "\
 Examples:
   rashomon check runs/latest
+  rashomon check runs/latest --system kv.toml
   rashomon check store/latest/history.edn --model linearizable-register --initial 0
   rashomon check history.edn --model list-append --levels --isolation snapshot-isolation
   rashomon check etcd_*.log
   zcat history.edn.gz | rashomon check - --json")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct CheckArguments {
-    /// The history files; `-` is standard input. For the folder of a run, its history is checked. For any
-    /// other folder, every file in it and every run below it is checked.
+    /// The folders of runs, or history files; `-` is standard input. For any other folder, every file in it and
+    /// every run below it is checked.
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    /// For a run: apply the `[[known]]` entries of this system file, instead of those that the run had.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) system: Option<String>,
+    /// For a run: execute the `check` and `model` commands of --system, instead of using their stored results.
+    #[arg(long, requires = "system")]
+    pub(crate) run_commands: bool,
     /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default:
     /// the one that fits the operations].
     #[arg(long, short = 'm', value_name = "CHECKER", value_parser = checker)]
@@ -100,6 +111,20 @@ pub(crate) struct CheckArguments {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) results: FileArguments,
+}
+
+impl CheckArguments {
+    /// Whether a flag chooses the checker or the meaning of the history. Only the history of a run is checked
+    /// then.
+    pub(super) fn is_about_history(&self) -> bool {
+        self.model.is_some()
+            || self.model_command.is_some()
+            || self.initial.is_some()
+            || self.nil.is_some()
+            || self.order.is_some()
+            || self.format.is_some()
+            || self.by_search
+    }
 }
 
 /// Parses a size such as `512MB` into bytes. A number without a unit means megabytes.

@@ -1,7 +1,8 @@
-//! `rashomon check`: checks recorded histories.
+//! `rashomon check`: checks runs and recorded histories.
 
 pub(crate) mod flags;
 mod output;
+mod stored;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,15 +11,14 @@ use std::time::{Duration, Instant};
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::process_crash::ProcessCrash;
-use rashomon_checkers::registry::noun;
 use rashomon_checkers::{
     Budget, Checker, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
-use rashomon_results::{Ended, RunFolder, RunInfo, RunVerdict, Totals, report};
+use rashomon_results::{RunFolder, RunInfo, RunVerdict, Totals, report};
 use rashomon_run::custom;
-use rashomon_verdict::Threads;
+use rashomon_verdict::{Threads, judge_history};
 
 use self::flags::{CheckArguments, EventOrder, Nil};
 use crate::exit::{Exit, fail};
@@ -33,6 +33,8 @@ use output::Output;
 struct Checked {
     /// The history; for a large file, only the operations that the verdict describes.
     history: History,
+    /// The folder, if a whole run was judged.
+    folder: Option<RunFolder>,
     /// How many operations of the file are not in `history`.
     left_out: u64,
     format: Format,
@@ -59,7 +61,7 @@ pub(crate) fn input_bytes(arguments: &CheckArguments) -> u64 {
     let sources = arguments.files.iter().flat_map(|path| stores::find(path).unwrap_or_default());
     let size = |source| match source {
         Source::File(path) => path.metadata().map_or(0, |file| file.len()),
-        Source::StandardInput | Source::CobraLogs(_) => 0,
+        Source::StandardInput | Source::CobraLogs(_) | Source::Run(_) => 0,
     };
     sources.map(size).sum()
 }
@@ -191,6 +193,20 @@ fn check(
     arguments: &CheckArguments,
     place: &str,
 ) -> Result<Checked, InputFailure> {
+    if let Source::Run(path) = source {
+        if !arguments.is_about_history() {
+            return stored::check(path, arguments);
+        }
+        let folder = RunFolder::open(path).map_err(InputFailure::input)?;
+        if folder.facts::<serde::de::IgnoredAny>().map_err(InputFailure::input)?.is_none() {
+            return stored::check(path, arguments);
+        }
+        errln!("note: with these flags, only the history of the run is checked");
+        return check(&Source::File(folder.history_file()), question, arguments, place);
+    }
+    if arguments.system.is_some() {
+        return Err(InputFailure::input("--system applies to a whole run, not to a history alone"));
+    }
     let (question, note) = &with_test_options(question.clone(), source);
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     bar.set_message(format!("{place}{source}: reading"));
@@ -252,10 +268,20 @@ fn checked_recording(
     }
     let left_out = totals.ops - history.pairs().count() as u64;
     let (exhausted, levels) = (timer.exhausted(&verdict), levels(arguments, &verdict));
-    let verdict =
-        RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded).with_noun(noun);
+    let verdict = judge_history(verdict, totals);
     let verdict = RunVerdict { errors: errors.commonest(), ..verdict };
-    Ok(Checked { history, left_out, format, notes, verdict, levels, exhausted, reading, checking })
+    Ok(Checked {
+        history,
+        folder: None,
+        left_out,
+        format,
+        notes,
+        verdict,
+        levels,
+        exhausted,
+        reading,
+        checking,
+    })
 }
 
 /// Checks the history in the chosen event order. By default, line order and time order must give the same
@@ -337,14 +363,12 @@ fn checked_stream(
     Checked {
         left_out: ops - excerpt.pairs().count() as u64,
         history: excerpt,
+        folder: None,
         format,
         notes,
         levels: levels(arguments, &verdict),
         exhausted: timer.exhausted(&verdict),
-        verdict: RunVerdict {
-            errors: errors.commonest(),
-            ..RunVerdict::new(vec![verdict], Vec::new(), Vec::new(), totals, Ended::Recorded).with_noun(noun)
-        },
+        verdict: RunVerdict { errors: errors.commonest(), ..judge_history(verdict, totals) },
         reading: opening + reading,
         checking,
     }
@@ -390,6 +414,14 @@ impl Timer {
 }
 
 fn write_report(path: &Path, source: &Source, checked: &Checked) -> Result<PathBuf, InputFailure> {
+    if let Some(folder) = &checked.folder {
+        return write_file(
+            path,
+            source,
+            "html",
+            &folder.render_report(&checked.verdict, Some(&checked.history)),
+        );
+    }
     let title = source.to_string();
     let page = report::render_parts(&report::Parts {
         left_out: checked.left_out,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::Validity;
 use rashomon_results::terminal::{Shown, render};
-use rashomon_results::{Case, RunInfo, Suite};
+use rashomon_results::{Case, RunInfo, Status, Suite};
 use serde_json::{Value, json};
 
 use super::flags::CheckArguments;
@@ -66,7 +66,7 @@ impl<'a> Output<'a> {
 
     /// Prints the totals if there are several files, and returns all results.
     pub(super) fn conclude(self, exit: Exit, elapsed: Duration) -> Suite {
-        let count = |valid| self.cases.iter().filter(|case| case.valid == valid).count();
+        let count = |status| self.cases.iter().filter(|case| case.status == status).count();
         if self.many && !self.arguments.json {
             let word = match exit {
                 Exit::Valid => "VALID",
@@ -75,12 +75,16 @@ impl<'a> Output<'a> {
                 Exit::Usage => "REFUSED",
                 Exit::Harness => "FAILED",
             };
+            let known = match count(Status::Known) {
+                0 => String::new(),
+                known => format!(", {known} known"),
+            };
             outln!(
-                "\n{word}  {} histories: {} valid, {} invalid, {} unknown, {} refused",
+                "\n{word}  {} histories: {} valid, {} invalid, {} unknown, {} refused{known}",
                 self.cases.len(),
-                count(Validity::Valid),
-                count(Validity::Invalid),
-                count(Validity::Unknown) - self.refused,
+                count(Status::Valid),
+                count(Status::Invalid),
+                count(Status::Unknown) - self.refused,
                 self.refused
             );
         }
@@ -93,11 +97,11 @@ impl<'a> Output<'a> {
     }
 
     fn line(&self, source: &Source, checked: &Checked) {
-        let word = checked.verdict.valid.to_string().to_uppercase();
+        let word = checked.verdict.status.to_string().to_uppercase();
         let (ops, time) = (checked.verdict.totals.ops, short(checked.reading + checked.checking));
         let assumed = checked.notes.last().map_or("", String::as_str);
         outln!("{word:<7}  {} {ops:>9} ops {time:>8}  {assumed}", self.name(source));
-        if checked.verdict.valid != Validity::Valid {
+        if checked.verdict.status != Status::Valid {
             print_paragraph("       ", &checked.verdict.summary);
         }
         if let Some(exhausted) = checked.exhausted {
@@ -112,7 +116,13 @@ impl<'a> Output<'a> {
         for note in &checked.notes {
             errln!("note: {note}");
         }
-        let shown = Shown { history: Some(&checked.history), report, ..Shown::new(&checked.verdict) };
+        let plan = checked.folder.as_ref().and_then(|folder| folder.plan().ok()?);
+        let shown = Shown {
+            plan: plan.as_ref(),
+            history: Some(&checked.history),
+            report,
+            ..Shown::new(&checked.verdict)
+        };
         out!("{}", render(&shown, terminal::style()));
         if let Some(exhausted) = checked.exhausted {
             outln!("\n  {}", self.advice(exhausted));
@@ -143,6 +153,7 @@ impl<'a> Output<'a> {
 
     fn object(&self, source: &Source, result: &Result<Checked, InputFailure>) -> Value {
         let mut object = match result {
+            Ok(checked) if checked.folder.is_some() => json!(checked.verdict),
             Ok(checked) => {
                 let mut object = json!(checked.verdict);
                 object["format"] = json!(checked.format);

@@ -2,11 +2,11 @@
 
 use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::{
-    AnyProbe, Call, Cause, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
+    AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
 };
 use rashomon_nemesis::Observation;
 use rashomon_results::measurement::min_outage;
-use rashomon_verdict::Failure;
+use rashomon_verdict::{Failure, Incident};
 
 use super::Interpreter;
 use crate::interpreter::clients::pool::Open;
@@ -229,12 +229,17 @@ impl Interpreter<'_> {
     /// Reports the first request that a node did not understand. Checkers ignore failed operations, so they
     /// would pass a system that serves only a part of the workload.
     fn report_rejection(&mut self, invocation: &Invocation, error: &str) {
-        if self.reporter.record.problems.iter().any(|problem| problem.cause == Cause::Rejected) {
+        if self
+            .reporter
+            .record
+            .incidents
+            .iter()
+            .any(|(_, incident)| matches!(incident, Incident::Rejected { .. }))
+        {
             return;
         }
         let request = Value::Object(self.workload.inner().request(invocation).body).to_string();
-        let text = format!("rejected: the workload's request {request:.200} was not understood by {error}");
-        self.reporter.problem(Cause::Rejected, &text);
+        self.incident(Incident::Rejected { request, error: error.to_owned() });
     }
 
     fn report_reply(&mut self, is_damaged: bool, open: &Open, op: &Op, reason: &str) -> Fallible {

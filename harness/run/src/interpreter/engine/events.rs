@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cause, Class, Cluster, Event as WorldEvent, NodeId, Op, ProbeKind, ProcessExit, Time,
+    AnyProbe, Class, Cluster, Event as WorldEvent, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
 use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Observation};
 use rashomon_results::Ended;
-use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK, Symptom};
+use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
 
 use super::Interpreter;
 use super::absence::Source;
@@ -156,7 +156,7 @@ impl Interpreter<'_> {
             }
             // Do not end the run, since a `[[known]]` entry may accept the assertion. The verdict still reads
             // it from the node's output.
-            WorldEvent::Assertion { .. } if !self.reporter.known.is_empty() => {}
+            WorldEvent::Assertion { .. } if self.reporter.may_be_known(None) => {}
             WorldEvent::Assertion { node, report } => {
                 self.reporter.observer.event(&Event::Violation(&format!("{report} on {node}")));
             }
@@ -192,8 +192,7 @@ impl Interpreter<'_> {
             // system is not required to recover without it.
             WorldEvent::LostControl { node } => {
                 self.reporter.record.crashed.insert(node);
-                let text = format!("the harness lost control of the clock or disk of {node}, and ended it");
-                self.reporter.problem(Cause::Harness, &format!("{text}; see its log"));
+                self.incident(Incident::LostControl { node });
             }
             WorldEvent::InvalidOutput { node, line } => {
                 let text = format!("{node} wrote invalid output: {line}");
@@ -204,8 +203,7 @@ impl Interpreter<'_> {
                 self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
             }
             WorldEvent::Overload { node } => {
-                let text = format!("{node} does not read its input fast enough, and so misses messages");
-                self.reporter.problem(Cause::Starved, &text);
+                self.incident(Incident::Overloaded { node });
             }
         }
         Ok(None)
@@ -281,6 +279,10 @@ impl Interpreter<'_> {
             self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
         }
         Ok(())
+    }
+
+    pub(crate) fn incident(&mut self, incident: Incident) {
+        self.reporter.incident(self.world.now(), incident);
     }
 
     pub(super) fn fail(&mut self, check: &str, failure: Failure) {

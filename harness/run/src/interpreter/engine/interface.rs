@@ -7,13 +7,13 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cause, Cluster, Disruption, Event, Fallback, Fault, FaultId, NodeId, Outcome, Roles,
-    Time, Violation, World, WorldError,
+    AnyProbe, Call, Cluster, Disruption, Event, Fallback, Fault, FaultId, NodeId, Outcome, Roles, Time,
+    Violation, World, WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
-use rashomon_verdict::{Failure, Record};
+use rashomon_verdict::{Failure, Incident, Record};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
@@ -205,7 +205,7 @@ impl<'a> Interpreter<'a> {
                 return Err(Failure::liveness("not-ready", RECOVERY, &error.to_string()).into());
             }
             if self.reporter.record.crashed.is_empty() {
-                self.reporter.problem(Cause::Harness, &error.to_string());
+                self.incident(Incident::NotHealed { error: error.to_string() });
             }
             return Err(Halt::Reported);
         }
@@ -320,7 +320,7 @@ impl<'a> Interpreter<'a> {
                 if is_black_box {
                     // The mistake may be in the commands of the system file.
                     let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
-                    self.reporter.problem(Cause::Harness, &format!("{text}: {error}"));
+                    self.incident(Incident::NotHealed { error: format!("{text}: {error}") });
                     return Err(Halt::Reported);
                 }
                 return Err(Failure::liveness("stuck-membership", timeout, &text).into());

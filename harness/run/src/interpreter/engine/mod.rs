@@ -21,7 +21,8 @@ use rashomon_core::generator::{Generator, Invocation, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{AnyProbe, Invariant, NodeId, Rng, Roles, Time, World};
 use rashomon_nemesis::{FaultScheduler, Timeouts};
-use rashomon_plan::{KnownAnomaly, Plan};
+use rashomon_plan::Plan;
+use rashomon_verdict::Rules;
 use rashomon_workloads::Workload;
 
 use super::clients::pool::ClientPool;
@@ -164,9 +165,9 @@ impl<'a> Interpreter<'a> {
         self
     }
 
-    /// Lets the run go on after one of these anomalies, since it may be known.
-    pub(crate) fn with_known(mut self, known: &'a [KnownAnomaly]) -> Interpreter<'a> {
-        self.reporter.set_known(known);
+    /// Lets the run go on after an anomaly that these rules may accept as known.
+    pub(crate) fn with_rules(mut self, rules: &'a Rules) -> Interpreter<'a> {
+        self.reporter.rules = Some(rules);
         self
     }
 }

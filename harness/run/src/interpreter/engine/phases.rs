@@ -6,14 +6,12 @@
 
 use std::time::Duration;
 
-use rashomon_core::{
-    Cause, Connections, NodeId, Point, Problem, Scenario, Time, Usage, Validity, WorldError,
-};
+use rashomon_core::{Connections, NodeId, Point, Scenario, Time, Usage, WorldError};
 use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Seen};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_plan::{ExternalProgram, Measure};
 use rashomon_results::Ended;
-use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK, Record};
+use rashomon_verdict::{CheckResult, Deadline, Failure, Incident, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
 use super::recovery::Status;
@@ -46,8 +44,7 @@ impl Interpreter<'_> {
         self.reporter.record.observed = self.observed_services();
         let record = &mut self.reporter.record;
         if let Some(error) = &failure {
-            let text = format!("the harness could not go on: {error}");
-            record.problems.push(Problem::new(Cause::Harness, text));
+            record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
             record.ended = Ended::Failed;
         }
         record.is_out_of_time |=
@@ -166,7 +163,7 @@ impl Interpreter<'_> {
             let Some(disruption) = disruption else {
                 self.faults.breakpoints.replace(Vec::new(), self.world)?;
                 self.await_start()?;
-                crash.miss(&mut self.faults.scheduler, &mut self.reporter);
+                crash.miss(self.world.now(), &mut self.faults.scheduler, &mut self.reporter);
                 continue;
             };
             let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
@@ -256,7 +253,7 @@ impl Interpreter<'_> {
                 points: &|point: &Point| seen_instead_of(&self.reporter.record, point),
             };
             for step in self.faults.scheduler.unfired(&seen) {
-                self.reporter.problem(Cause::Vacuous, &format!("vacuous: {step}"));
+                self.incident(Incident::NeverFired { step });
             }
         }
         result
@@ -404,7 +401,6 @@ impl Interpreter<'_> {
         }
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
-        self.reporter.record.settled = Some(self.history.next_index());
         self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
         self.close()?;
         let first = self.history.next_index();
@@ -447,7 +443,7 @@ impl Interpreter<'_> {
         match end {
             Err(Halt::Ended(Ended::Complete)) => return Ok(()),
             Ok(()) => {
-                self.reporter.problem(Cause::Budget, "the closing phase of the workload did not end in time");
+                self.incident(Incident::ClosingTimedOut);
             }
             Err(Halt::Ended(Ended::Violation | Ended::Crashed)) => {}
             Err(halt) => return Err(halt),
@@ -462,9 +458,9 @@ impl Interpreter<'_> {
         for scenario in self.plan.scenarios.iter().copied().filter(|scenario| stage(*scenario) == now) {
             let name = scenario.name();
             let record = &self.reporter.record;
-            let has_passed =
-                !record.has_failed && record.checks.iter().all(|check| check.valid == Validity::Valid);
-            let may_be_known = !self.reporter.known.is_empty()
+            let has_passed = !record.has_failed
+                && record.checks.iter().all(|check| matches!(check.result, CheckResult::Completed(_)));
+            let may_be_known = self.reporter.may_be_known(None)
                 && record.crashed.is_empty()
                 && !self.reporter.observer.has_violation();
             if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
@@ -472,8 +468,7 @@ impl Interpreter<'_> {
                 self.run_scenario(scenario)?;
             }
             if self.reporter.record.ended == Ended::Complete {
-                let text = format!("vacuous: the workload ended before the scenario {name} did");
-                self.reporter.problem(Cause::Vacuous, &text);
+                self.incident(Incident::ScenarioCutShort { name: name.to_owned() });
             }
         }
         Ok(())

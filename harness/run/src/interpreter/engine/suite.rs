@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use rashomon_core::TestCommand::{self, Load, Verify};
-use rashomon_core::{Cause, Class, Kind, Op, Process, TestFailure, Time, Value, Verdict, excerpt};
+use rashomon_core::{Class, Kind, Op, Process, TestFailure, Time, Value, excerpt};
 use rashomon_results::{Ended, Note, NoteKind, VERIFY_FAILED, counted, failed_test};
-use rashomon_verdict::Failure;
+use rashomon_verdict::{CheckResult, Failure, Incident};
 
 use super::Interpreter;
 use crate::interpreter::{Fallible, Halt, InterpreterError, Report, Step};
@@ -95,8 +95,7 @@ impl<'a> Interpreter<'a> {
         let last_load =
             last_load.err().map(|failure| format!(". It {}", shortened(Load, &failure))).unwrap_or_default();
         if self.replies_to_clients().is_none() {
-            let text = "vacuous: only the tun fabric shows whether the commands of [tests] reach a node";
-            self.reporter.problem(Cause::Vacuous, text);
+            self.incident(Incident::TestsUnobserved);
         } else if !self.suite.answered.contains(&if verify.is_some() { Verify } else { Load }) {
             return wrong(format!(
                 "got no reply from any node, so it proves nothing. Nodes have the names of their roles, and published \
@@ -104,7 +103,7 @@ impl<'a> Interpreter<'a> {
                 if verify.is_some() { "" } else { &last_load }
             ));
         } else if load.is_some() && !self.suite.answered.contains(&Load) {
-            self.reporter.problem(Cause::Vacuous, "vacuous: `load` got no reply from any node; see load.log");
+            self.incident(Incident::LoadUnanswered);
         }
         if verify.is_none() && !self.plan.has_clients() {
             self.note(
@@ -166,10 +165,7 @@ impl<'a> Interpreter<'a> {
             "`verify` passed at the start, and {} later",
             counted(self.suite.passes, "time", "times")
         );
-        self.reporter
-            .record
-            .checks
-            .push(Verdict { class: Class::Liveness, ..Verdict::valid(CHECK, summary) });
+        self.reporter.record.add_check(CHECK, Class::Liveness, CheckResult::Completed(summary));
         self.check_load()
     }
 
@@ -182,8 +178,7 @@ impl<'a> Interpreter<'a> {
             && self.suite.last_load < self.faults.changed
         {
             if self.now() >= end {
-                let text = "inconclusive: `load` gets no reply from any node any more; see load.log";
-                self.reporter.problem(Cause::Inconclusive, text);
+                self.incident(Incident::LoadStopped);
                 break;
             }
             self.resume_load()?;

@@ -15,7 +15,8 @@ use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
 use rashomon_results::measurement::{Metric, Reading};
 use rashomon_results::{Ended, ScheduleEntry, StoreError};
 use rashomon_systems::raft;
-use rashomon_verdict::Record;
+use rashomon_verdict::check::Limits;
+use rashomon_verdict::{CheckedRun, Facts, Record, judge};
 use rashomon_workloads::Register;
 
 use super::*;
@@ -211,8 +212,9 @@ fn interpret(plan: &Plan, world: &mut FakeWorld, invariants: Vec<Invariant<AnyPr
 }
 
 fn verdict(record: &Record) -> rashomon_results::RunVerdict {
-    let guarantees = rashomon_verdict::Guarantees { is_black_box: true, ..Default::default() };
-    rashomon_verdict::decide(Vec::new(), record.clone(), guarantees, None)
+    let mut facts = Facts { record: record.clone(), ..Facts::default() };
+    facts.rules.guarantees.is_black_box = true;
+    judge(&CheckedRun::in_memory(facts, rashomon_core::History::default(), &[], Limits::default()), None)
 }
 
 /// The names of the violations that the interpreter has found itself.
@@ -415,8 +417,8 @@ fn final_reads_see_every_key_through_every_node_by_fresh_processes() {
     let pairs: BTreeSet<(NodeId, String)> =
         last.iter().map(|call| (call.nodes[0], call.body["key"].to_string())).collect();
     assert_eq!(pairs.len(), keys.len() * 5);
-    assert!(record.checks[0].summary.contains(&format!(" {} final reads", keys.len() * 5)));
-    assert!(record.problems.is_empty());
+    assert!(verdict(&record).checkers[0].summary.contains(&format!(" {} final reads", keys.len() * 5)));
+    assert!(record.incidents.is_empty());
 }
 
 #[test]
@@ -480,7 +482,7 @@ fn run_queue(plan_text: &str, delay: Duration, skipped: usize, full: Time) -> Re
 }
 
 fn assert_starved_without_final_reads(record: &Record) {
-    assert_eq!(record.settled, None);
+    assert!(record.final_reads.is_empty());
     assert_eq!((anomalies(record).len(), verdict(record).problems[0].cause), (0, Cause::Starved));
 }
 
@@ -539,7 +541,7 @@ fn a_system_need_not_recover_after_the_harness_has_ended_a_node() {
     };
     assert_eq!(anomalies(&after(None)), ["unreadable"]);
     let record = after(Some(WorldEvent::LostControl { node: NodeId(1) }));
-    assert_eq!((anomalies(&record).len(), record.problems[0].cause), (0, Cause::Harness));
+    assert_eq!((anomalies(&record).len(), verdict(&record).problems[0].cause), (0, Cause::Harness));
 }
 
 #[test]
@@ -547,7 +549,7 @@ fn a_cluster_that_is_not_healed_is_a_problem() {
     let mut world = FakeWorld::new(|_, call| Some((MS, reply(call))));
     world.healable = false;
     let (record, _) = interpret(&plan(CALM), &mut world, vec![]);
-    assert_eq!(record.problems, [Problem::new(Cause::Harness, "not healed: n2 does not run")]);
+    assert_eq!(verdict(&record).problems[0], Problem::new(Cause::Harness, "not healed: n2 does not run"));
 }
 
 #[test]
@@ -657,7 +659,7 @@ fn each_step_that_never_fires_is_a_problem() {
         {"at":"1s","do":{"fault":"kill"}}, {"at":"60s","do":{"fault":"kill"}},
         {"on":{"probe":"leader"},"do":{"fault":"kill"}}]}}"#;
     let (record, _) = interpret(&plan(text), &mut FakeWorld::new(|_, call| Some((MS, reply(call)))), vec![]);
-    let texts: Vec<&str> = record.problems.iter().map(|problem| problem.text.as_str()).collect();
+    let texts: Vec<String> = record.incidents.iter().map(|(_, incident)| incident.to_string()).collect();
     assert_eq!(
         texts,
         [
@@ -675,7 +677,7 @@ fn a_lasting_clock_fault_does_not_make_a_slow_recovery_valid() {
         let is_down = (MS * 2500..MS * 35_000).contains(&now.since(Time::ZERO));
         Some((MS, if is_down { Outcome::Fail("refused".into()) } else { reply(call) }))
     });
-    assert_eq!(interpret(&plan(text), &mut world, vec![]).0.problems[0].cause, Cause::Inconclusive);
+    assert_eq!(verdict(&interpret(&plan(text), &mut world, vec![]).0).problems[0].cause, Cause::Inconclusive);
 }
 
 /// A run in which requests fail from the first fault until the second, if `is_broken` selects their number.
@@ -725,7 +727,7 @@ fn the_measurement_and_the_table_of_services_both_count_a_relapse() {
     });
     let (record, _) = interpret(&plan, &mut world, vec![]);
     let roles = Roles::assign(&plan.system.roles, &world.nodes).unwrap();
-    let table = rashomon_verdict::services::table(&record, &plan, &roles, &[], &[]);
+    let table = rashomon_verdict::services::table(&record, &Rules::of(&plan, &[], &[]), &roles, &[]);
     let length = table.cells[0].recovery.unwrap().since(Time::ZERO);
     assert_eq!(record.measurement.unwrap().readings[&Metric::Recovery], Reading::time(length));
     assert!((MS * 5500..MS * 7000).contains(&length), "{length:?}");

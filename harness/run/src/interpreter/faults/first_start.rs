@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cause, Cluster, Disruption, FaultId, NodeId, Point, Rng, Roles, Target, Time};
+use rashomon_core::{Cluster, Disruption, FaultId, NodeId, Point, Rng, Roles, Target, Time};
 use rashomon_nemesis::{Attempt, FaultScheduler, Moment, planned};
 use rashomon_plan::Plan;
+use rashomon_verdict::Incident;
 
 use super::breakpoints::seen_instead_of;
 use crate::interpreter::record::reporter::Reporter;
@@ -86,11 +87,10 @@ impl<'a> FirstStarts<'a> {
 
 impl Crash {
     /// Records that the nodes got ready without reaching the point.
-    pub(crate) fn miss(&self, scheduler: &mut FaultScheduler, reporter: &mut Reporter<'_>) {
+    pub(crate) fn miss(&self, now: Time, scheduler: &mut FaultScheduler, reporter: &mut Reporter<'_>) {
         if let Some(point) = &self.named {
-            let text =
-                format!("vacuous: no node reached {point}{}", seen_instead_of(&reporter.record, point));
-            reporter.problem(Cause::Vacuous, &text);
+            let step = format!("no node reached {point}{}", seen_instead_of(&reporter.record, point));
+            reporter.incident(now, Incident::NeverFired { step });
         } else if let Some(search) = scheduler.crash_search() {
             search.miss(&self.attempt, Duration::ZERO);
         }

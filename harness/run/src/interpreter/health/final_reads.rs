@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Cause, Fallback, Kind, NodeId, Op, Phase, Time};
-use rashomon_verdict::Failure;
+use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
+use rashomon_verdict::{Failure, Incident};
 
 use super::{after, evidence, of_operation, report_rate_limit};
 use crate::interpreter::record::failure::timeout_key;
-use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, serving};
+use crate::interpreter::{Completed, Halt, Interpreter, Step, serving};
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);
@@ -104,10 +104,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         return Err(of_operation(failure, run, &reader.left[0]).into());
     }
     if missing > 0 && run.record().crashed.is_empty() {
-        run.report(Report::Problem(
-            Cause::Budget,
-            format!("the time for final reads is over; {missing_text}"),
-        ));
+        run.incident(Incident::FinalReadsTimedOut { missing, total: done + missing });
     }
     if missing > 0 { Err(Halt::Reported) } else { Ok(done) }
 }

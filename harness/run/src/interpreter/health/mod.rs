@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::{Doubt, Judgement};
-use rashomon_core::{Cause, Fallback, NodeId, Op, Recovery, Time, Value};
+use rashomon_core::{Fallback, NodeId, Op, Recovery, Time, Value};
 use rashomon_plan::Plan;
-use rashomon_verdict::Failure;
+use rashomon_verdict::{Failure, Incident};
 
 use super::record::failure::node_of;
 use crate::interpreter::{Halt, Interpreter, Load, Report, Step, TICK, names};
@@ -32,9 +32,6 @@ pub(super) use writes::await_write;
 pub(super) const RECOVERY: Duration = Duration::from_secs(10);
 /// The default recovery timeout is at least this multiple of the time that the first start took.
 const FIRST_STARTS: u32 = 2;
-/// Explains a failure that has [`Doubt::RateLimit`].
-pub(super) const RATE_LIMIT: &str = "A rate limit may explain that, since the replies had status 429. If the program has one, \
-    raise it for the test or lower the --rate. Otherwise this is a bug";
 
 /// What the system could do before the first fault. To count as healthy later, it must still be able to do
 /// that.
@@ -137,7 +134,7 @@ pub(super) fn await_answers(run: &mut Interpreter<'_>, timeout: Duration) -> Ste
 /// Ends a check without a violation if a rate limit may explain its failure.
 fn report_rate_limit(run: &mut Interpreter<'_>, judgement: &Judgement, symptom: &str) -> Step {
     let Judgement::NoEvidence(_, Doubt::RateLimit) = judgement else { return Ok(()) };
-    run.report(Report::Problem(Cause::Inconclusive, format!("inconclusive: {symptom}. {RATE_LIMIT}")));
+    run.incident(Incident::RateLimited { symptom: symptom.to_owned() });
     Err(Halt::Reported)
 }
 

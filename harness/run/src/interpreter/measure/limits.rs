@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Class, Verdict, World};
+use rashomon_core::{Class, World};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
-use rashomon_verdict::{Deadline, Failure};
+use rashomon_verdict::{CheckResult, Deadline, Failure};
 
 use crate::interpreter::Fallible;
 use crate::interpreter::record::reporter::Reporter;
@@ -16,10 +16,12 @@ pub(crate) fn check(
     measurement: &Measurement,
 ) -> Fallible {
     for (name, metric, limit) in reporter.plan.measure.unwrap_or_default().limits() {
-        let undecided =
-            |reason: String| Verdict { class: Class::Liveness, ..Verdict::vacuous(name, &reason) };
         let Some(reading) = measurement.readings.get(&metric).copied() else {
-            reporter.record.checks.push(undecided(format!("the run had no {} to measure", metric.label())));
+            reporter.record.add_check(
+                name,
+                Class::Liveness,
+                CheckResult::NoEvidence(format!("the run had no {} to measure", metric.label())),
+            );
             continue;
         };
         let found = format!("{} {}", metric.label(), metric.show(reading));
@@ -46,7 +48,7 @@ pub(crate) fn check(
                 Ok(format!("service returned within {allowed} of each fault, despite later ones")),
             )?;
         } else {
-            reporter.record.checks.push(undecided(format!(
+            reporter.record.add_check(name, Class::Liveness, CheckResult::NoEvidence(format!(
                 "{found} may be above the limit of {allowed}: the next fault or the end of the run came first. \
                  Try a longer --nemesis-interval or --time-limit"
             )));

@@ -3,15 +3,15 @@
 //! A run continues after a failure that a `[[known]]` entry may accept, so that a known failure hides no
 //! later one.
 
+use std::mem::discriminant;
 use std::time::Duration;
 
-use rashomon_core::{
-    Anomaly, Cause, Class, Diagnostics, Problem, ProcessExit, Time, Verdict, Violation, World,
-};
-use rashomon_plan::{KnownAnomaly, Plan};
+use rashomon_core::{Anomaly, Class, Diagnostics, ProcessExit, Time, Violation, World};
+use rashomon_plan::Plan;
 use rashomon_results::Note;
 use rashomon_verdict::{
-    Deadline, Failure, Guarantees, Late, MAX_KEPT, MAX_MATCHED, Observation, Record, Symptom, tolerate,
+    BrokenInvariant, CheckResult, Deadline, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
+    Record, Rules, Symptom, tolerate,
 };
 
 use crate::interpreter::{Fallible, Halt, Step};
@@ -26,8 +26,6 @@ pub(crate) enum Report {
     Violation(Violation),
     /// The name of a check, and a crash that its steps have caused.
     Crash(&'static str, Anomaly),
-    /// The reason why the verdict cannot be valid.
-    Problem(Cause, String),
     /// A message that is shown now, and not kept.
     Warning(String),
     Note(Note),
@@ -48,20 +46,13 @@ pub(crate) struct Reporter<'a> {
     pub(crate) observer: &'a mut dyn Observer,
     /// Measures how overloaded the machine is. Only runs in real time have a monitor.
     pub(crate) monitor: Option<Box<dyn Monitor>>,
-    /// The anomalies of the `[[known]]` entries that apply.
-    pub(crate) known: &'a [KnownAnomaly],
+    /// The rules with the `[[known]]` entries, if the run can have any.
+    pub(crate) rules: Option<&'a Rules>,
 }
 
 impl<'a> Reporter<'a> {
     pub(crate) fn new(plan: &'a Plan, observer: &'a mut dyn Observer) -> Reporter<'a> {
-        Reporter { plan, record: Record::new(plan.kinds()), observer, monitor: None, known: &[] }
-    }
-
-    pub(crate) fn set_known(&mut self, known: &'a [KnownAnomaly]) {
-        self.known = known;
-        if !known.is_empty() {
-            self.record.max_anomalies = MAX_MATCHED;
-        }
+        Reporter { plan, record: Record::new(plan.kinds()), observer, monitor: None, rules: None }
     }
 
     pub(crate) fn add(&mut self, now: Time, report: Report) {
@@ -70,7 +61,6 @@ impl<'a> Reporter<'a> {
             Report::Crash(check, crash) => {
                 self.record.add_anomaly(check, Class::Crash, crash);
             }
-            Report::Problem(cause, text) => self.problem(cause, &text),
             Report::Warning(text) => self.observer.event(&Event::Problem(&text)),
             Report::Note(note) => self.record.notes.push(note),
         }
@@ -80,7 +70,7 @@ impl<'a> Reporter<'a> {
     pub(crate) fn conclude(&mut self, world: &dyn World, check: &str, result: Step<String>) -> Fallible {
         match result {
             Ok(summary) if self.record.crashed.is_empty() => {
-                self.record.checks.push(Verdict { class: Class::Liveness, ..Verdict::valid(check, summary) });
+                self.record.add_check(check, Class::Liveness, CheckResult::Completed(summary));
                 Ok(())
             }
             Ok(_) => Ok(()),
@@ -108,7 +98,7 @@ impl<'a> Reporter<'a> {
             return;
         }
         let text = format!("{}: {}", anomaly.name, anomaly.because);
-        let goes_on = class != Class::Crash && self.may_be_known(&anomaly.name);
+        let goes_on = class != Class::Crash && self.may_be_known(Some(&anomaly.name));
         if self.record.add_anomaly(check, class, anomaly) && !goes_on {
             self.observer.event(&Event::Violation(&text));
         }
@@ -145,17 +135,18 @@ impl<'a> Reporter<'a> {
         let text = format!("{}: {}", anomaly.name, anomaly.because);
         let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
         // Merge repeated observations, since a program may exit several times a second. Violations stay
-        // separate if there are `[[known]]` entries, because each must be matched with an entry.
-        let may_merge = used.is_some() || self.known.is_empty();
+        // separate, because each must be matched with the `[[known]]` entries.
         let is_same = |other: &&mut Observation| {
-            may_merge && other.anomaly.because == anomaly.because && tolerance_for(&other.symptom) == used
+            used.is_some()
+                && other.anomaly.because == anomaly.because
+                && tolerance_for(&other.symptom) == used
         };
         if let Some(same) =
             self.record.observations.iter_mut().rev().take(world.nodes().len() * 2).find(is_same)
         {
             same.count += 1;
             same.symptom = symptom;
-            return used.is_some();
+            return true;
         }
         self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
         if used.is_none_or(|(tolerance, _)| !tolerance.spec().allows) {
@@ -171,27 +162,29 @@ impl<'a> Reporter<'a> {
 
     pub(crate) fn violation(&mut self, at: Time, violation: Violation) {
         if self.record.violations.len() < MAX_KEPT {
-            let Violation { invariant, because } = &violation;
+            let Violation { invariant, because } = violation;
             self.observer.event(&Event::Violation(&format!("{invariant}: {because}")));
-            self.record.violations.push((at, violation));
+            self.record.violations.push((at, BrokenInvariant { invariant: invariant.to_owned(), because }));
         }
     }
 
-    pub(crate) fn problem(&mut self, cause: Cause, text: &str) {
-        if self.record.problems.len() < MAX_KEPT {
-            self.observer.event(&Event::Problem(text));
-            self.record.problems.push(Problem::new(cause, text));
+    pub(crate) fn incident(&mut self, at: Time, incident: Incident) {
+        let is_similar = |(_, other): &&(Time, Incident)| discriminant(other) == discriminant(&incident);
+        if self.record.incidents.iter().filter(is_similar).count() < MAX_KEPT {
+            self.observer.event(&Event::Problem(&incident.to_string()));
+            self.record.incidents.push((at, incident));
         }
     }
 
-    /// Whether a `[[known]]` entry names this anomaly. The verdict checks the entry's other conditions later.
-    fn may_be_known(&self, anomaly: &str) -> bool {
-        self.known.iter().any(|known| known.name == anomaly)
+    /// Asks [`Rules::may_be_known`] about an anomaly that follows the faults so far.
+    pub(crate) fn may_be_known(&self, anomaly: Option<&str>) -> bool {
+        let has_fault = |kind| self.record.faults.iter().any(|fault| fault.kind == kind);
+        self.rules.is_some_and(|rules| rules.may_be_known(anomaly, has_fault))
     }
 
     /// Whether the run continues after a failure that is not tolerated.
     fn goes_on_after(&self, anomaly: &str, symptom: &Symptom) -> bool {
-        self.may_be_known(anomaly)
+        self.may_be_known(Some(anomaly))
             && match symptom {
                 Symptom::Exit(exit) => self.plan.system.durable && !self.cannot_start(exit),
                 Symptom::Late(_) => anomaly != "not-ready",

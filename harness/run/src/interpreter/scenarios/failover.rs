@@ -4,11 +4,12 @@
 //! A cluster that has left a replica behind looks healthy to its clients, and stops at the next failure.
 
 use rand::seq::SliceRandom;
-use rashomon_core::{Cause, Rng, Tolerance};
+use rashomon_core::{Rng, Tolerance};
+use rashomon_verdict::Incident;
 
 use super::faults::{await_repair, kill};
 use crate::interpreter::health::final_reads;
-use crate::interpreter::{Halt, Interpreter, Report, Step};
+use crate::interpreter::{Halt, Interpreter, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     await_repair(run)?;
@@ -22,8 +23,7 @@ pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     killed.sort_unstable();
     kill(run, killed.clone())?;
     if final_reads(run, &killed)? == 0 {
-        let text = "vacuous: a failover needs final reads, and the workload has none";
-        run.report(Report::Problem(Cause::Vacuous, text.to_owned()));
+        run.incident(Incident::FailoverWithoutReads);
         return Err(Halt::Reported);
     }
     Ok(())

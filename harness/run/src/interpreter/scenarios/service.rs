@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
-use rashomon_core::{Cause, Kind, NodeId, Op, Time};
-use rashomon_verdict::{Deadline, Failure};
+use rashomon_core::{Kind, NodeId, Op, Time};
+use rashomon_verdict::{Deadline, Failure, Incident};
 
-use crate::interpreter::{Completed, Halt, Interpreter, Report, Step, Watcher};
+use crate::interpreter::{Completed, Halt, Interpreter, Step, Watcher};
 
 /// The time that a system gets to recover while clients continue, in addition to its settle time.
 const GRACE: Duration = Duration::from_secs(6);
@@ -148,8 +148,7 @@ pub(super) fn expect_service(
     run.run_clients(duration, &mut service)?;
     run.drain(&mut service)?;
     if service.refused.is_empty() {
-        let text = "vacuous: no operation began during a scenario";
-        run.report(Report::Problem(Cause::Vacuous, text.to_owned()));
+        run.incident(Incident::ScenarioWithoutOperations);
         return Err(Halt::Reported);
     }
     let (name, problem) = match service.problem() {

@@ -1,10 +1,11 @@
 //! Injects, heals and shows the faults of a shell.
 
-use rashomon_core::{Cause, Disruption, Downtime, Fault, FaultId, NodeId, Point, Target};
+use rashomon_core::{Disruption, Downtime, Fault, FaultId, NodeId, Point, Target};
 use rashomon_results::terminal::{Align, Table};
+use rashomon_verdict::Incident;
 
 use super::{Shell, Stop, running_leader};
-use crate::interpreter::{Interpreter, Report, Step};
+use crate::interpreter::{Interpreter, Step};
 
 impl Shell {
     pub(super) fn inject(
@@ -65,7 +66,7 @@ impl Shell {
             if self.console.is_interactive() {
                 self.print(&text);
             } else {
-                run.report(Report::Problem(Cause::Vacuous, text));
+                run.incident(Incident::ScriptFailed { error: text });
             }
         }
         run.watch(None).map(drop)

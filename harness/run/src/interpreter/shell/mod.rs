@@ -12,9 +12,10 @@ use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rashomon_core::{Cause, FaultId, NodeId, Time};
+use rashomon_core::{FaultId, NodeId, Time};
 use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind, counted};
+use rashomon_verdict::Incident;
 
 use super::{Completed, Halt, Interpreter, Report, Step};
 use language::{Command, Language, RequestResult, describe};
@@ -119,7 +120,7 @@ impl Shell {
                     self.print(&format!("error: {reason}"));
                 }
                 Err(Stop::TimedOut(reason)) => {
-                    run.report(Report::Problem(Cause::Vacuous, format!("{place}{reason}")));
+                    run.incident(Incident::ScriptFailed { error: format!("{place}{reason}") });
                 }
                 Err(Stop::Halt(Halt::Ended(Ended::Interrupted))) if is_interactive => {
                     interrupted.store(false, Ordering::Relaxed);
@@ -137,7 +138,7 @@ impl Shell {
             let text =
                 format!("errors made the shell skip {lines} of the script: {:.200}", refused.join(", "));
             run.report(Report::Note(Note::new(NoteKind::SkippedLines, text)));
-            run.report(Report::Problem(Cause::Vacuous, "the script has errors".to_owned()));
+            run.incident(Incident::ScriptFailed { error: "the script has errors".to_owned() });
         }
         Err(Halt::Ended(Ended::Shell))
     }

@@ -63,7 +63,7 @@ impl Interpreter<'_> {
     pub(crate) fn catch_up_time(&self) -> Duration {
         // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
         // known one.
-        let has_waited = self.recovery.backlog.has_missing_work && self.reporter.known.is_empty();
+        let has_waited = self.recovery.backlog.has_missing_work && !self.reporter.may_be_known(None);
         if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
     }
 

@@ -119,7 +119,7 @@ impl Interpreter<'_> {
     /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure
     /// that may be known, the system gets more time, so that the remaining checks take place.
     pub(crate) fn has_given_up(&self) -> bool {
-        let may_be_known = !self.reporter.known.is_empty() && !self.reporter.observer.has_violation();
+        let may_be_known = self.reporter.may_be_known(None) && !self.reporter.observer.has_violation();
         self.recovery.status == Status::Failed && (!may_be_known || self.recovery.has_dropped_trials)
     }
 

@@ -1,14 +1,13 @@
 //! Reports a recovery that was missed or stays undecided, and ends the trials.
 
 use rashomon_checkers::recovery::{Doubt, Judgement, Outage, Signal, Tally, Timeline};
-use rashomon_core::{Cause, Problem};
 use rashomon_results::{Note, NoteKind, counted};
-use rashomon_verdict::{Deadline, Failure, RECOVERY_CHECK};
+use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK};
 
 use super::{Interpreter, LastError, Status};
 use crate::interpreter::Report;
 use crate::interpreter::engine::suite;
-use crate::interpreter::health::{RATE_LIMIT, evidence, of_operation};
+use crate::interpreter::health::{evidence, of_operation};
 use crate::interpreter::record::failure::timeout_key;
 
 /// The anomalies that checkers report for missing work.
@@ -36,22 +35,20 @@ impl Interpreter<'_> {
         }
         let symptom = self.symptom(timeline, outage);
         if let Some(fault) = self.faults.active_mild_fault() {
-            let text = format!("inconclusive: `{fault}` was still active, and {symptom}");
-            self.reporter.problem(Cause::Inconclusive, &text);
+            self.incident(Incident::FailedUnderFault { fault: fault.to_string(), symptom });
             return;
         }
         self.recovery.status = Status::Failed;
         match judgement {
             Judgement::NoEvidence(_, Doubt::RateLimit) => {
-                self.reporter.problem(Cause::Inconclusive, &format!("inconclusive: {symptom}. {RATE_LIMIT}"));
+                self.incident(Incident::RateLimited { symptom });
             }
             Judgement::NoEvidence(_, Doubt::Undecided) => {
                 self.recovery.status = Status::Undecided;
                 self.report_undecided(timeline, outage, &symptom);
             }
             _ if outage.signal == Signal::Verify && self.suite.has_skipped_tests => {
-                let text = format!("inconclusive: `verify` {} any more", suite::SKIPPED);
-                self.reporter.problem(Cause::Inconclusive, &text);
+                self.incident(Incident::VerifySkipped { symptom: suite::SKIPPED.to_owned() });
             }
             _ => self.report_missed(timeline, outage, &symptom),
         }
@@ -159,16 +156,10 @@ impl Interpreter<'_> {
     fn report_undecided(&mut self, timeline: &Timeline, outage: &Outage, symptom: &str) {
         if outage.signal == Signal::Backlog {
             let seconds = timeline.until.since(timeline.awaited.unwrap_or(outage.since)).as_secs();
-            let text = format!(
-                "the backlog still had {} after {seconds} s without new work, and was shrinking; lower the --rate",
-                self.waiting_writes()
-            );
-            self.reporter.problem(Cause::Budget, &text);
+            let writes = self.waiting_writes();
+            self.incident(Incident::BacklogTimedOut { writes, seconds });
         } else {
-            let text = format!(
-                "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out chance"
-            );
-            self.reporter.problem(Cause::Inconclusive, &text);
+            self.incident(Incident::TooFewSamples { symptom: symptom.to_owned() });
         }
     }
 
@@ -192,9 +183,8 @@ impl Interpreter<'_> {
     /// Stops waiting for the backlog. The final reads show whether that work is lost.
     fn leave_work_to_checkers(&mut self) {
         if self.load.is_unrecorded {
-            let text =
-                format!("inconclusive: {} after the final reads did not appear", self.waiting_writes());
-            self.reporter.problem(Cause::Inconclusive, &text);
+            let writes = self.waiting_writes();
+            self.incident(Incident::LastWritesMissing { writes });
         }
         if let Some(backlog) = self.workload.inner_mut().backlog() {
             backlog.forget();
@@ -202,15 +192,9 @@ impl Interpreter<'_> {
         self.recovery.backlog.has_missing_work = true;
         // End the trials, since another fault could make the work reappear and hide the loss. If the loss may
         // be a known one, the remaining trials must still run.
-        let has_happened = |kind| self.record().faults.iter().any(|fault| fault.kind == kind);
-        let may_be_known = self
-            .reporter
-            .known
-            .iter()
-            .any(|entry| LOSSES.contains(&entry.name.as_str()) && entry.fault.is_none_or(has_happened));
+        let may_be_known = LOSSES.iter().any(|name| self.reporter.may_be_known(Some(name)));
         if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
-            let text = "vacuous: the faults ended early, since some acknowledged work did not appear";
-            self.reporter.record.problems.push(Problem::new(Cause::Vacuous, text));
+            self.reporter.record.incidents.push((self.world.now(), Incident::EndedByMissingWork));
         }
     }
 }

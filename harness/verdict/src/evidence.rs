@@ -5,31 +5,50 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{History, NodeId, Time, Verdict};
-use rashomon_live::LogFindings;
-use rashomon_plan::Plan;
-use rashomon_results::logs;
-use rashomon_verdict::check::{self, Limits};
-use rashomon_verdict::{Evidence, MAX_MATCHED};
+use rashomon_checkers::custom::MODEL;
+use rashomon_core::{History, NodeId, Roles, Time, Verdict};
+use rashomon_results::{RunFolder, RunVerdict, logs};
 use regex_lite::Regex;
 
-use crate::custom::CustomTest;
+use crate::check::{self, Limits};
+use crate::known::{Evidence, Triage};
+use crate::{CheckedRun, Facts, MAX_MATCHED};
 
 /// Maximum length of a fatal line in a verdict, in characters.
 const MAX_LINE: usize = 1000;
 /// How many of a node's last log lines are searched for the origin of a crash.
 const BACKTRACE: usize = 300;
 
-pub(super) struct RunEvidence<'a> {
-    folder: &'a Path,
-    plan: &'a Plan,
-    rules: Option<&'a CustomTest>,
-    logs: &'a BTreeMap<NodeId, LogFindings>,
-    /// The limits of all repeated checks together. `None` if the history does not fit into memory.
-    limits: Option<Limits>,
+/// Adds the findings of a program to its verdict.
+pub(crate) fn with_findings(
+    verdict: RunVerdict,
+    run: &CheckedRun,
+    folder: &RunFolder,
+    roles: &Roles,
+    control_run: Option<&RunVerdict>,
+) -> RunVerdict {
+    let Facts { rules, record, .. } = &run.facts;
+    let triage = Triage {
+        entries: &rules.known,
+        faults: &record.faults,
+        silent: &record.silent,
+        recovery_checks: &record.recovery_checks,
+        history: &run.history,
+        names: &rules.names,
+        roles,
+        nodes: rules.nodes(),
+        start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
+        is_complete: record.is_complete,
+        evidence: &RunEvidence { folder, run, cache: RefCell::default() },
+    };
+    triage.apply(verdict, control_run)
+}
+
+struct RunEvidence<'a> {
+    folder: &'a RunFolder,
+    run: &'a CheckedRun,
     cache: RefCell<Cache>,
 }
 
@@ -43,19 +62,24 @@ struct Cache {
     spent: Duration,
 }
 
-impl<'a> RunEvidence<'a> {
-    pub(super) fn new(
-        folder: &'a Path,
-        plan: &'a Plan,
-        rules: Option<&'a CustomTest>,
-        logs: &'a BTreeMap<NodeId, LogFindings>,
-        limits: Option<Limits>,
-    ) -> Self {
-        RunEvidence { folder, plan, rules, logs, limits, cache: RefCell::default() }
+impl RunEvidence<'_> {
+    /// The result of the user's model: a new one if its command may be executed, or else the stored one.
+    fn check_model(&self, history: &History, limits: Limits) -> Verdict {
+        let checksum = crc32c::crc32c(&serde_json::to_vec(history.ops()).expect("operations are plain data"));
+        if let Some(verdict) =
+            self.run.commands.as_ref().and_then(|commands| commands.model_verdict(history, limits))
+        {
+            self.run.model_results.borrow_mut().insert(checksum, verdict.clone());
+            return verdict;
+        }
+        let stored = self.run.facts.model_results.get(&checksum).cloned();
+        stored.unwrap_or_else(|| {
+            Verdict::unknown(MODEL, "the model must run again, which needs --run-commands")
+        })
     }
 
     fn lines(&self, node: NodeId) -> impl Iterator<Item = (Time, String)> {
-        let file = File::open(self.folder.join(format!("nodes/{node}/stderr.log")));
+        let file = File::open(self.folder.stderr_file(node));
         let lines = file.into_iter().flat_map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
         lines.filter_map(|line| {
             let line = String::from_utf8_lossy(&line);
@@ -91,31 +115,31 @@ impl Evidence for RunEvidence<'_> {
 
     fn fatal_lines(&self) -> Option<Vec<(NodeId, Time, String)>> {
         let mut lines = Vec::new();
-        for (node, log) in self.logs.iter().filter(|(_, log)| log.fatal.count > 0) {
-            let pattern = Regex::new(log.fatal_pattern.as_ref()?).ok()?;
+        let logs = &self.run.facts.record.fatal_logs;
+        for (node, (pattern, _)) in logs {
+            let pattern = Regex::new(pattern).ok()?;
             let matching = self.matching_lines(*node, &pattern).take(MAX_MATCHED - lines.len());
             lines.extend(matching.map(|(time, line)| (*node, time, line)));
         }
-        (lines.len() as u64 >= self.logs.values().map(|log| log.fatal.count).sum()).then_some(lines)
+        (lines.len() as u64 >= logs.values().map(|(_, count)| count).sum()).then_some(lines)
     }
 
     fn check(&self, checker: &str, history: &History) -> Verdict {
-        let Some(limits) = self.limits else {
+        let limits = self.run.limits;
+        if self.run.is_excerpt {
             return Verdict::unknown(checker, "the history is too long to check again");
-        };
+        }
         let spent = &mut self.cache.borrow_mut().spent;
         let Some(time) = limits.time.checked_sub(*spent) else {
             return Verdict::unknown(checker, "the time for checking the history again ran out");
         };
         let limits = Limits { time, ..limits };
         let begun = Instant::now();
-        let is_model = checker == rashomon_checkers::custom::MODEL;
-        let custom = match self.rules {
-            Some(rules) if is_model => rules.model_verdict(history, limits),
-            _ => None,
+        let verdict = if checker == MODEL {
+            self.check_model(history, limits)
+        } else {
+            check::ask(&[checker], &[], &self.run.facts, history, limits).remove(0)
         };
-        let verdict = custom
-            .unwrap_or_else(|| check::ask(&[checker], &[], self.plan.isolation, history, limits).remove(0));
         *spent += begun.elapsed();
         verdict
     }

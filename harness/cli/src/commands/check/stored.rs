@@ -1,0 +1,75 @@
+//! `rashomon check RUN`: judges the folder of a run again.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use rashomon_checkers::formats::Format;
+use rashomon_plan::System;
+use rashomon_plan::registry::{is_program, read_program};
+use rashomon_results::{Ended, RunFolder, Status};
+use rashomon_run::custom::CustomTest;
+use rashomon_verdict::Commands;
+use rashomon_verdict::check::Limits;
+use rashomon_verdict::stored::{JudgedRun, Options, judge_folder};
+
+use super::flags::CheckArguments;
+use super::{Checked, levels};
+use crate::input::history::InputFailure;
+
+pub(super) fn check(path: &Path, arguments: &CheckArguments) -> Result<Checked, InputFailure> {
+    let started = Instant::now();
+    let folder = RunFolder::open(path).map_err(InputFailure::input)?;
+    let system = system(&folder, arguments)?;
+    let program = system.as_ref().and_then(|system| system.kind.program());
+    let commands = |folder: &RunFolder, workload: &str| -> Option<Box<dyn Commands>> {
+        Some(Box::new(CustomTest::new(program?, workload, folder.path(), Path::new("/proc/self/exe"))?))
+    };
+    let options = Options {
+        limits: Limits { time: arguments.budget, bytes: arguments.budget_memory, ..Limits::default() },
+        known: program.map(|program| &program.known[..]),
+        isolation: arguments.isolation,
+        commands: arguments.run_commands.then_some(&commands),
+    };
+    let JudgedRun { verdict, folder, history } =
+        judge_folder(&folder, options).map_err(InputFailure::input)?;
+
+    let mut notes = Vec::new();
+    let has_ended_early =
+        verdict.is_cut_short || verdict.status == Status::Known && verdict.ended == Ended::Violation;
+    if program.is_some() && has_ended_early {
+        notes.push("this run ended at a finding that is now known; a new run goes on after it".to_owned());
+    }
+    if folder.is_continued() {
+        notes.push("this is one of several clusters of a test".to_owned());
+    }
+    let with_levels = verdict.checkers.iter().find(|row| row.stats.contains_key("levels"));
+    Ok(Checked {
+        levels: with_levels.or(verdict.checkers.first()).and_then(|row| levels(arguments, row)),
+        history: history.unwrap_or_default(),
+        folder: Some(folder),
+        left_out: 0,
+        format: Format::Jsonl,
+        notes,
+        verdict,
+        exhausted: None,
+        reading: Duration::ZERO,
+        checking: started.elapsed(),
+    })
+}
+
+/// Reads the file of `--system`. The settings of the run can change commands, so they apply only with
+/// `--run-commands`.
+fn system(folder: &RunFolder, arguments: &CheckArguments) -> Result<Option<System>, InputFailure> {
+    let Some(file) = &arguments.system else { return Ok(None) };
+    if !is_program(file) {
+        return Err(InputFailure::input(format!(
+            "--system: `{file}` is neither a system file nor a built-in program"
+        )));
+    }
+    let mut settings = BTreeMap::new();
+    if arguments.run_commands {
+        settings = rashomon_plan::read(&folder.plan_file()).map_err(InputFailure::input)?.0.settings;
+    }
+    read_program(file, &settings).map(Some).map_err(InputFailure::input)
+}

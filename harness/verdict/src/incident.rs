@@ -1,0 +1,164 @@
+//! Events that keep a test from checking what it should. A run records them, and the judge says what they mean.
+
+use std::fmt;
+
+use rashomon_core::{Cause, NodeId, Problem};
+use serde::{Deserialize, Serialize};
+
+/// An event that is no violation, but rules out a valid verdict. Its strings are only quoted in messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "the messages below show what each field means")]
+pub enum Incident {
+    /// The harness could not go on.
+    HarnessFailed { error: String },
+    /// A fault could not be healed.
+    NotHealed { error: String },
+    /// The harness lost control of the clock or the disk of a node, and ended the node.
+    LostControl { node: NodeId },
+    /// The nodes could not be stopped.
+    ShutdownFailed { error: String },
+    /// A node missed messages because it read its input too slowly.
+    Overloaded { node: NodeId },
+    /// A node did not understand a request of the workload.
+    Rejected { request: String, error: String },
+    /// The closing phase of the workload reached its time limit.
+    ClosingTimedOut,
+    /// The final reads reached their time limit.
+    FinalReadsTimedOut { missing: usize, total: usize },
+    /// The backlog was still shrinking when the wait for it ended.
+    BacklogTimedOut { writes: String, seconds: u64 },
+    /// The output of an SDK could not be read.
+    UnreadableAssertions { node: NodeId },
+    /// A recovery check failed while a mild fault was still active.
+    FailedUnderFault { fault: String, symptom: String },
+    /// A check failed with replies of status 429.
+    RateLimited { symptom: String },
+    /// A recovery check ended without enough samples either way.
+    TooFewSamples { symptom: String },
+    /// The command `verify` no longer runs its tests.
+    VerifySkipped { symptom: String },
+    /// The command `load` no longer gets replies.
+    LoadStopped,
+    /// Writes after the final reads did not appear.
+    LastWritesMissing { writes: String },
+    /// The trials ended because acknowledged work did not appear.
+    EndedByMissingWork,
+    /// The fabric cannot show whether the commands of `[tests]` reach a node.
+    TestsUnobserved,
+    /// The command `load` never got a reply.
+    LoadUnanswered,
+    /// A fault of the plan was never injected.
+    NeverFired { step: String },
+    /// The workload ended before a scenario did.
+    ScenarioCutShort { name: String },
+    /// No operation began during a scenario.
+    ScenarioWithoutOperations,
+    /// The workload has no final reads with which to check a failover.
+    FailoverWithoutReads,
+    /// A line of a shell's script was refused, or timed out.
+    ScriptFailed { error: String },
+}
+
+impl Incident {
+    pub(crate) fn problem(&self) -> Problem {
+        let cause = match self {
+            Incident::HarnessFailed { .. }
+            | Incident::NotHealed { .. }
+            | Incident::LostControl { .. }
+            | Incident::ShutdownFailed { .. } => Cause::Harness,
+            Incident::Overloaded { .. } => Cause::Starved,
+            Incident::Rejected { .. } => Cause::Rejected,
+            Incident::ClosingTimedOut
+            | Incident::FinalReadsTimedOut { .. }
+            | Incident::BacklogTimedOut { .. }
+            | Incident::UnreadableAssertions { .. } => Cause::Budget,
+            Incident::FailedUnderFault { .. }
+            | Incident::RateLimited { .. }
+            | Incident::TooFewSamples { .. }
+            | Incident::VerifySkipped { .. }
+            | Incident::LoadStopped
+            | Incident::LastWritesMissing { .. } => Cause::Inconclusive,
+            Incident::EndedByMissingWork
+            | Incident::TestsUnobserved
+            | Incident::LoadUnanswered
+            | Incident::NeverFired { .. }
+            | Incident::ScenarioCutShort { .. }
+            | Incident::ScenarioWithoutOperations
+            | Incident::FailoverWithoutReads
+            | Incident::ScriptFailed { .. } => Cause::Vacuous,
+        };
+        Problem::new(cause, self.to_string())
+    }
+}
+
+impl fmt::Display for Incident {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Incident::HarnessFailed { error } => write!(f, "the harness could not go on: {error}"),
+            Incident::NotHealed { error } => write!(f, "{error}"),
+            Incident::LostControl { node } => write!(
+                f,
+                "the harness lost control of the clock or disk of {node}, and ended it; see its log"
+            ),
+            Incident::ShutdownFailed { error } => write!(f, "the nodes did not end in order: {error}"),
+            Incident::Overloaded { node } => {
+                write!(f, "{node} does not read its input fast enough, and so misses messages")
+            }
+            Incident::Rejected { request, error } => {
+                write!(f, "rejected: the workload's request {request:.200} was not understood by {error}")
+            }
+            Incident::ClosingTimedOut => write!(f, "the closing phase of the workload did not end in time"),
+            Incident::FinalReadsTimedOut { missing, total } => {
+                write!(f, "the time for final reads is over; {missing} of {total} final reads are missing")
+            }
+            Incident::BacklogTimedOut { writes, seconds } => write!(
+                f,
+                "the backlog still had {writes} after {seconds} s without new work, and was shrinking; \
+                 lower the --rate"
+            ),
+            Incident::UnreadableAssertions { node } => write!(
+                f,
+                "the SDK of {node} wrote output that could not be read, and may have a violation; see \
+                 nodes/{node}/sdk.jsonl"
+            ),
+            Incident::FailedUnderFault { fault, symptom } => {
+                write!(f, "inconclusive: `{fault}` was still active, and {symptom}")
+            }
+            Incident::RateLimited { symptom } => write!(
+                f,
+                "inconclusive: {symptom}. A rate limit may explain that, since the replies had status \
+                 429. If the program has one, raise it for the test or lower the --rate. Otherwise this \
+                 is a bug"
+            ),
+            Incident::TooFewSamples { symptom } => write!(
+                f,
+                "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out \
+                 chance"
+            ),
+            Incident::VerifySkipped { symptom } => write!(f, "inconclusive: `verify` {symptom} any more"),
+            Incident::LoadStopped => {
+                write!(f, "inconclusive: `load` gets no reply from any node any more; see load.log")
+            }
+            Incident::LastWritesMissing { writes } => {
+                write!(f, "inconclusive: {writes} after the final reads did not appear")
+            }
+            Incident::EndedByMissingWork => {
+                write!(f, "vacuous: the faults ended early, since some acknowledged work did not appear")
+            }
+            Incident::TestsUnobserved => {
+                write!(f, "vacuous: only the tun fabric shows whether the commands of [tests] reach a node")
+            }
+            Incident::LoadUnanswered => write!(f, "vacuous: `load` got no reply from any node; see load.log"),
+            Incident::NeverFired { step } => write!(f, "vacuous: {step}"),
+            Incident::ScenarioCutShort { name } => {
+                write!(f, "vacuous: the workload ended before the scenario {name} did")
+            }
+            Incident::ScenarioWithoutOperations => write!(f, "vacuous: no operation began during a scenario"),
+            Incident::FailoverWithoutReads => {
+                write!(f, "vacuous: a failover needs final reads, and the workload has none")
+            }
+            Incident::ScriptFailed { error } => write!(f, "{error}"),
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! The function that decides the verdict on a run.
+//!
+//! Each exit of a program and each missed deadline is:
+//!
+//! - *allowed*, if it is a correct reaction to a fault, such as an exit when the disk is full;
+//! - *inconclusive*, if a fault or an overloaded machine may explain it. A control run then repeats the test
+//!   without that suspected cause;
+//! - a *violation* in every other case.
+
+use rashomon_checkers::registry::{find, noun};
+use rashomon_core::{Anomaly, Cause, FaultKind, Problem, ToleranceRule, Validity, Verdict};
+use rashomon_results::{
+    Ended, Note, NoteKind, RunInfo, RunVerdict, Status, ToleratedFailure, Totals, counted, untested,
+};
+
+use crate::{
+    CONTROL_RUN, CheckResult, CheckedRun, Deadline, Facts, Guarantees, Late, MAX_KEPT, MAX_MATCHED,
+    Observation, Record, Rules, Symptom, check, gaps, rows, services, tolerance, tolerate, trials,
+};
+
+/// The verdict on a run, with its findings and the results of its trials. `control_run` is the verdict on its
+/// repetition without the suspected causes of its failures, if there was one.
+///
+/// The result depends only on the arguments and on the run's folder. Nothing is written.
+pub fn judge(run: &CheckedRun, control_run: Option<&RunVerdict>) -> RunVerdict {
+    let Facts { info, rules, record, .. } = &run.facts;
+    let mut verdict = decide(run.verdicts.clone(), record.clone(), rules, control_run);
+    verdict.info = info.clone();
+    let Some(folder) = &run.folder else { return verdict };
+
+    if let Some(roles) = rules.program_roles() {
+        #[cfg(feature = "live")]
+        {
+            verdict = crate::evidence::with_findings(verdict, run, folder, &roles, control_run);
+        }
+        verdict.services = services::table(record, rules, &roles, &verdict.findings);
+        verdict.trials = trials::conclude(&run.facts, &verdict.findings);
+    }
+    if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
+        let losses = folder.losses(anomaly, &run.history);
+        verdict.notes.extend(
+            losses.unwrap_or_else(|error| Some(Note::new(NoteKind::LostOperations, error.to_string()))),
+        );
+    }
+    verdict.untested_faults = untested::of_run(&verdict, &record.untested);
+    verdict.info.run = Some(folder.path().display().to_string());
+    verdict.with_names(rules.names.clone())
+}
+
+/// The verdict on a history alone, from the result of its checker.
+pub fn judge_history(result: Verdict, totals: Totals) -> RunVerdict {
+    let record = Record { totals, ended: Ended::Recorded, ..Record::default() };
+    decide(vec![result], record, &Rules::default(), None)
+}
+
+/// The verdict on a run that did not take place, or whose facts cannot be read: `unknown`, with the reason.
+pub fn without_facts(info: RunInfo, reason: String) -> RunVerdict {
+    let problems = vec![Problem::new(Cause::Harness, reason)];
+    RunVerdict { info, ..RunVerdict::new(Vec::new(), Vec::new(), problems, Totals::default(), Ended::Failed) }
+}
+
+/// Decides which failures are violations, and whether the run has tested enough.
+pub(crate) fn decide(
+    mut checkers: Vec<Verdict>,
+    mut record: Record,
+    rules: &Rules,
+    control_run: Option<&RunVerdict>,
+) -> RunVerdict {
+    let guarantees = rules.guarantees;
+    let mut problems: Vec<Problem> =
+        record.incidents.iter().map(|(_, incident)| incident.problem()).collect();
+    if let Some((between_nodes, of_services)) = record.messages.zip(record.service_messages) {
+        checkers.push(rows::efficiency(between_nodes + of_services, record.totals.ops, &checkers));
+    }
+    if !rules.invariants.is_empty() {
+        checkers.insert(0, rows::invariants(&rules.invariants, &record));
+    }
+    if let Some(fraction) = guarantees.availability {
+        rows::require_availability(&mut checkers, fraction);
+    }
+    observe_stuck_work(&mut checkers, &mut record, guarantees);
+    let mut tolerated_failures = Vec::new();
+    for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
+        let used = tolerate(&symptom, guarantees, record.totals.start, &record.faults)
+            .map(|used| ToleratedFailure { observed: anomaly.because.clone(), count, ..used });
+        match used {
+            Some(used) if used.tolerance.spec().allows => {
+                tolerated_failures.push(used);
+                continue;
+            }
+            Some(used) => {
+                let Some((finding, needed)) =
+                    control_run.and_then(|control_run| settle(&used, &symptom, control_run))
+                else {
+                    problems.push(inconclusive(&used, &symptom, &anomaly));
+                    record
+                        .checks
+                        .retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
+                    tolerated_failures.push(used);
+                    continue;
+                };
+                anomaly.because = format!("{}. {finding}", anomaly.because);
+                anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
+            }
+            None => explain_violation(&symptom, &mut anomaly),
+        }
+        record.checks.retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
+        record.add_anomaly(&check, symptom.class(), anomaly);
+    }
+    if let Some(control_run) = control_run {
+        report_control_run(control_run, &mut record);
+    }
+    // An exit under a full disk is inconclusive if no node was seen to run out of space. It is no violation,
+    // since a large allocation can be refused without filling the disk.
+    let had_space = |used: &&ToleratedFailure| {
+        used.tolerance == ToleranceRule::FullDisk
+            && record.coverage.values().any(|fault| Some(fault.kind) == used.fault && fault.took_effect == 0)
+    };
+    if let Some(used) = tolerated_failures.iter().find(had_space) {
+        let text = format!("inconclusive: {}, but it was not seen to run out of space", used.observed);
+        problems.push(Problem::new(Cause::Inconclusive, text));
+    }
+    record.notes.extend(allowed_exits(&tolerated_failures));
+    problems.extend(gaps::report(&mut record, guarantees));
+    checkers.extend(rows::of_checks(record.checks, if rules.is_program { MAX_MATCHED } else { MAX_KEPT }));
+    if checkers.iter().any(|row| row.valid == Validity::Invalid) {
+        record.notes.retain(|note| note.kind != NoteKind::LittleTested);
+    }
+    let coverage: Vec<_> = record.coverage.into_values().collect();
+    problems.extend(gaps::shortcomings(&checkers, &coverage, &record.totals, record.ended));
+    RunVerdict {
+        tolerated_failures,
+        assertions: record.assertions,
+        points: record.points,
+        controls: record.controls,
+        measurement: record.measurement,
+        recoveries: record.recoveries,
+        write_operations: record.write_operations,
+        notes: record.notes,
+        errors: record.errors.commonest(),
+        ..RunVerdict::new(checkers, coverage, problems, record.totals, record.ended).with_noun(noun)
+    }
+}
+
+/// Adds to a violation why it is not tolerated, where a reader might expect a restart policy or an overloaded
+/// machine to explain it.
+fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
+    if let Symptom::Exit(exit) = symptom
+        && exit.restarts
+        && !tolerance::is_fatal(exit)
+    {
+        anomaly.because += " (no fault explains that, so `restart` does not cover it)";
+    }
+    anomaly.evidence.extend(delay(symptom).map(|delay| format!("the machine was not starved: {delay}")));
+}
+
+/// Checkers of jobs also report missed deadlines. If such a miss may be tolerated, this replaces the
+/// checker's verdict with an observation, which is then treated like any other missed deadline.
+fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
+    let Some([timeout, operation]) = &record.closing else { return };
+    checkers.retain(|verdict| {
+        let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
+        let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
+        let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
+        let is_tolerated = check::is_stuck(verdict)
+            && tolerate(&symptom, guarantees, record.totals.start, &record.faults).is_some();
+        if is_tolerated {
+            let check = verdict.checker.clone();
+            let anomaly = verdict.anomalies[0].clone();
+            record.observations.push(Observation { check, symptom, anomaly, count: 1 });
+        }
+        !is_tolerated
+    });
+}
+
+/// Returns a sentence for the report if the control run shows that an inconclusive failure is a violation.
+/// Also returns the fault, if the system fails only with it.
+fn settle(
+    used: &ToleratedFailure,
+    symptom: &Symptom,
+    control_run: &RunVerdict,
+) -> Option<(String, Option<FaultKind>)> {
+    let fails_again =
+        control_run.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
+    let passes = control_run.status <= Status::Known;
+    let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
+    match used.fault {
+        Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
+        None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
+        // A system need not recover from a fault that has never ended.
+        Some(_) if used.tolerance == ToleranceRule::FailedHeal => None,
+        // Refusing to serve from a damaged file is correct, so that case stays unknown.
+        Some(fault) if passes && (hangs || used.tolerance != ToleranceRule::DamagedFile) => Some((
+            format!("The system does not recover from `{fault}`: a control run passes without that fault"),
+            Some(fault),
+        )),
+        Some(_) | None => None,
+    }
+}
+
+fn inconclusive(used: &ToleratedFailure, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
+    let (cause, detail) = match used.fault {
+        Some(fault) => (Cause::Inconclusive, format!("{fault} at {}", used.from)),
+        None => (Cause::Starved, delay(symptom).unwrap_or_default()),
+    };
+    let reason = used.tolerance.spec().reason;
+    Problem::new(
+        cause,
+        format!("inconclusive: {reason} ({detail}), which may explain {}: {}", anomaly.name, anomaly.because),
+    )
+}
+
+fn delay(symptom: &Symptom) -> Option<String> {
+    let Symptom::Late(late) = symptom else { return None };
+    Some(format!("{} ms of delay in {} ms", late.delay?.as_millis(), late.deadline.window().as_millis()))
+}
+
+/// Notes the folder of the control run, and reports the violation classes that only the control run showed.
+fn report_control_run(control_run: &RunVerdict, record: &mut Record) {
+    let folder = control_run.info.run.as_ref().unwrap_or(&control_run.summary);
+    let text = format!(
+        "the run was repeated without the suspected cause of its failure, and was {}: {folder}",
+        control_run.status
+    );
+    record.notes.push(Note::new(NoteKind::ControlRun, text));
+    for row in control_run.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
+        if !record.checks.iter().any(|own| own.anomaly().is_some() && own.class == row.class) {
+            // Events and details refer to the history of the other run.
+            let anomaly = Anomaly {
+                events: Vec::new(),
+                details: rashomon_core::Map::new(),
+                ..row.anomalies[0].clone()
+            };
+            record.add_anomaly(CONTROL_RUN, row.class, anomaly);
+        }
+    }
+}
+
+/// One note for each kind of allowed node exit, except for those that a fault has asked for.
+fn allowed_exits(tolerated_failures: &[ToleratedFailure]) -> Vec<Note> {
+    let mut counts = std::collections::BTreeMap::<_, u64>::new();
+    for used in tolerated_failures
+        .iter()
+        .filter(|used| used.tolerance.spec().allows && used.tolerance != ToleranceRule::AskedToStop)
+    {
+        *counts.entry((used.tolerance, &used.observed)).or_default() += used.count;
+    }
+    let note = |((tolerance, observed), count): ((ToleranceRule, _), _)| {
+        let times = counted(count, "time", "times");
+        let reason = tolerance.spec().reason;
+        Note::new(NoteKind::Exits, format!("{observed} ({times}); tolerated as `{tolerance}`: {reason}"))
+    };
+    counts.into_iter().map(note).collect()
+}

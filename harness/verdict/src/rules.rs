@@ -1,0 +1,143 @@
+//! The part of a plan that a verdict depends on.
+//!
+//! It is stored with the facts of a run. Building the plan again would need the system file, its environment
+//! and its images, and could execute commands.
+
+use std::time::Duration;
+
+use rashomon_checkers::isolation::Level;
+use rashomon_core::{AnyProbe, FaultKind, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves};
+use rashomon_plan::Plan;
+#[cfg(feature = "live")]
+use rashomon_system_file::KnownEntry;
+use serde::{Deserialize, Serialize};
+
+/// What a run is checked against.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a property of the plan")]
+pub struct Rules {
+    /// What decides whether a failure is tolerated.
+    pub guarantees: Guarantees,
+    /// The names of the checkers of the history.
+    pub checkers: Vec<String>,
+    /// The isolation level to check. `None` means the strongest.
+    pub isolation: Option<Level>,
+    /// The findings that the user has accepted.
+    #[cfg(feature = "live")]
+    pub known: Vec<KnownEntry>,
+    /// The name and the promise of each invariant that was checked.
+    pub(crate) invariants: Vec<(String, String)>,
+    pub(crate) settle: Duration,
+    pub(crate) is_program: bool,
+    pub(crate) is_durable: bool,
+    /// Whether a fault or a scenario may end a process.
+    pub(crate) may_restart: bool,
+    pub(crate) has_one_server: bool,
+    pub(crate) has_clients: bool,
+    pub(crate) has_custom_workload: bool,
+    pub(crate) has_named_trials: bool,
+    /// The kinds of fault in the plan.
+    pub kinds: Vec<FaultKind>,
+    /// The name of each role, and the number of its nodes.
+    roles: Vec<(String, u16)>,
+    pub(crate) names: NodeNames,
+}
+
+impl Rules {
+    /// The rules of a plan, without `[[known]]` entries.
+    pub fn of(plan: &Plan, checkers: &[&str], invariants: &[Invariant<AnyProbe>]) -> Rules {
+        let system = &plan.system;
+        let kinds = Vec::from_iter(plan.kinds());
+        let servers = system.roles.iter().filter(|role| role.serves != Serves::Nothing);
+        let roles = Roles::assign(&system.roles, &NodeId::first(plan.nodes))
+            .expect("a plan has enough nodes for every role");
+        Rules {
+            guarantees: Guarantees::of(plan),
+            checkers: checkers.iter().copied().map(str::to_owned).collect(),
+            isolation: plan.isolation,
+            #[cfg(feature = "live")]
+            known: Vec::new(),
+            invariants: invariants.iter().map(|one| (one.name.to_owned(), one.promise.to_owned())).collect(),
+            settle: system.settle,
+            is_program: system.kind.is_program(),
+            is_durable: system.durable,
+            may_restart: !plan.scenarios.is_empty()
+                || kinds.iter().any(|kind| kind.ends_process() || kind.is_operational()),
+            has_one_server: plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]),
+            has_clients: plan.has_clients(),
+            has_custom_workload: plan.custom_workload().is_some(),
+            has_named_trials: plan.has_named_trials(),
+            kinds,
+            roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len() as u16)).collect(),
+            names: system.names(),
+        }
+    }
+
+    /// Whether a `[[known]]` entry may accept an anomaly of this name, or of any name for `None`. `has_fault`
+    /// says which kinds of fault can have preceded the anomaly.
+    ///
+    /// A run goes on after such an anomaly. Only the finished run shows whether the entry's other conditions
+    /// hold.
+    #[cfg(feature = "live")]
+    pub fn may_be_known(&self, anomaly: Option<&str>, has_fault: impl Fn(FaultKind) -> bool) -> bool {
+        self.known
+            .iter()
+            .any(|entry| anomaly.is_none_or(|name| entry.names(name)) && entry.fault.is_none_or(&has_fault))
+    }
+
+    /// Only system files have `[[known]]` entries, so this build has none.
+    #[cfg(not(feature = "live"))]
+    pub fn may_be_known(&self, _anomaly: Option<&str>, _has_fault: impl Fn(FaultKind) -> bool) -> bool {
+        false
+    }
+
+    pub(crate) fn nodes(&self) -> u16 {
+        self.roles.iter().map(|(_, count)| *count).fold(0, u16::saturating_add)
+    }
+
+    /// The roles of the nodes, if the system is an external program.
+    pub(crate) fn program_roles(&self) -> Option<Roles> {
+        if !self.is_program {
+            return None;
+        }
+        let role = |(name, count): &(String, u16)| Role {
+            name: name.clone(),
+            at_least: *count,
+            at_most: *count,
+            ..RoleInfo::new("", "").into()
+        };
+        let roles: Vec<Role> = self.roles.iter().map(role).collect();
+        Roles::assign(&roles, &NodeId::first(self.nodes())).ok()
+    }
+}
+
+/// What a system promises, apart from its deadlines and its consistency model.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Guarantees {
+    /// Whether the system is a black box. Its timers may then use the wall clock, and a fault may not affect
+    /// it.
+    pub is_black_box: bool,
+    /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
+    pub may_avoid_faults: bool,
+    /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
+    /// only idle services.
+    pub is_selection: bool,
+    /// The fraction of operations that must succeed.
+    pub availability: Option<f64>,
+    /// How long the system may need to recover from a fault and to settle.
+    pub recovery_time: Duration,
+}
+
+impl Guarantees {
+    /// The guarantees of the plan's system.
+    pub fn of(plan: &Plan) -> Guarantees {
+        Guarantees {
+            is_black_box: plan.system.kind.is_black_box(),
+            may_avoid_faults: matches!(plan.system.kind, rashomon_plan::SystemKind::Maelstrom),
+            is_selection: !plan.selected_trials().is_empty(),
+            availability: None,
+            recovery_time: plan.system.recovery.timeout + plan.system.settle,
+        }
+    }
+}
