@@ -54,7 +54,7 @@ fn with_keys(history: &History) -> Result<History, String> {
         Op { key: op.key.clone().or(field), ..op.clone() }
     };
     let history =
-        History::excerpt(history.ops().iter().map(keyed).collect()).map_err(|error| error.to_string())?;
+        History::new(history.ops().iter().map(keyed).collect()).map_err(|error| error.to_string())?;
     if let Some(pair) = history.pairs().find(|pair| pair.invoke.key.is_none())
         && history.pairs().any(|pair| pair.invoke.key.is_some())
     {
@@ -118,7 +118,7 @@ impl RemoteModel {
     /// Tries to reduce the violation in `verdict` to a minimal set of operations that contradict each other.
     fn explain(&self, verdict: &Verdict, history: &History, budget: &Budget<'_>) -> Option<Verdict> {
         let (key, end) = (&verdict.anomalies.first()?.key, verdict.stats.get("farthest")?.as_u64()?);
-        let prefix = History::excerpt(history.ops().get(..=end as usize)?.to_vec()).ok()?;
+        let prefix = History::new(history.ops().get(..=end as usize)?.to_vec()).ok()?;
         let mut actions = (*self.actions).clone();
         actions.retain(|index, _| prefix.op(*index).is_some_and(|op| op.key == *key));
         let mut used: Vec<usize> = actions.values().copied().collect();
