@@ -2,6 +2,7 @@
 //! is unknown.
 
 use rashomon_core::{Cause, FaultKind, Problem, Validity, Verdict};
+use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
 
 use super::{Guarantees, Work};
@@ -37,7 +38,12 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
         && faults().any(|fault| fault.idle)
         && faults().all(|fault| fault.took_effect == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
-    all_idle.into_iter().chain(too_little_work(record)).map(|gap| vacuous(&gap)).collect()
+    all_idle
+        .into_iter()
+        .chain(unobserved_faults(record))
+        .chain(too_little_work(record))
+        .map(|gap| vacuous(&gap))
+        .collect()
 }
 
 fn vacuous(reason: &str) -> Problem {
@@ -49,6 +55,16 @@ fn vacuous(reason: &str) -> Problem {
 fn report_shell(record: &mut Record) -> Option<Problem> {
     record.coverage.values_mut().for_each(|fault| fault.idle = fault.took_effect == 0);
     (record.operations.executed == 0).then(|| vacuous("no request of the shell succeeded"))
+}
+
+/// Reports a run whose faults all hit services that no request, health check or test depends on.
+fn unobserved_faults(record: &Record) -> Option<String> {
+    // A slow disk only prepares a power failure.
+    let mut faults = record.faults.iter().filter(|fault| fault.kind != FaultKind::SlowDisk).peekable();
+    let is_unobserved = |service| record.observed.get(service) == Some(&Observed::No);
+    (faults.peek().is_some()
+        && faults.all(|fault| fault.kind.is_outage() && fault.services.iter().any(is_unobserved)))
+    .then(|| "no request, health check or test noticed any of the faults".to_owned())
 }
 
 fn too_little_work(record: &Record) -> Option<String> {

@@ -148,6 +148,8 @@ pub struct Record {
     pub assertions: Vec<Assertion>,
     /// The number of probes that the invariants checked.
     pub probes: u64,
+    /// The number of node states that the recovery invariants checked.
+    pub states: u64,
     /// The events that kept the test from checking something.
     pub incidents: Vec<(Time, Incident)>,
     /// What the interpreter's own checks have seen.

@@ -3,6 +3,7 @@
 use rashomon_core::{Anomaly, Class, Map, Validity, Value, Verdict};
 use rashomon_results::counted;
 
+use crate::rules::InvariantInfo;
 use crate::{Check, CheckResult, Record};
 
 /// The name of the verdict on a system's invariants.
@@ -34,15 +35,12 @@ pub(crate) fn of_checks(checks: Vec<Check>, described: usize) -> Vec<Verdict> {
     rows
 }
 
-/// The verdict of the system's invariants on the probes that its nodes emitted. `promises` has the name
-/// and the promise of each invariant that was checked.
-pub(crate) fn invariants(promises: &[(String, String)], record: &Record) -> Verdict {
-    let names: Vec<&str> = promises.iter().map(|(name, _)| name.as_str()).collect();
-    let promise =
-        |name: &str| promises.iter().find(|(own, _)| *own == name).map(|(_, promise)| promise.as_str());
-    if record.probes == 0 {
-        return Verdict::vacuous(INVARIANTS, "no node emitted a probe");
-    }
+/// The verdict of the system's invariants. Without a violation, each of them must have seen something.
+pub(crate) fn invariants(checked: &[InvariantInfo], record: &Record) -> Verdict {
+    let names: Vec<&str> = checked.iter().map(|one| one.name.as_str()).collect();
+    let promise = |name: &str| checked.iter().find(|one| one.name == name).map(|one| one.promise.as_str());
+    let needs_probes = checked.iter().any(|one| !one.needs_recovery);
+    let needs_states = checked.iter().any(|one| one.needs_recovery);
     let anomalies: Vec<Anomaly> = record
         .violations
         .iter()
@@ -59,14 +57,17 @@ pub(crate) fn invariants(promises: &[(String, String)], record: &Record) -> Verd
         })
         .collect();
     let verdict = match anomalies.first() {
-        None => Verdict::valid(
-            INVARIANTS,
-            format!(
-                "{} held over {} probes",
-                counted(names.len() as u64, "invariant", "invariants"),
-                record.probes
-            ),
-        ),
+        None if needs_probes && record.probes == 0 => Verdict::vacuous(INVARIANTS, "no node emitted a probe"),
+        None if needs_states && record.states == 0 => {
+            Verdict::vacuous(INVARIANTS, "the recovery invariants saw the `status` of no node")
+        }
+        None => {
+            let probes = needs_probes.then(|| format!("{} probes", record.probes));
+            let states = needs_states.then(|| format!("{} node states", record.states));
+            let evidence: Vec<String> = probes.into_iter().chain(states).collect();
+            let invariants = counted(names.len() as u64, "invariant", "invariants");
+            Verdict::valid(INVARIANTS, format!("{invariants} held over {}", evidence.join(" and ")))
+        }
         Some(first) => {
             let summary = format!("{} does not hold: {}", first.name, first.because);
             let class = if record.is_unsafe { Class::Safety } else { Class::Liveness };
@@ -142,7 +143,11 @@ mod tests {
 
     #[test]
     fn a_violation_is_invalid_and_silence_is_vacuous() {
-        let promises = [("election-safety".into(), "one leader".into())];
+        let promises = [InvariantInfo {
+            name: "election-safety".into(),
+            promise: "one leader".into(),
+            needs_recovery: false,
+        }];
         let violation = BrokenInvariant {
             invariant: "election-safety".into(),
             because: "n1 and n2 both lead term 3".to_owned(),
@@ -153,6 +158,19 @@ mod tests {
         assert_eq!(invalid.anomalies[0].name, "election-safety");
         assert_eq!(invariants(&promises, &record(9, vec![])).valid, Validity::Valid);
         assert_eq!(invariants(&promises, &record(0, vec![])).valid, Validity::Unknown);
+    }
+
+    #[test]
+    fn a_recovery_invariant_needs_states_and_no_probes() {
+        let checked = [InvariantInfo { name: "joined".into(), promise: String::new(), needs_recovery: true }];
+        let broken = BrokenInvariant { invariant: "joined".into(), because: String::new() };
+        for (record, valid) in [
+            (record(0, vec![(Time(1), broken)]), Validity::Invalid),
+            (Record { states: 3, ..record(0, vec![]) }, Validity::Valid),
+            (record(9, vec![]), Validity::Unknown),
+        ] {
+            assert_eq!(invariants(&checked, &record).valid, valid);
+        }
     }
 
     fn record(probes: u64, violations: Vec<(Time, BrokenInvariant)>) -> Record {

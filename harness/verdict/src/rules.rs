@@ -26,8 +26,8 @@ pub struct Rules {
     /// The findings that the user has accepted.
     #[cfg(feature = "live")]
     pub known: Vec<KnownEntry>,
-    /// The name and the promise of each invariant that was checked.
-    pub(crate) invariants: Vec<(String, String)>,
+    /// The invariants that were checked.
+    pub(crate) invariants: Vec<InvariantInfo>,
     pub(crate) settle: Duration,
     pub(crate) is_program: bool,
     pub(crate) is_durable: bool,
@@ -44,6 +44,14 @@ pub struct Rules {
     pub(crate) names: NodeNames,
 }
 
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct InvariantInfo {
+    pub(crate) name: String,
+    pub(crate) promise: String,
+    /// Whether the invariant looks at the states of the nodes after a recovery, and not at probes.
+    pub(crate) needs_recovery: bool,
+}
+
 impl Rules {
     /// The rules of a plan, without `[[known]]` entries.
     pub fn of(plan: &Plan, checkers: &[&str], invariants: &[Invariant<AnyProbe>]) -> Rules {
@@ -58,7 +66,14 @@ impl Rules {
             isolation: plan.isolation,
             #[cfg(feature = "live")]
             known: Vec::new(),
-            invariants: invariants.iter().map(|one| (one.name.to_owned(), one.promise.to_owned())).collect(),
+            invariants: invariants
+                .iter()
+                .map(|one| InvariantInfo {
+                    name: one.name.to_owned(),
+                    promise: one.promise.to_owned(),
+                    needs_recovery: one.needs_recovery(),
+                })
+                .collect(),
             settle: system.settle,
             is_program: system.kind.is_program(),
             is_durable: system.durable,

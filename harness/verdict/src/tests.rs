@@ -10,6 +10,7 @@ use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{
     Class, FaultId, NodeId, ProcessExit as Exit, Time, ToleranceRule, ToleranceRule as E, Validity, Verdict,
 };
+use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, RunVerdict, Totals};
 
 use super::*;
@@ -287,4 +288,15 @@ fn each_shortcoming_makes_a_run_unknown_and_is_named() {
         assert_eq!((verdict.valid, verdict.summary.as_str()), (Unknown, summary));
     }
     assert_eq!(decide(Vec::new(), fine(), PROGRAM, None).summary, "vacuous: no checker ran");
+}
+
+#[test]
+fn some_fault_must_hit_a_service_that_is_observed() {
+    for (second, valid) in [("cache", Unknown), ("db", Valid)] {
+        let mut run = record(&[Kill, Kill], None);
+        run.observed = [("cache".into(), Observed::No), ("db".into(), Observed::ByOthers)].into();
+        run.faults[0].services = vec!["cache".into()];
+        run.faults[1].services = vec![second.into()];
+        assert_eq!(verdict(run, None).valid, valid);
+    }
 }

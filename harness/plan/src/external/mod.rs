@@ -32,6 +32,9 @@ pub trait ExternalProgram {
     /// Whether its nodes can be on the `tun` fabric.
     fn supports_tun(&self) -> bool;
 
+    /// Whether some nodes run elsewhere, so that the harness does not see their processes.
+    fn has_remote_nodes(&self) -> bool;
+
     /// Whether all runs use the same cluster.
     fn is_exclusive(&self) -> bool;
 

@@ -34,6 +34,10 @@ impl ExternalProgram for Program {
         self.capabilities().tun
     }
 
+    fn has_remote_nodes(&self) -> bool {
+        self.roles.iter().any(|role| role.launch.process().is_none())
+    }
+
     fn is_exclusive(&self) -> bool {
         self.capabilities().exclusive
     }

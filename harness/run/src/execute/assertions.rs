@@ -21,8 +21,9 @@ pub(super) fn check(logs: &BTreeMap<NodeId, LogFindings>, record: &mut Record) {
         record.add_anomaly(CHECK, Class::Assertion, anomaly(*node, violation));
     }
     let all = Assertion::combine(logs.values().flat_map(|log| log.sdk.assertions.values()));
-    if violations.is_empty() && !all.is_empty() {
-        let reached = all.iter().filter(|assertion| assertion.status != AssertionStatus::NotReached).count();
+    let reached = all.iter().filter(|assertion| assertion.status != AssertionStatus::NotReached).count();
+    // Assertions that were never reached are no evidence, so they get no row.
+    if violations.is_empty() && reached > 0 {
         let summary = format!("none violated; {reached} of {} reached", all.len());
         record.add_check(CHECK, Class::Assertion, CheckResult::Completed(summary));
     }

@@ -346,6 +346,7 @@ impl<'a> Interpreter<'a> {
                 break;
             }
             let status = self.world.inspection()?.status();
+            self.reporter.record.states += status.len() as u64;
             let violations = self.invariants.check_recovery(&mut broken, &status);
             let now = self.world.now();
             if broken.is_empty() || now >= end {

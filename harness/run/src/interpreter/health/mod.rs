@@ -16,7 +16,7 @@ use std::time::Duration;
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::{Doubt, Judgement};
 use rashomon_core::{Fallback, NodeId, Op, Recovery, Time, Value};
-use rashomon_plan::Plan;
+use rashomon_plan::{ExternalProgram, Plan, SystemKind};
 use rashomon_verdict::{Failure, Incident};
 
 use super::record::failure::node_of;
@@ -96,10 +96,14 @@ pub(super) fn check<'a>(
     after_reads(run)?;
     let write = run.check_at_end(writes)?;
     await_answers(run, run.plan().system.deadline(RECOVERY))?;
+    let kind = &run.plan().system.kind;
+    let is_unobserved =
+        matches!(kind, SystemKind::Service) || kind.external().is_some_and(ExternalProgram::has_remote_nodes);
+    let nodes = if is_unobserved { "processes were not observed" } else { "every node runs" };
     if !run.plan().has_clients() {
-        return Ok("every node runs".to_owned());
+        return Ok(nodes.to_owned());
     }
-    Ok(format!("every node runs; {reads} final reads succeeded{write}"))
+    Ok(format!("{nodes}; {reads} final reads succeeded{write}"))
 }
 
 /// Checks the recovery invariants. Each must hold at some moment before the timeout, which `settle` extends.
