@@ -42,6 +42,8 @@ pub enum Incident {
     LoadStopped,
     /// Writes after the final reads did not appear.
     LastWritesMissing { writes: String },
+    /// A worker thread of an async runtime panicked during a test in Rust.
+    WorkerPanicked { message: String },
     /// The trials ended because acknowledged work did not appear.
     EndedByMissingWork,
     /// The fabric cannot show whether the commands of `[tests]` reach a node.
@@ -77,6 +79,7 @@ impl Incident {
             | Incident::RateLimited { .. }
             | Incident::TooFewSamples { .. }
             | Incident::VerifySkipped { .. }
+            | Incident::WorkerPanicked { .. }
             | Incident::LoadStopped
             | Incident::LastWritesMissing { .. } => Cause::Inconclusive,
             Incident::EndedByMissingWork
@@ -137,6 +140,9 @@ impl fmt::Display for Incident {
                  chance"
             ),
             Incident::VerifySkipped { symptom } => write!(f, "inconclusive: `verify` {symptom} any more"),
+            Incident::WorkerPanicked { message } => {
+                write!(f, "inconclusive: a worker thread of this or another test {message}")
+            }
             Incident::LoadStopped => {
                 write!(f, "inconclusive: `load` gets no reply from any node any more; see load.log")
             }

@@ -14,12 +14,13 @@ pub struct Stagger<G, A> {
     mean: Duration,
     due: Option<Time>,
     catches_up: bool,
+    is_hurried: bool,
     _action: PhantomData<fn() -> A>,
 }
 
 impl<G, A> Stagger<G, A> {
     pub(super) fn new(inner: G, mean: Duration) -> Self {
-        Stagger { inner, mean, due: None, catches_up: false, _action: PhantomData }
+        Stagger { inner, mean, due: None, catches_up: false, is_hurried: false, _action: PhantomData }
     }
 
     /// Changes the mean interval, from now on.
@@ -31,6 +32,11 @@ impl<G, A> Stagger<G, A> {
     /// dropped. Changing the mean interval switches this off again.
     pub fn catch_up(&mut self) {
         self.catches_up = !self.mean.is_zero();
+    }
+
+    /// Lets the next action happen at once. Later actions keep their times, so the rate stays the same.
+    pub fn hurry(&mut self) {
+        self.is_hurried = true;
     }
 
     /// When the next action is or was due; `None` if it is due as soon as it is possible.
@@ -52,7 +58,8 @@ impl<G, A> Stagger<G, A> {
 impl<A, G: Generator<A>> Generator<A> for Stagger<G, A> {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<A> {
         let due = *self.due.get_or_insert(context.now);
-        if context.now < due {
+        let is_hurried = std::mem::take(&mut self.is_hurried) && due <= context.now + 2 * self.mean;
+        if context.now < due && !is_hurried {
             return Next::Wait(Some(due));
         }
         let next = self.inner.next(context);

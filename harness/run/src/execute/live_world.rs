@@ -6,8 +6,9 @@ use rashomon_core::{DataOutside, NodeId, WorldError};
 use rashomon_live::maelstrom::MaelstromWorld;
 use rashomon_live::{JournalSummary, LiveWorld, LogFindings};
 use rashomon_results::{Network, NodeReport};
+use rashomon_verdict::Record;
 
-use super::{Finished, RunWorld};
+use super::{Finished, RunWorld, assertions, log_matches};
 
 impl RunWorld for LiveWorld {
     fn unconfirmed_starts(&self) -> &[NodeId] {
@@ -28,8 +29,8 @@ impl RunWorld for LiveWorld {
         })
     }
 
-    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        LiveWorld::logs(self)
+    fn add_facts(&self, record: &mut Record) {
+        add_log_findings(self.logs(), record);
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {
@@ -38,13 +39,18 @@ impl RunWorld for LiveWorld {
 }
 
 impl RunWorld for MaelstromWorld {
-    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        MaelstromWorld::logs(self)
+    fn add_facts(&self, record: &mut Record) {
+        add_log_findings(self.logs(), record);
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {
         self.shutdown().map(report)
     }
+}
+
+fn add_log_findings(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
+    assertions::check(&logs, record);
+    log_matches::report(logs, record);
 }
 
 /// Converts the counters of real processes to their stored form.

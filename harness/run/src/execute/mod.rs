@@ -391,16 +391,10 @@ fn perform(
 
     observer.event(&Event::Phase(Phase::Stopping));
     let finished = world.finish();
-    #[cfg(feature = "live")]
-    let logs = world.logs();
+    world.add_facts(&mut record);
     drop(world);
     if let Some(program) = plan.system.kind.external() {
         record.notes.extend(program.unused_keys(&plan.workload));
-    }
-    #[cfg(feature = "live")]
-    {
-        assertions::check(&logs, &mut record);
-        log_matches::report(logs, &mut record);
     }
     record_end(finished, &roles, folder, &mut record)?;
     notes::little_tested(&plan, &mut record);

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{DataOutside, NodeId, Time, Trace, World, WorldError};
-#[cfg(feature = "live")]
-use rashomon_live::LogFindings;
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
+use rashomon_verdict::Record;
 
 /// The statistics of a world after its nodes have stopped.
 pub struct Finished {
@@ -43,11 +42,8 @@ pub trait RunWorld: World {
         &[]
     }
 
-    /// The findings in the output of each node.
-    #[cfg(feature = "live")]
-    fn logs(&self) -> BTreeMap<NodeId, LogFindings> {
-        BTreeMap::new()
-    }
+    /// Records what the world has found apart from its events, after the nodes have stopped.
+    fn add_facts(&self, _record: &mut Record) {}
 
     /// Returns an error if the world itself may have caused a failure of the system.
     fn check(&self) -> Result<(), WorldError> {

@@ -25,6 +25,9 @@ enum Fault {
     LosesDataWhenHealed,
     StaysReadOnly,
     NeverStarts,
+    TaskPanics,
+    /// A write is applied only when the driver yields to the runtime.
+    AcknowledgesEarly,
 }
 
 struct Registers(Fault, Mutex<State>);
@@ -33,6 +36,7 @@ struct Registers(Fault, Mutex<State>);
 struct State {
     now: Duration,
     values: BTreeMap<String, Value>,
+    queued: BTreeMap<String, Value>,
     is_faulty: bool,
 }
 
@@ -56,6 +60,9 @@ impl Service for Registers {
             json!({"type": "read_ok", "value": self.state().values.get(&key)})
         } else if self.has(Fault::StaysReadOnly) {
             json!({"type": "error", "code": 11, "text": "read-only"})
+        } else if self.has(Fault::AcknowledgesEarly) {
+            self.state().queued.insert(key, request["value"].clone());
+            json!({"type": "write_ok"})
         } else {
             self.state().values.insert(key, request["value"].clone());
             json!({"type": "write_ok"})
@@ -87,6 +94,9 @@ impl Service for Registers {
     async fn inject_faults(&self) {
         self.sleep(Duration::from_secs(1)).await;
         self.state().is_faulty = true;
+        if self.0 == Fault::TaskPanics {
+            std::panic::catch_unwind(|| panic!("the log has a gap")).unwrap_err();
+        }
     }
 
     async fn heal(&self) {
@@ -106,7 +116,9 @@ fn run(fault: Fault) -> Result<TestOutcome, TestError> {
         if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return result;
         }
-        service.state().now += Duration::from_millis(1);
+        let state = &mut *service.state();
+        state.values.append(&mut state.queued);
+        state.now += Duration::from_millis(1);
     }
 }
 
@@ -125,9 +137,12 @@ fn a_write_fails_only_if_it_was_not_sent() {
 
 #[test]
 fn the_service_must_keep_its_data_and_recover() {
-    for (fault, expected) in
-        [(Fault::LosesDataWhenHealed, "linearizable"), (Fault::StaysReadOnly, "unwritable")]
-    {
+    for (fault, expected) in [
+        (Fault::LosesDataWhenHealed, "linearizable"),
+        (Fault::StaysReadOnly, "unwritable"),
+        (Fault::AcknowledgesEarly, "linearizable"),
+        (Fault::TaskPanics, "the log has a gap"),
+    ] {
         let outcome = run(fault).unwrap();
         assert_reported(&outcome, Validity::Invalid);
         assert_contains(&outcome.failures[0].anomaly, &[expected]);

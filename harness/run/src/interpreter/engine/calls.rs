@@ -5,6 +5,7 @@ use rashomon_core::{
     AnyProbe, Call, Class, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
 };
 use rashomon_nemesis::Observation;
+use rashomon_plan::SystemKind;
 use rashomon_results::measurement::min_outage;
 use rashomon_verdict::{Failure, Incident};
 
@@ -112,6 +113,11 @@ impl Interpreter<'_> {
             self.workload.update(open.thread, &Op { kind: Kind::Info, ..op.clone() });
         } else {
             self.workload.update(open.thread, &op);
+        }
+        // In virtual time, a task may apply an acknowledged write later within the same instant. Only a request that
+        // follows at once can show that.
+        if op.kind == Kind::Ok && !open.is_read && matches!(self.plan.system.kind, SystemKind::Service) {
+            self.workload.hurry();
         }
         if let Some(reason) = &malformed {
             self.report_reply(is_damaged, &open, &op, reason)?;

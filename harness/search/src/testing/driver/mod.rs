@@ -4,6 +4,7 @@
 //! task (`task`), and never runs at the same time. So a deterministic runtime stays deterministic, and the
 //! run has the same warm-up, final reads, verdict and report as any other.
 
+mod panics;
 mod task;
 mod world;
 

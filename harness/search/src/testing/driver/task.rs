@@ -2,6 +2,7 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -13,12 +14,13 @@ use super::world::{Command, Turns};
 use super::{RequestError, Service};
 
 /// The pause after an attempt that took no time. Without it, endless retries could keep a virtual clock from
-/// advancing.
+/// advancing. The first such attempt of an instant has no pause, so that the next request can follow it before
+/// the system's tasks run.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 
 /// Carries out the commands of the interpreter until it has no more.
 pub(super) async fn serve(service: &impl Service, policy: Policy, turns: Turns) {
-    let client = Client { service, policy, start: service.now() };
+    let client = Client { service, policy, start: service.now(), last_instant: AtomicU64::new(u64::MAX) };
     let mut calls = Vec::new();
     let mut faults = None;
     // This blocks only while the interpreter computes its next step.
@@ -85,6 +87,8 @@ struct Client<'a, S> {
     policy: Policy,
     /// The start of the run, on the clock of the service.
     start: Duration,
+    /// When an attempt last took no time, in nanoseconds of the run.
+    last_instant: AtomicU64,
 }
 
 impl<S: Service> Client<'_, S> {
@@ -120,7 +124,7 @@ impl<S: Service> Client<'_, S> {
                 Step::Try(node, deadline) => {
                     let reply = self.until(deadline, self.service.request(node, body.clone().into())).await;
                     attempts.ended(attempt_of(reply).or_missing_key(&body));
-                    if self.now() == begun {
+                    if self.now() == begun && self.last_instant.swap(begun.0, Ordering::Relaxed) == begun.0 {
                         self.service.sleep(SHORTEST_ATTEMPT).await;
                     }
                 }

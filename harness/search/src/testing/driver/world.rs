@@ -11,6 +11,9 @@ use rashomon_plan::Plan;
 use rashomon_results::Network;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Finished, FinishedRun, RunError, RunWorld, Settings, in_world};
+use rashomon_verdict::Record;
+
+use super::panics::PanicWatch;
 
 /// What the interpreter asks of the task.
 pub(super) enum Command {
@@ -45,6 +48,7 @@ pub(super) fn start(
     let world = Box::new(ServiceWorld {
         nodes: NodeId::first(plan.nodes),
         now: Time::ZERO,
+        panics: PanicWatch::start(),
         timeout,
         commands: command_sender,
         answers: answer_receiver,
@@ -62,6 +66,7 @@ struct ServiceWorld {
     commands: Sender<Command>,
     answers: Receiver<Answer>,
     interrupted: Arc<AtomicBool>,
+    panics: Arc<PanicWatch>,
 }
 
 impl ServiceWorld {
@@ -130,6 +135,10 @@ impl RunWorld for ServiceWorld {
     fn is_real(&self) -> bool {
         // The test's clock may be virtual. Delays of the machine are then no reason to tolerate a failure.
         false
+    }
+
+    fn add_facts(&self, record: &mut Record) {
+        self.panics.report(record);
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {
