@@ -26,6 +26,11 @@ pub trait Adapter: Debug + Send + Sync {
     /// Checks that clients can send requests like `example`. The error says what the system file lacks.
     fn expresses(&self, example: &RequestExample<'_>) -> Result<(), AdapterError>;
 
+    /// Whether a request starts a job that finishes later.
+    fn has_jobs(&self) -> bool {
+        false
+    }
+
     /// The name of this request type in the program's own protocol, such as `GET /items/{key}`.
     fn describe(&self, _kind: &str) -> Option<String> {
         None

@@ -19,10 +19,14 @@ pub struct ProcessExit {
     /// The signal that ended the process. Shells and init processes report signal N as status 128 + N, so
     /// that counts too. So does a fatal signal that the runtime has caught and reported.
     pub signal: Option<i32>,
+    /// Whether the process exited with status 0.
+    pub is_success: bool,
     /// How long the process had been ready; zero if it never was.
     pub ready_for: Duration,
     /// Whether the process had served a request.
     pub has_served: bool,
+    /// Whether the process had done jobs. The interpreter fills this in, since only clients see the results.
+    pub jobs: JobsDone,
     /// Whether a fault had made one of its syncs fail.
     pub has_failed_sync: bool,
     /// Whether a fault had damaged one of its files.
@@ -36,4 +40,16 @@ pub struct ProcessExit {
     pub restarts: bool,
     /// Whether the system file has a restart policy, and that policy does not apply to this exit.
     pub is_outside_policy: bool,
+}
+
+/// The evidence that the process of a worker has done jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum JobsDone {
+    /// The node is no worker, or no job was finished while the process ran.
+    No,
+    /// Jobs were finished, but perhaps by other workers while this one was still starting.
+    Possibly,
+    /// Jobs were finished, and the process was the only worker or had passed its readiness check.
+    Yes,
 }

@@ -72,7 +72,7 @@ pub use clock::{MonotonicClock, Skew, SkewError, TRUE_RATE, WallClock};
 pub use erased::AnySystem;
 pub use errors::{ErrorCount, ErrorTally};
 pub use excerpt::excerpt;
-pub use exit::ProcessExit;
+pub use exit::{JobsDone, ProcessExit};
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
     FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, ToleranceRule, ToleranceSpec,

@@ -55,6 +55,11 @@ impl Program {
         adapter.describe(kind)
     }
 
+    /// Whether a request starts a job that finishes later.
+    pub fn has_jobs(&self) -> bool {
+        matches!(&self.client, rashomon_adapters::ClientProtocol::Adapter(adapter) if adapter.has_jobs())
+    }
+
     /// Like [`Program::describe`], with the full URL at `host`. `port` is the value of `{http-port}`. Returns
     /// `kind` if the protocol has no name for the request.
     pub fn describe_at(&self, kind: &str, host: &str, port: &str) -> String {

@@ -8,7 +8,8 @@ use rashomon_core::FaultKind::{
 };
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{
-    Class, FaultId, NodeId, ProcessExit as Exit, Time, ToleranceRule, ToleranceRule as E, Validity, Verdict,
+    Class, FaultId, JobsDone, NodeId, ProcessExit as Exit, Time, ToleranceRule, ToleranceRule as E, Validity,
+    Verdict,
 };
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, RunVerdict, Totals};
@@ -36,7 +37,9 @@ const EXIT: Exit = Exit {
     at: time(15),
     signal: None,
     ready_for: SECOND,
+    is_success: false,
     has_served: true,
+    jobs: JobsDone::No,
     has_failed_sync: false,
     has_damage: false,
     stop_request: None,
@@ -155,6 +158,7 @@ fn exits() {
 fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
     let server = |started, at| Exit { started: time(started), at: time(at), restarts: true, ..EXIT };
     let idle = |started, at| Exit { has_served: false, ..server(started, at) };
+    let recycled = Exit { is_success: true, jobs: JobsDone::Yes, ..idle(0, 13) };
     // The number is the second at which the workload begins.
     for (faults, start, exit, valid) in [
         (&[][..], 2, server(0, 5), Invalid),
@@ -162,6 +166,11 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
         (&[], 50, idle(40, 41), Valid),
         (&[], 2, idle(0, 12), Valid),
         (&[], 2, idle(0, 13), Invalid),
+        (&[], 2, Exit { jobs: JobsDone::Possibly, ..idle(0, 5) }, Valid),
+        (&[], 2, Exit { jobs: JobsDone::Yes, ..idle(0, 5) }, Invalid),
+        (&[], 2, recycled.clone(), Valid),
+        (&[], 2, Exit { jobs: JobsDone::No, ..recycled }, Invalid),
+        (&[], 2, Exit { restarts: false, ..recycled }, Invalid),
         (&[Kill], 2, server(0, 9), Invalid),
         (&[Kill], 2, Exit { node: NodeId(2), ..server(0, 500) }, Valid),
         (&[Kill], 2, server(50, 60), Valid),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
-use rashomon_core::{ProcessExit, Time, ToleranceRule};
+use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
 use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
@@ -41,7 +41,10 @@ pub fn tolerate(
     let general = match symptom {
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
-            let is_covered = exit.restarts && has_outside_cause(exit, guarantees, start, faults);
+            // Many workers exit after a number of jobs, so that their supervisor starts a fresh process.
+            let is_planned = exit.is_success && exit.jobs != JobsDone::No;
+            let is_covered =
+                exit.restarts && (is_planned || has_outside_cause(exit, guarantees, start, faults));
             is_covered
                 .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }
@@ -84,7 +87,7 @@ fn has_outside_cause(
         let aftermath = guarantees.recovery_time + fault.sets_back;
         !is_over && fault.from <= exit.at && exit.started.since(fault.until) <= aftermath
     };
-    is_first_start && !exit.has_served || faults.iter().any(may_have_reached)
+    is_first_start && !exit.has_served && exit.jobs != JobsDone::Yes || faults.iter().any(may_have_reached)
 }
 
 /// Returns the time of the failure if `tolerance` applies to it because of `fault`.

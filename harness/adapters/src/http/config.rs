@@ -293,6 +293,10 @@ impl Adapter for HttpClient {
             .map_err(AdapterError::Request)
     }
 
+    fn has_jobs(&self) -> bool {
+        self.requests.values().any(|request| !request.eventually.is_empty())
+    }
+
     fn describe(&self, kind: &str) -> Option<String> {
         let request = self.requests.get(kind)?;
         let path = request.path.expand(|name| format!("{{{name}}}"));

@@ -91,7 +91,7 @@ impl ToleranceRule {
             ToleranceRule::RestartPolicy => ToleranceSpec {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
-                span: "in the first start, or [after a fault](#restart-policies)",
+                span: "in the first start, after a fault, or [after jobs](#restart-policies)",
                 reason: "`restart` in the system file allows that",
             },
             ToleranceRule::DamagedFile => ToleranceSpec {

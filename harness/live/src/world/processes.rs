@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Event, NodeId, Outcome, Point, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
+    AnyProbe, Event, JobsDone, NodeId, Outcome, Point, ProbeKind, ProbeRecord, ProcessExit, Time, WorldError,
 };
 use rashomon_disk::Control;
 use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
@@ -161,7 +161,9 @@ impl LiveWorld {
             at: now,
             signal,
             ready_for: state.startup.ready_for(now),
+            is_success: status.success(),
             has_served: state.startup.has_served(),
+            jobs: JobsDone::No,
             has_failed_sync: state.syncs.has_failure(),
             has_damage: state.storage.has_damage(),
             stop_request: state.stopping.map(|stopping| (stopping.fault, stopping.signal)),

@@ -5,6 +5,7 @@
 #[cfg(feature = "live")]
 mod system_file;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::KeySizes;
@@ -43,6 +44,10 @@ pub trait ExternalProgram {
 
     /// The names of the roles that keep running, as opposed to those that run once and exit.
     fn services(&self) -> Vec<&str>;
+
+    /// The services that may do queued work, each with whether it has a readiness check. A worker gets no requests
+    /// from clients, and no other role waits for it.
+    fn workers(&self) -> BTreeMap<&str, bool>;
 
     /// The start order, as pairs of a role and a role that must start before it.
     fn dependencies(&self) -> Vec<(&String, &String)>;

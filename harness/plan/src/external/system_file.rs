@@ -1,5 +1,6 @@
 //! A parsed system file as an [`ExternalProgram`].
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::KeySizes;
@@ -50,6 +51,20 @@ impl ExternalProgram for Program {
         let lasting =
             self.roles.iter().filter(|role| role.launch.process().is_none_or(|process| !process.runs_once));
         lasting.map(|role| role.name.as_str()).collect()
+    }
+
+    fn workers(&self) -> BTreeMap<&str, bool> {
+        if !self.has_jobs() && self.settle.is_zero() {
+            return BTreeMap::new();
+        }
+        let services = ExternalProgram::services(self);
+        let dependencies = self.dependencies();
+        let workers = self.roles.iter().filter(|role| {
+            !role.clients
+                && services.contains(&role.name.as_str())
+                && dependencies.iter().all(|(_, needed)| **needed != role.name)
+        });
+        workers.map(|role| (role.name.as_str(), role.ready.is_some())).collect()
     }
 
     fn dependencies(&self) -> Vec<(&String, &String)> {

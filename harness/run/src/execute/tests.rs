@@ -102,3 +102,19 @@ fn a_trace_changes_nothing() {
         assert!(traced.trace.events.iter().any(|event| json!(event)["what"] == kind), "{kind}");
     }
 }
+
+#[test]
+fn a_kill_of_all_nodes_includes_a_paused_one() {
+    crate::register_systems();
+    let text = r#"{"version": 1, "system": "raft", "nodes": 3, "time-limit": "4s", "rate": 20, "nemesis": {"script": [
+        {"at": "1s", "do": {"fault": "pause", "target": "one"}, "for": "2s"},
+        {"at": "2s", "do": {"fault": "kill", "target": "all"}, "for": "500ms"}]}}"#;
+    let plan = Plan::assemble(rashomon_plan::parse("plan", text).unwrap(), None, None, Faults::default(), 1)
+        .unwrap();
+    let run =
+        simulate(Source::Plan(&plan), Limits::default(), None, &mut NoObserver, &AtomicBool::new(false))
+            .unwrap();
+    let faults = run.schedule.iter().filter_map(|entry| entry.disruption.as_ref());
+    assert_eq!(faults.map(|fault| fault.nodes().len()).collect::<Vec<_>>(), [1, 3]);
+    assert_eq!(run.verdict.status, rashomon_results::Status::Valid, "{}", run.verdict.summary);
+}

@@ -88,6 +88,7 @@ impl NoteKind {
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.
             NoteKind::Scope
+            | NoteKind::Exits
             | NoteKind::LittleTested
             | NoteKind::NotReached
             | NoteKind::NeverHeld
@@ -100,10 +101,9 @@ impl NoteKind {
             NoteKind::FaultDetail => status == Status::Unknown,
             NoteKind::IdleFault
             | NoteKind::Stateless
-            | NoteKind::Exits
             | NoteKind::Continued
-// The commands print the whole difference themselves.
-| NoteKind::Nondeterminism
+            // The commands print the whole difference themselves.
+            | NoteKind::Nondeterminism
             | NoteKind::Reached => false,
         }
     }

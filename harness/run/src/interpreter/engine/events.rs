@@ -4,9 +4,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Class, Cluster, Event as WorldEvent, NodeId, Op, ProbeKind, ProcessExit, Time,
+    AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
 use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Observation};
+use rashomon_plan::{ExternalProgram, Nemesis};
 use rashomon_results::Ended;
 use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
 
@@ -79,7 +80,19 @@ impl Interpreter<'_> {
         if self.faults.scheduler.adaptive().is_some() {
             self.inform_nemesis(now);
         }
-        for command in self.faults.due(now, self.world) {
+        // A recording names its nodes, and the seeds of a simulation keep their random faults.
+        let includes_paused = match self.plan.nemesis {
+            Nemesis::Script(_) => true,
+            Nemesis::Random(_) => self.inspection().is_none(),
+            Nemesis::Recorded(_) => false,
+        };
+        for mut command in self.faults.due(now, self.world) {
+            if includes_paused
+                && let FaultCommand::Inject { fault, disruption, .. } = &mut command
+                && let Some(wider) = self.faults.with_paused(fault, Some(disruption.clone()))
+            {
+                *disruption = wider;
+            }
             let has_target = matches!(command, FaultCommand::Inject { .. });
             if let Some(command) = self.faults.admit(command, self.world) {
                 if has_target
@@ -250,6 +263,25 @@ impl Interpreter<'_> {
         }
     }
 
+    /// Whether clients saw jobs finish while the process of a worker was ready.
+    fn jobs_done(&mut self, exit: &ProcessExit) -> JobsDone {
+        let workers = self.plan.system.kind.external().map(ExternalProgram::workers).unwrap_or_default();
+        let roles = &self.faults.roles;
+        let has_readiness_check = roles.of(exit.node).and_then(|role| workers.get(role.name.as_str()));
+        let is_alone = workers.keys().flat_map(|role| roles.nodes(role)).count() == 1;
+        let has_progress = !exit.ready_for.is_zero()
+            && self
+                .workload
+                .inner_mut()
+                .backlog()
+                .is_some_and(|backlog| backlog.progress() > exit.at - exit.ready_for);
+        match has_readiness_check {
+            Some(has_check) if has_progress && (*has_check || is_alone) => JobsDone::Yes,
+            Some(_) if has_progress => JobsDone::Possibly,
+            Some(_) | None => JobsDone::No,
+        }
+    }
+
     fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) -> Fallible {
         self.workload.inner_mut().observe_crash();
         let node = exit.node;
@@ -261,7 +293,8 @@ impl Interpreter<'_> {
             exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;
         anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
         anomaly.details.insert("node".to_owned(), node.to_string().into());
-        if !self.reporter.observe(self.world, "nodes", Symptom::Exit(exit.clone()), anomaly.clone()) {
+        let symptom = Symptom::Exit(ProcessExit { jobs: self.jobs_done(exit), ..exit.clone() });
+        if !self.reporter.observe(self.world, "nodes", symptom, anomaly.clone()) {
             self.reporter.record.crashed.insert(node);
         } else if self.world.supervision()?.revive(node) {
             // A fault that asks a node to stop counts the restart itself.

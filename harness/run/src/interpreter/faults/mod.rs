@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, FaultId, FaultKind, Impact, Kind, Link, NodeId,
-    Op, Outcome, Point, Process, Roles, Skew, TestCommand, Time, Value, World,
+    AnyProbe, Cluster, Counter, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Impact, Kind, Link,
+    NodeId, Op, Outcome, Point, Process, Roles, Skew, Target, TestCommand, Time, Value, World,
 };
 use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, FaultScheduler, Observation, leaves_majority};
 use rashomon_plan::{MaxDown, System, is_first_start};
@@ -316,6 +316,34 @@ impl Faults {
             }),
             other => Some(other),
         }
+    }
+
+    /// Adds the paused nodes to a crash of all nodes, or of a whole role. Other targets choose only among the nodes
+    /// that run. `resolved` is `None` if no target runs.
+    pub(super) fn with_paused(&self, fault: &Fault, resolved: Option<Disruption>) -> Option<Disruption> {
+        let (Fault::Kill { target } | Fault::PowerOff { target }) = fault else { return resolved };
+        let mut nodes = match target {
+            Target::All => self.roles.fault_targets(),
+            Target::Role(role) => self.roles.nodes(role).to_vec(),
+            _ => return resolved,
+        };
+        let kinds = |node| {
+            self.active.values().filter(move |active| active.nodes().contains(&node)).map(Disruption::kind)
+        };
+        nodes.retain(|node| {
+            kinds(*node).any(|kind| kind == FaultKind::Pause) && !kinds(*node).any(FaultKind::ends_process)
+        });
+        if nodes.is_empty() {
+            return resolved;
+        }
+        nodes.extend(resolved.iter().flat_map(Disruption::nodes));
+        nodes.sort_unstable();
+        nodes.dedup();
+        Some(if fault.kind() == FaultKind::Kill {
+            Disruption::Kill { nodes }
+        } else {
+            Disruption::PowerOff { nodes }
+        })
     }
 
     fn keeps_limit(&self, new: &Disruption, world: &dyn World) -> bool {
