@@ -7,12 +7,14 @@
 //! harness. [`redact_file`] handles every result file as it is written.
 
 mod detection;
+mod urls;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
+use percent_encoding::percent_decode_str;
 use rashomon_core::Value;
 
 use crate::error::MissingSecret;
@@ -73,8 +75,8 @@ pub fn define(name: &str, value: &str) {
     DEFINED.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), value.to_owned());
 }
 
-/// Registers a value as a secret, with the placeholder `{env.NAME}`. The [`credentials`] inside the value are
-/// registered too, since a program may print just the password of a URL.
+/// Registers a value as a secret, with the placeholder `{env.NAME}`. The [`credentials`] inside the value and
+/// the parts of its URLs are registered too, since a program may print just a password or a path.
 pub fn hide(name: &str, value: &str) {
     hide_unless(name, value, |_| false);
 }
@@ -89,7 +91,7 @@ pub fn hide_unless(name: &str, value: &str, is_public: impl Fn(&str) -> bool) {
         if !is_public(credential) {
             let placeholder = format!("{{env.{name}.{part}}}");
             insert(&placeholder, credential);
-            insert(&placeholder, &percent_decoded(credential));
+            insert(&placeholder, &percent_decode_str(credential).decode_utf8_lossy());
         }
     }
 }
@@ -100,24 +102,8 @@ fn parts<'a>(name: &str, value: &'a str) -> Vec<(String, &'a str)> {
     if is_secret_name(name) && parts.is_empty() {
         parts.extend(generated_keys(value).into_iter().filter(|(_, key)| *key != value));
     }
+    parts.extend(urls::parts(value, is_secret_name(name)));
     parts
-}
-
-fn percent_decoded(text: &str) -> String {
-    let mut pieces = text.split('%');
-    let mut bytes = Vec::from(pieces.next().unwrap_or_default());
-    for piece in pieces {
-        if let Some((digits, rest)) = piece.split_at_checked(2)
-            && let Ok(byte) = u8::from_str_radix(digits, 16)
-        {
-            bytes.push(byte);
-            bytes.extend(rest.bytes());
-        } else {
-            bytes.push(b'%');
-            bytes.extend(piece.bytes());
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// A string as it appears in the JSON of Rust, Python, Go and PHP. Each escapes other characters by default.
@@ -321,6 +307,34 @@ mod tests {
         assert_eq!(redacted, "postgresql://shop:{env.SHOP_URL.password}@db");
         assert_eq!(reveal(&redacted).unwrap(), "postgresql://shop:gir%40ffe@db");
         assert_eq!(redact("gir@ffe"), "{env.SHOP_URL.password}");
+    }
+
+    #[test]
+    fn the_parts_of_a_url_are_secrets_by_themselves() {
+        define(
+            "HOOK",
+            "https://en7x2k9q4.example.test/services/T01/9Zq4Lm2Xw8?sv=2024&sig=Hk3%2FPz81Qa#r5Tn0",
+        );
+        read("HOOK").unwrap();
+        for (text, expected) in [
+            ("/services/T01/9Zq4Lm2Xw8?sv=2024&sig=Hk3%2FPz81Qa", "{env.HOOK.path}?{env.HOOK.query}"),
+            ("services 9Zq4Lm2Xw8", "services {env.HOOK.part1}"),
+            ("sig=Hk3%2FPz81Qa&amp;sv=2024", "sig={env.HOOK.part2}&amp;sv=2024"),
+            ("en7x2k9q4.example.test r5Tn0", "{env.HOOK.part3}.example.test {env.HOOK.fragment}"),
+        ] {
+            assert_eq!(redact(text), expected);
+            assert_eq!(reveal(expected).unwrap(), text);
+        }
+        assert_eq!(redact("Hk3/Pz81Qa"), "{env.HOOK.part2}");
+    }
+
+    #[test]
+    fn the_words_in_a_url_are_secrets_only_by_the_name_of_its_variable() {
+        hide("SEARCH", "http://elasticsearch:9200/api/v2/orders?sslmode=disable");
+        let ordinary = "elasticsearch /api/v2/orders sslmode=disable";
+        assert_eq!(redact(ordinary), ordinary);
+        hide("SECRET_TOPIC", "https://example.test/purple-wombat");
+        assert_eq!(redact("/purple-wombat"), "{env.SECRET_TOPIC.path}");
     }
 
     #[test]

@@ -1,0 +1,61 @@
+//! Splits a hidden URL into the parts that a program may print by themselves.
+//!
+//! The key of a webhook is in its path, and that of a signed link is in its query. HTTP libraries often name
+//! the host and the rest separately in their errors. The URL is not parsed with the crate `url`, since logs
+//! have its parts as they were written, and not normalised.
+
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
+use super::detection::is_ordinary;
+
+/// Minimum length of a piece that is hidden by itself. Shorter ones, such as `utf8mb4`, also occur elsewhere.
+const MIN_PIECE: usize = 8;
+
+/// The parts of all URLs in a text, each with a different name.
+///
+/// A path or a query of ordinary words, such as `/postgres`, is a part only if `hides_words` is set.
+pub(super) fn parts(text: &str, hides_words: bool) -> Vec<(String, &str)> {
+    static URL: LazyLock<Regex> = LazyLock::new(|| {
+        let pattern = r#"(?x) :// (?<authority>[^\s"/?\#]*) (?<path>/[^\s"?\#]*)?
+            (?:\?(?<query>[^\s"\#]*))? (?:\#(?<fragment>[^\s"]*))?"#;
+        Regex::new(pattern).expect("the pattern is valid")
+    });
+    let mut parts = Vec::new();
+    let mut pieces = Vec::new();
+    for (index, url) in URL.captures_iter(text).enumerate() {
+        let group = |name| url.name(name).map_or("", |found| found.as_str());
+        let suffix = if index == 0 { String::new() } else { (index + 1).to_string() };
+        for name in ["path", "query", "fragment"] {
+            let part = group(name);
+            if !has_only_words(part) || hides_words && part.len() >= MIN_PIECE {
+                parts.push((format!("{name}{suffix}"), part));
+            }
+            pieces.extend(values(part, if name == "path" { &['/', ';', ','] } else { &['&', ';', ','] }));
+        }
+        // A long name without digits, such as `elasticsearch`, is unlikely to be generated.
+        let names = group("authority").split(['.', ':', '@', ',']);
+        pieces.extend(names.filter(|name| name.contains(char::is_numeric)));
+    }
+    pieces.retain(|piece| piece.len() >= MIN_PIECE && !has_only_words(piece));
+    parts.extend((1..).zip(pieces).map(|(number, piece)| (format!("part{number}"), piece)));
+    parts
+}
+
+/// The pieces between the separators. Of `name=value`, only the value counts.
+fn values<'a>(part: &'a str, separators: &[char]) -> impl Iterator<Item = &'a str> {
+    part.split(separators).map(|piece| {
+        // Base64 ends with padding.
+        let piece = piece.trim_end_matches('=');
+        piece.split_once('=').map_or(piece, |(_, value)| value)
+    })
+}
+
+/// Whether a part has only words, which may end in a small number, as in `/api/v2` and `sslmode=disable`.
+fn has_only_words(part: &str) -> bool {
+    part.split(|c: char| !c.is_alphanumeric()).all(|word| {
+        let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
+        is_ordinary(word) || word.len() - stem.len() <= 2 && is_ordinary(stem)
+    })
+}
