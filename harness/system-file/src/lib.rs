@@ -12,6 +12,7 @@ mod definition;
 mod description;
 mod installation;
 mod sources;
+mod git;
 
 mod compose;
 mod file;
@@ -36,6 +37,7 @@ pub use file::schema::{schema, tables};
 pub use file::suite::TestSuite;
 pub use file::workload::{CustomOperation, CustomWorkload, Domain};
 pub use file::{Folder, Selection};
+pub use git::IgnoredFiles;
 pub use image::container::{Container, DEFAULT_CAPABILITIES, DIR, MountUser, Options};
 pub use image::engine::{Description, Engine, progress};
 pub use image::mount::{Mount, Source};

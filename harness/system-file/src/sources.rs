@@ -7,13 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 
 use rashomon_adapters::fields::Field;
 use rashomon_adapters::{Template, secrets};
 
 use super::file::roles::Role;
-use super::{Folder, Program};
+use super::{Folder, IgnoredFiles, Program};
 
 /// Maximum size of one file and of all files, in bytes.
 const MAX_FILE: u64 = 1 << 20;
@@ -69,8 +68,10 @@ impl Program {
         let mode = folder.join(&self.system_files[0]).metadata().ok()?.mode();
         let (mut files, folders) = self.named_files(nodes, &folder);
         let mut sources = Sources { folder, ..Sources::default() };
-        let nearby = sources.search(folders);
-        let ignored = sources.ignored(&nearby);
+        let mut ignored = IgnoredFiles::new(&sources.folder);
+        let mut nearby = sources.search(folders);
+        // A hidden file is not source code. If git ignores it, as with `.env`, it must be listed as missing.
+        nearby.retain(|name| !is_hidden(name) || ignored.check(name).is_err());
         files.extend(nearby.into_iter().map(|path| (path, Usage::Nearby)));
         let (mut absolute, mut size) = (BTreeMap::new(), 0);
         for (named, usage) in files {
@@ -83,13 +84,10 @@ impl Program {
             }
             let name = relative(&path, &sources.folder);
             if !sources.files.contains_key(&name) && !sources.omitted.contains_key(&name) {
-                let content = match (usage, &ignored) {
-                    (Usage::Nearby, None) => Err("git is missing or cannot read the repository"),
-                    (Usage::Nearby, Some(ignored)) if name.ancestors().any(|path| ignored.contains(path)) => {
-                        Err("ignored by git")
-                    }
-                    _ if size >= MAX_TOTAL => Err("too many files"),
-                    _ => read(&path, usage, mode),
+                let content = match ignored.check(&named) {
+                    Err(reason) => Err(reason),
+                    Ok(()) if size >= MAX_TOTAL => Err("too many files"),
+                    Ok(()) => read(&path, usage, mode),
                 };
                 match content {
                     Ok((text, is_executable)) => {
@@ -149,22 +147,6 @@ impl Program {
 }
 
 impl Sources {
-    /// What git ignores in the project's repository, and in the other repositories that have these files.
-    /// `None` if git fails in one of them.
-    fn ignored(&self, files: &[PathBuf]) -> Option<BTreeSet<PathBuf>> {
-        let folders: BTreeSet<_> = files.iter().flat_map(|file| file.ancestors().skip(1)).collect();
-        let lists = folders
-            .into_iter()
-            .map(|name| self.folder.join(name))
-            .filter(|folder| *folder == self.folder || folder.join(".git").exists())
-            .map(|folder| ignored_by_git(&folder))
-            .collect::<Option<Vec<_>>>()?;
-        let names = lists.iter().flatten().map(|path| relative(path, &self.folder));
-        // An ignored folder that contains the whole project does not count. The copy in a run's folder is
-        // such a case.
-        Some(names.filter(|name| name.file_name().is_some()).collect())
-    }
-
     /// Lists the files below `folders`, breadth first. Skipped folders are added to `omitted`.
     fn search(&mut self, mut folders: VecDeque<PathBuf>) -> Vec<PathBuf> {
         let (mut files, mut seen, mut count) = (Vec::new(), BTreeSet::new(), 0);
@@ -196,12 +178,12 @@ impl Sources {
             if count >= MAX_ENTRIES {
                 self.omitted.insert(name.clone(), "too many files".to_owned());
             }
-            for entry in entries.iter().filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
-            {
+            for entry in &entries {
+                let path = name.join(entry.file_name());
                 // Symbolic links are skipped, since they may lead out of the project.
                 match entry.file_type() {
-                    Ok(kind) if kind.is_dir() => folders.push_back(name.join(entry.file_name())),
-                    Ok(kind) if kind.is_file() => files.push(name.join(entry.file_name())),
+                    Ok(kind) if kind.is_dir() && !is_hidden(&path) => folders.push_back(path),
+                    Ok(kind) if kind.is_file() => files.push(path),
                     _ => {}
                 }
             }
@@ -210,44 +192,16 @@ impl Sources {
     }
 }
 
-/// The ignored files and folders of the repository around `folder`. Local settings with
-/// passwords are often among them. `None` if there is a repository and git fails.
-pub(crate) fn ignored_by_git(folder: &Path) -> Option<Vec<PathBuf>> {
-    let Some(root) = folder.ancestors().find(|path| path.join(".git").exists()) else {
-        return Some(Vec::new());
-    };
-    let output = Command::new("git")
-        // Under `sudo`, the repository belongs to another user, so git needs a flag to trust it. `fsmonitor`
-        // is turned off so that the repository's configuration cannot start a program.
-        .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
-        .args(["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory", ":/"])
-        // Inside a git hook, these variables may already point to another repository.
-        .env("GIT_DIR", root.join(".git"))
-        .env("GIT_WORK_TREE", root)
-        .env_remove("GIT_COMMON_DIR")
-        .env_remove("GIT_INDEX_FILE")
-        .env("LC_ALL", "C")
-        .current_dir(folder)
-        .output()
-        .ok()?;
-    // If git cannot read an ignore file, it only prints a warning, and its list is incomplete.
-    if !output.status.success() || String::from_utf8_lossy(&output.stderr).contains("unable to access") {
-        return None;
-    }
-    Some(
-        String::from_utf8_lossy(&output.stdout)
-            .split_terminator('\0')
-            .map(|name| folder.join(name))
-            .collect(),
-    )
-}
-
 /// The paths in these folders that the words of a text may stand for.
 fn candidates(text: &str, folders: &[PathBuf]) -> BTreeSet<PathBuf> {
     let words = text.split(|c: char| !c.is_alphanumeric() && !"-_./+".contains(c));
     // A quoted name may contain spaces.
     let names: Vec<&str> = words.chain(text.split(['"', '\'']).skip(1)).collect();
     folders.iter().flat_map(|folder| names.iter().map(|name| folder.join(name))).collect()
+}
+
+fn is_hidden(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 fn is_source_code(path: &Path) -> bool {
@@ -310,7 +264,7 @@ mod tests {
             "lib/six.py",
             "lib/six-1.dist-info/RECORD",
             "out/1/schedule.jsonl",
-            ".env",
+            ".cache/app.py",
         ] {
             let path = root.path().join(file);
             std::fs::create_dir_all(path.parent().unwrap()).and_then(|()| std::fs::write(path, "")).unwrap();

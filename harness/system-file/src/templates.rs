@@ -25,7 +25,7 @@ pub struct FileTemplate {
     /// Its path in the data folder.
     pub path: Template,
     /// The name of the template, unless the system file contains its text.
-    pub(super) name: Option<String>,
+    pub name: Option<String>,
     text: String,
     /// The file that contains the template, with a line number if it is the system file.
     source: ProgramError,

@@ -6,7 +6,7 @@ use std::path::Path;
 use rashomon_adapters::{ClientProtocol, secrets};
 use rashomon_core::NodeId;
 use rashomon_core::TestCommand::{Load, Verify};
-use rashomon_system_file::{NodeContext, Program, example_addresses};
+use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, Program, example_addresses};
 
 use super::context::NodeCommands;
 use super::line::CommandLine;
@@ -17,7 +17,7 @@ pub struct Recipe {
     /// Shell commands, each after a comment that says when it runs.
     pub commands: String,
     /// The name and text of each configuration file, of the system file, and of the system files that it is
-    /// based on.
+    /// based on. Files that git ignores are left out.
     pub files: Vec<(String, String)>,
 }
 
@@ -50,8 +50,9 @@ impl Recipe {
                 commands.push((format!("a client of {}", first.node), first.client_command(words)));
             }
         }
-        let mut files = rendered_files(&contexts);
-        for name in &program.system_files {
+        let mut ignored = IgnoredFiles::new(&program.folder.path());
+        let mut files = rendered_files(&contexts, &mut ignored);
+        for name in program.system_files.iter().filter(|name| ignored.check(name.as_ref()).is_ok()) {
             let title = format!("{name}, the definition of the test");
             files.extend(program.folder.read(name).map(|(_, text)| (title, text)));
         }
@@ -88,10 +89,15 @@ fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
 }
 
 /// The title and text of each configuration file. A file that is the same for several nodes is listed once.
-fn rendered_files(contexts: &[NodeContext<'_>]) -> Vec<(String, String)> {
+fn rendered_files(contexts: &[NodeContext<'_>], ignored: &mut IgnoredFiles) -> Vec<(String, String)> {
     let mut owners = BTreeMap::<_, Vec<String>>::new();
     for context in contexts {
-        for file in context.role().files().iter().flat_map(|file| file.render(*context)) {
+        let is_shared = |file: &&FileTemplate| {
+            // A template without a name is part of a system file.
+            let origins = file.name.as_ref().map_or(&context.program.system_files[..], std::slice::from_ref);
+            origins.iter().all(|name| ignored.check(name.as_ref()).is_ok())
+        };
+        for file in context.role().files().iter().filter(is_shared).flat_map(|file| file.render(*context)) {
             owners.entry((file.path, file.text)).or_default().push(context.node.to_string());
         }
     }

@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use super::tool::Compose;
-use crate::sources::ignored_by_git;
+use crate::git::{canonical, ignored_by_git};
 
 /// Maximum size of a secret file that is hidden, in bytes.
 const MAX_SECRET: u64 = 64 << 10;
@@ -203,10 +203,6 @@ fn elements(value: &Value) -> impl Iterator<Item = &Value> {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
-}
-
-fn canonical(path: &Path) -> PathBuf {
-    path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
 fn read_small(file: &Path) -> Option<String> {

@@ -79,7 +79,7 @@ impl Folder {
     }
 
     /// Its absolute path; the root for embedded files.
-    pub(crate) fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         let Folder::Disk(folder, _) = self else { return "/".into() };
         std::env::current_dir().unwrap_or_default().join(folder)
     }
