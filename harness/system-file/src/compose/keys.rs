@@ -1,6 +1,6 @@
 //! The keys of a service that are ignored or refused as a whole. `docs/reference/images.md` lists them.
 
-pub(super) const NO_LIMITS: &str = "nodes have no limits of CPU and memory";
+pub(super) const NO_LIMITS: &str = "nodes have no resource limits";
 pub(super) const NO_EFFECT: &str = "it has no effect on a test";
 pub(super) const ONE_NETWORK: &str = "all nodes are in one network, with no way out";
 pub(super) const NO_PRIVILEGES: &str = "a node has at most Docker's default capabilities";
@@ -22,17 +22,15 @@ const UNUSED_DETAILS: [(&str, &[&str]); 5] = [
     ("volumes", &["bind", "consistency"]),
 ];
 
-const IGNORED: [(&str, &[&str]); 5] = [
+const IGNORED: [(&str, &[&str]); 6] = [
+    ("all nodes have the same seccomp filter, and no AppArmor or SELinux profile", &["security_opt"]),
     ("nodes have no terminal", &["stdin_open", "tty"]),
     (ONE_NETWORK, &["dns", "dns_opt", "dns_search", "mac_address"]),
     (
         NO_EFFECT,
         &["annotations", "attach", "develop", "label_file", "labels", "logging", "platform", "pull_policy"],
     ),
-    (
-        "nodes have the settings of this machine's kernel",
-        &["isolation", "runtime", "security_opt", "sysctls", "userns_mode"],
-    ),
+    ("nodes have the settings of this machine's kernel", &["isolation", "runtime", "sysctls", "userns_mode"]),
     (
         NO_LIMITS,
         &[

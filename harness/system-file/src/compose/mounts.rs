@@ -9,11 +9,14 @@ use super::Service;
 use super::config::{
     DeclaredFile, FileMount, Number, ProjectConfig, Scalar, ServiceConfig, Volume, VolumeKind,
 };
+use super::keys::UNSUPPORTED;
 use crate::image::mount::{Mount, Source};
 
 const NEW_VOLUMES: &str = "each run has new volumes";
 /// The options of a `tmpfs` entry that are passed on to the kernel.
 const TMPFS_OPTIONS: [&str; 4] = ["size=", "mode=", "uid=", "gid="];
+/// The options that every `tmpfs` has anyway.
+const TMPFS_DEFAULTS: [&str; 4] = ["rw", "exec", "nosuid", "nodev"];
 
 impl Service {
     pub(super) fn read_mounts(&mut self, config: &ServiceConfig, project: &ProjectConfig) {
@@ -62,7 +65,11 @@ impl Service {
     fn read_tmpfs(&mut self, entry: &str) -> Result<(), String> {
         let (target, options) = entry.split_once(':').unwrap_or((entry, ""));
         let is_supported = |option: &&str| TMPFS_OPTIONS.iter().any(|name| option.starts_with(name));
-        let options: Vec<&str> = options.split(',').filter(is_supported).collect();
+        let (options, others): (Vec<&str>, Vec<&str>) = options.split_terminator(',').partition(is_supported);
+        for option in others.into_iter().filter(|option| !TMPFS_DEFAULTS.contains(option)) {
+            let name = option.split_once('=').map_or(option, |(name, _)| name);
+            self.ignore(&format!("tmpfs.{name}"), UNSUPPORTED);
+        }
         self.options.mounts.push(Mount::new(target, Source::Memory(options.join(",")), false)?);
         Ok(())
     }

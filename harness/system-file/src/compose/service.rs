@@ -16,6 +16,7 @@ use super::config::{
     RestartPolicy, ServiceConfig, Ulimit, has_effect,
 };
 use super::keys::{self, NO_EFFECT, NO_LIMITS, NO_PRIVILEGES, ONE_NETWORK, UNSUPPORTED};
+use super::variables::entries;
 use crate::Restart;
 use crate::image::HealthCheck;
 use crate::image::container::{DEFAULT_CAPABILITIES, Options};
@@ -253,8 +254,10 @@ impl Service {
         if let Some(Number(count)) = deploy.replicas {
             self.keys.count = count;
         }
-        if !deploy.resources.is_empty() {
-            self.ignore("deploy.resources", NO_LIMITS);
+        for (group, resources) in &deploy.resources {
+            for (resource, _) in entries(resources) {
+                self.ignore(&format!("deploy.resources.{group}.{resource}"), NO_LIMITS);
+            }
         }
         for (key, value) in &deploy.other {
             if has_effect(key, value) {
@@ -461,6 +464,28 @@ mod tests {
     }
 
     #[test]
+    fn each_ignored_limit_is_named() {
+        let service = read(&json!({
+            "deploy": {"resources": {"limits": {"memory": "1024", "pids": 9}}},
+            "tmpfs": ["/a:rw,size=1m,nr_inodes=5,noexec", "/b"],
+            "mem_limit": "1024",
+            "pids_limit": 9,
+            "security_opt": ["seccomp=strict.json"],
+        }));
+        let keys: Vec<&str> = service.ignored.iter().map(|(key, _)| key.as_str()).collect();
+        let expected = [
+            "deploy.resources.limits.memory",
+            "deploy.resources.limits.pids",
+            "tmpfs.nr_inodes",
+            "tmpfs.noexec",
+            "mem_limit",
+            "pids_limit",
+            "security_opt",
+        ];
+        assert_eq!(keys, expected);
+    }
+
+    #[test]
     fn every_other_key_is_ignored_with_a_note_or_refused() {
         let service = read(&json!({
             "ports": [{"target": 80, "protocol": "udp"}], "cap_add": ["IPC_LOCK", "NET_ADMIN"], "network_mode": "host", "from_the_future": 1,
@@ -470,7 +495,7 @@ mod tests {
         let keys = |list: &[(String, String)]| {
             list.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(keys(&service.ignored), "cap_add deploy.resources ports");
+        assert_eq!(keys(&service.ignored), "cap_add ports");
         assert_eq!(
             keys(&service.refused),
             "cap_add configs from_the_future ipv4_address network_mode volumes"
