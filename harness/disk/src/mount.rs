@@ -1,12 +1,13 @@
 //! Mounts the file system, and notifies its server of events that FUSE does not forward, such as `sync`.
 
 use std::ffi::CString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use rashomon_linux::below::{open_below, walk};
+use rustix::fs::OFlags;
 use rustix::mount::MountFlags;
 use rustix::process::{getegid, geteuid};
 
@@ -42,23 +43,11 @@ pub fn report_unsupported_fallocate(root: &Path) -> io::Result<()> {
 /// Makes all files durable. This stands in for the system calls `sync` and `syncfs`, which never reach a FUSE
 /// server.
 pub fn sync(root: &Path) -> io::Result<()> {
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        // The program may delete files meanwhile.
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let kind = entry.file_type()?;
-            if kind.is_dir() {
-                folders.push(entry.path());
-            } else if kind.is_file() {
-                // Closing a file sends its dirty mapped pages to the server, and waits for the replies.
-                drop(
-                    File::options()
-                        .read(true)
-                        .custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK)
-                        .open(entry.path()),
-                );
-            }
-        }
+    let folder = File::open(root)?;
+    // The program may delete files meanwhile.
+    for file in walk(&folder).flatten().filter(|found| found.kind.is_file()) {
+        // Closing a file sends its dirty mapped pages to the server, and waits for the replies.
+        drop(open_below(&folder, &file.path, OFlags::RDONLY));
     }
     ioctl(root, IOCTL_SYNC)
 }

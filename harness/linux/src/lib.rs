@@ -6,11 +6,13 @@
 pub mod namespace;
 mod ids;
 pub mod privileges;
+pub mod inheritance;
 mod fork;
 
 pub mod tree;
 pub mod usage;
 
+pub mod below;
 pub mod mount;
 pub mod block;
 pub mod tun;

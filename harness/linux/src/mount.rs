@@ -4,11 +4,14 @@ use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags};
+
+use crate::below::open_below;
 
 /// The attribute of a read-only mount.
 pub const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY;
@@ -52,14 +55,36 @@ pub fn create_inside(root: &File, path: &Path, is_folder: bool, links: u32) -> i
         return create_inside(root, &parent.join(target), is_folder, links + 1);
     }
     let (kind, mode) = (rustix::fs::FileType::RegularFile, Mode::from_raw_mode(0o755));
-    if is_folder {
+    let result = if is_folder {
         rustix::fs::mkdirat(&folder, name, mode)
     } else {
         rustix::fs::mknodat(&folder, name, kind, mode, 0)
-    }?;
-    // The umask of the harness must not apply.
-    rustix::fs::chmodat(&folder, name, mode, rustix::fs::AtFlags::empty())?;
-    open_inside(root, path, OFlags::PATH)
+    };
+    match result {
+        // A container that shares the folder has created the name meanwhile.
+        Err(Errno::EXIST) => return create_inside(root, path, is_folder, links + 1),
+        result => result?,
+    }
+    // The umask of the harness must not apply. A container that shares the folder may have replaced the name
+    // by a link already, which `chmod` would follow.
+    let created = open_below(&folder, name.as_ref(), OFlags::PATH)?;
+    rustix::fs::chmod(path_of(&created), mode)?;
+    Ok(created)
+}
+
+/// Opens or creates the target of a mount. A link must not lead to `root` itself, because a mount there would
+/// replace all files, including the mount points that were checked before.
+fn mount_point(root: &File, path: &Path, is_folder: bool) -> io::Result<File> {
+    let target = create_inside(root, path, is_folder, 0)?;
+    if is_same_file(&target, root)? {
+        return Err(io::Error::other("it is a link to the root folder"));
+    }
+    Ok(target)
+}
+
+pub(crate) fn is_same_file(one: &File, other: &File) -> io::Result<bool> {
+    let identity = |file: &File| file.metadata().map(|file| (file.dev(), file.ino()));
+    Ok(identity(one)? == identity(other)?)
 }
 
 /// A path that leads to an open file.
@@ -75,7 +100,7 @@ pub fn mount_new(
     flags: MountFlags,
     options: &str,
 ) -> io::Result<()> {
-    let (target, options) = (create_inside(root, target.as_ref(), true, 0)?, CString::new(options)?);
+    let (target, options) = (mount_point(root, target.as_ref(), true)?, CString::new(options)?);
     Ok(rustix::mount::mount(
         kind,
         path_of(&target),
@@ -88,7 +113,7 @@ pub fn mount_new(
 /// Attaches a detached mount at a path inside `root`.
 pub fn bind(root: &File, target: &Path, source: OwnedFd) -> io::Result<()> {
     let source = File::from(source);
-    let target = create_inside(root, target, source.metadata()?.is_dir(), 0)?;
+    let target = mount_point(root, target, source.metadata()?.is_dir())?;
     attach(source.into(), &target)
 }
 
@@ -123,4 +148,40 @@ pub fn set_attributes(mount: impl AsFd, attributes: u64, flags: i32) -> io::Resu
         )
     };
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+
+    use rustix::fs::{RenameFlags, renameat_with};
+
+    use super::*;
+
+    /// The race of CVE-2021-30465.
+    #[test]
+    fn a_mount_point_that_is_exchanged_with_a_link_stays_inside() {
+        let [inside, outside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        fs::set_permissions(&outside, fs::Permissions::from_mode(0o700)).unwrap();
+        let root = File::open(&inside).unwrap();
+        let names: Vec<String> = (0..2000).map(|number| number.to_string()).collect();
+        for name in &names {
+            symlink(&outside, inside.path().join(format!("link-{name}"))).unwrap();
+        }
+        std::thread::scope(|scope| {
+            let creator = scope.spawn(|| {
+                for name in &names {
+                    // It may refuse the link.
+                    let _ = create_inside(&root, &Path::new("/").join(name).join("target"), true, 0);
+                }
+            });
+            for name in &names {
+                let link = format!("link-{name}");
+                let exchange = || renameat_with(&root, &link, &root, name, RenameFlags::EXCHANGE);
+                while exchange().is_err() && !creator.is_finished() {}
+            }
+        });
+        assert_eq!(outside.path().metadata().unwrap().mode() & 0o777, 0o700);
+        assert_eq!(outside.path().read_dir().unwrap().count(), 0);
+    }
 }

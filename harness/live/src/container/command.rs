@@ -1,10 +1,9 @@
 //! The commands and volumes of a container on this machine.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use rashomon_linux::Ids;
-use rashomon_linux::mount::{open_inside, path_of};
+use rashomon_linux::mount::path_of;
 use rashomon_system_file::{Container, DEFAULT_CAPABILITIES, DIR, Mount, Source};
 use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
@@ -18,8 +17,7 @@ const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 /// starts empty.
 pub(crate) fn contents_of(container: &Container, mount: &Mount) -> Option<PathBuf> {
     let Source::Volume { starts_empty: false, .. } = mount.source else { return None };
-    let folder =
-        open_inside(&File::open(&container.image.root).ok()?, &mount.target, OFlags::DIRECTORY).ok()?;
+    let folder = container.image.open(&mount.target, OFlags::DIRECTORY).ok()?;
     std::fs::read_link(path_of(&folder)).ok()
 }
 

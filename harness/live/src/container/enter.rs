@@ -5,32 +5,29 @@
 //! memory. The supervisor stays outside the container, so a fault of the node's disk never blocks the
 //! supervisor.
 
-use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, IsTerminal};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rashomon_linux::mount::{READ_ONLY, attach, clone_tree, open_inside};
+use rashomon_linux::mount::{attach, clone_tree, open_inside};
 use rashomon_linux::privileges::{Limit, set_limit};
-use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, namespace};
+use rashomon_linux::{Ids, doing, enter_mapped_user_namespace, inheritance, namespace, seccomp};
 use rashomon_system_file::ImageUser;
+use rustix::fs::OFlags;
 use rustix::io::Errno;
-use rustix::mount::{MountFlags, UnmountFlags, mount, mount_move, unmount};
-use rustix::process::{Gid, Uid};
+use rustix::mount::{UnmountFlags, mount_move, unmount};
+use rustix::process::{DumpableBehavior, Gid, Uid, set_dumpable_behavior};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 use serde::{Deserialize, Serialize};
 
+use super::kernel;
 use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::process::sdk;
 
 /// The file in a container to which an Antithesis SDK writes its assertions.
 pub(super) const SDK_FILE: &str = "/rashomon/sdk.jsonl";
 
-/// The parts of `/proc` through which root could change or read the whole machine, even without capabilities.
-const READ_ONLY_PROC: [&str; 8] = ["sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "asound"];
-const HIDDEN_PROC: [&str; 4] = ["kcore", "keys", "timer_list", "latency_stats"];
 /// The limit of open files, unless a service sets one.
 const OPEN_FILES: u64 = 1 << 20;
 
@@ -49,18 +46,26 @@ pub(crate) struct Entry {
 /// The entry point of the process. Like a shell, it exits with status 127 if the command cannot be run.
 pub(crate) fn run() -> ! {
     let line = serde_json::from_str(&std::env::var(PROGRAM_VARIABLE).unwrap_or_default());
-    let Err(error) = line.map_err(io::Error::from).and_then(|line| execute(&line));
-    log!("{error}");
-    std::process::exit(127)
+    let mut command = line.map_err(io::Error::from).and_then(|line| enter(&line)).unwrap_or_else(|error| {
+        log!("{error}");
+        std::process::exit(127)
+    });
+    let program = command.get_program().to_owned();
+    inheritance::execute_with_standard_streams(&mut command, |error| {
+        log!("`{}` cannot be run in the image: {error}", program.display());
+    })
 }
 
-fn execute(line: &CommandLine) -> io::Result<Infallible> {
+/// Confines this process to the container, and returns the command to execute there.
+fn enter(line: &CommandLine) -> io::Result<Command> {
     let (Some(entry), Some((program, arguments))) = (&line.container, line.words.split_first()) else {
         return Err(io::Error::other("the command has no container"));
     };
+    inheritance::protect_executable().map_err(doing("protecting the executable of the harness"))?;
+    inheritance::protect_null_streams().map_err(doing("protecting /dev/null"))?;
     let sdk = std::env::var_os(sdk::VARIABLE).map(PathBuf::from);
     entry.change_root(sdk.as_deref()).map_err(doing("entering the container"))?;
-    std::env::set_current_dir(&line.folder).map_err(doing(line.folder.display()))?;
+    change_folder(&line.folder).map_err(doing(line.folder.display()))?;
     for limit in [(libc::RLIMIT_NOFILE as _, OPEN_FILES, OPEN_FILES)].iter().chain(&entry.limits) {
         set_limit(*limit).map_err(doing("setting `ulimits`"))?;
     }
@@ -70,13 +75,19 @@ fn execute(line: &CommandLine) -> io::Result<Infallible> {
         // A node must not reach the user's terminal through `/dev/tty`.
         rustix::process::setsid()?;
     }
+    seccomp::confine().map_err(doing("installing the seccomp filter"))?;
     let mut command = Command::new(program);
     command
         .args(arguments)
         .env_clear()
         .envs(sdk.map(|_| (sdk::VARIABLE, SDK_FILE)))
         .envs(line.env.iter().cloned());
-    Err(doing(format!("`{program}` cannot be run in the image"))(command.exec()))
+    Ok(command)
+}
+
+/// Changes the working directory. A plain `chdir` would follow a link such as `/proc/1/root` to the host.
+fn change_folder(folder: &Path) -> io::Result<()> {
+    Ok(rustix::process::fchdir(open_inside(&File::open("/")?, folder, OFlags::PATH)?)?)
 }
 
 impl Entry {
@@ -99,12 +110,11 @@ impl Entry {
     fn change_root(&self, sdk: Option<&Path>) -> io::Result<()> {
         namespace::own_mounts()?;
         let root = File::open(&self.root).map_err(doing("the node has not started"))?;
-        let open = |path: &str| open_inside(&root, Path::new(path), rustix::fs::OFlags::PATH);
         if let Some(sdk) = sdk {
-            attach(clone_tree(sdk, 0)?, &open(SDK_FILE)?)?;
+            attach(clone_tree(sdk, 0)?, &open_inside(&root, SDK_FILE.as_ref(), OFlags::PATH)?)?;
         }
         // The supervisor has mounted the `/proc` of this PID namespace.
-        attach(clone_tree(Path::new("/proc"), 0)?, &open("/proc")?)?;
+        kernel::mount_proc(&root).map_err(doing("/proc"))?;
         rustix::process::fchdir(&root)?;
         match rustix::process::pivot_root(".", ".") {
             Ok(()) => unmount(".", UnmountFlags::DETACH)?,
@@ -114,16 +124,7 @@ impl Entry {
             }
             Err(error) => return Err(error.into()),
         }
-        std::env::set_current_dir("/")?;
-        let existing = |name| Some(Path::new("/proc").join(name)).filter(|path| path.exists());
-        for path in READ_ONLY_PROC.into_iter().filter_map(existing) {
-            attach(clone_tree(&path, READ_ONLY)?, &open(&path.to_string_lossy())?)?;
-        }
-        HIDDEN_PROC
-            .into_iter()
-            .filter_map(existing)
-            .try_for_each(|path| mount("/dev/null", path, "", MountFlags::BIND, None))?;
-        Ok(())
+        std::env::set_current_dir("/")
     }
 
     fn change_user(&self) -> io::Result<()> {
@@ -131,6 +132,9 @@ impl Entry {
         if let Some(maps) = self.ids.container_maps(uid, gid) {
             enter_mapped_user_namespace(&maps)?;
         }
+        // Without its capabilities, this process would be open to the others in the container. It has the
+        // environment and the descriptors of the harness until it executes the command.
+        set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
         let kept = CapabilitySet::from_bits_retain(self.capabilities);
         for capability in (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit)) {
             // The highest bits are not capabilities, and the kernel returns an error for them.
@@ -151,6 +155,6 @@ impl Entry {
             None,
             CapabilitySets { effective: permitted, permitted, inheritable: CapabilitySet::empty() },
         )?;
-        Ok(thread::set_no_new_privs(true)?)
+        Ok(())
     }
 }

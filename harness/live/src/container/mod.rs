@@ -9,10 +9,15 @@
 //!
 //! - A node writes only to its own disk and to memory. Folders of the user are mounted read-only, or below a
 //!   writable layer on that disk.
-//! - No path in an image is followed outside the image, neither when it is unpacked nor when it is mounted.
+//! - No path that an image or a container controls is resolved outside its root. Such a path is opened once,
+//!   with `open_inside` or `open_below`, and all later steps use the descriptor.
+//! - A command inherits only its standard streams, and cannot change the executable of the harness.
+//! - A command has at most the capabilities, system calls and kernel files that Docker allows by default.
+//! - A process of the harness that a container can see has more capabilities than the container, or is not
+//!   dumpable. Either keeps the container from its memory, its environment and its descriptors.
 //! - Other users cannot reach any file that an image or a node has created.
 //!
-//! These rules guard against accidents. They are not a sandbox for untrusted code.
+//! The fixture `.ci/cases/change/confinement.toml` attacks these rules.
 
 pub mod cache;
 pub(crate) mod unpack;
@@ -20,4 +25,5 @@ pub(crate) mod unpack;
 pub(crate) mod command;
 
 pub(crate) mod root;
+mod kernel;
 pub(crate) mod enter;

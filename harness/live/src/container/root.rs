@@ -18,17 +18,19 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rashomon_disk::LAYERS;
+use rashomon_linux::below::{open_below, open_folder};
 use rashomon_linux::doing;
 use rashomon_linux::mount::{
     HARMLESS, READ_ONLY, attach, bind, clone_tree, create_inside, mount_new, mount_private, open_inside,
     path_of, set_attributes,
 };
 use rashomon_system_file::{Container, Mount, Source};
-use rustix::fs::OFlags;
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 
 use super::enter::SDK_FILE;
+use super::kernel;
 
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 /// Docker's size of `/dev/shm` in bytes.
@@ -88,12 +90,10 @@ impl Place {
         let layer = self.overlay("root", &container.image.root).map_err(doing("mounting the image"))?;
         attach(clone_tree(&layer, HARMLESS)?, &File::open(self.root())?)?;
         let root = File::open(self.root())?;
-        create_inside(&root, Path::new("/proc"), true, 0)?;
+        kernel::create_mount_points(&root)?;
+        kernel::mount_sys(&root).map_err(doing("/sys"))?;
         mount_devices(&root, container.options.shared_memory.unwrap_or(SHARED_MEMORY))
             .map_err(doing("/dev"))?;
-        // A user namespace may not be allowed to mount `/sys`. That error is ignored, because programs read
-        // only hints about the hardware there.
-        let _ = mount_new(&root, "/sys", "sysfs", MountFlags::RDONLY | MountFlags::NODEV, "");
         mount_new(&root, "/rashomon", "tmpfs", MountFlags::NODEV, "mode=755")?;
         create_inside(&root, Path::new(SDK_FILE), false, 0)?;
         for (name, text) in etc {
@@ -141,27 +141,41 @@ impl Place {
                 flat_name(&mount.target.to_string_lossy())
             }
         };
-        let volume = self.disk.join("volumes").join(&name);
-        fs::create_dir_all(self.disk.join("volumes"))?;
-        let path = match (&mount.source, contents) {
-            (Source::Memory(_), _) => return Ok(None),
-            (Source::Text(text, mode), _) => self.write_file(&name, text, *mode)?,
-            // An overlay also keeps a node from connecting to the sockets in the folder.
-            (Source::Bind(path), _) if path.is_dir() => self.overlay(&name, path)?,
-            (Source::Bind(path), _) if path.exists() && !is_written => path.clone(),
-            _ if volume.symlink_metadata().is_ok() => volume,
-            (Source::Bind(path), _) if path.exists() => {
-                copy(&path.canonicalize()?, &volume).map(|()| volume)?
-            }
-            (_, Some(contents)) => copy(&contents, &volume).map(|()| volume)?,
-            // For a path that does not exist, Docker creates an empty folder too.
-            (_, None) => {
-                fs::create_dir(&volume)?;
-                fs::set_permissions(&volume, Permissions::from_mode(0o755))?;
-                lchown(&volume, Some(owner.0), Some(owner.1)).map(|()| volume)?
-            }
+        let files = match &mount.source {
+            Source::Memory(_) => return Ok(None),
+            Source::Text(text, mode) => File::open(self.write_file(&name, text, *mode)?)?,
+            Source::Bind(path) => match open_bind(path)? {
+                // An overlay also keeps a node from connecting to the sockets in the folder.
+                Some(folder) if folder.metadata()?.is_dir() => {
+                    File::open(self.overlay(&name, &path_of(&folder))?)?
+                }
+                Some(file) if mount.is_read_only && !is_written => file,
+                Some(file) => self.volume(&name, |volume| copy_file(&path_of(&file), volume))?,
+                // For a path that does not exist, Docker creates an empty folder too.
+                None => self.volume(&name, |volume| create_folder(volume, owner))?,
+            },
+            Source::Volume { .. } => self.volume(&name, |volume| match contents {
+                Some(contents) => copy(&contents, volume),
+                None => create_folder(volume, owner),
+            })?,
         };
-        clone_tree(&path, if mount.is_read_only { HARMLESS | READ_ONLY } else { HARMLESS }).map(Some)
+        let attributes = if mount.is_read_only { HARMLESS | READ_ONLY } else { HARMLESS };
+        clone_tree(&path_of(&files), attributes).map(Some)
+    }
+
+    /// Opens a volume without following links. If the volume is new, `create` first gets its path.
+    fn volume(&self, name: &str, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<File> {
+        let path = self.disk.join("volumes");
+        fs::create_dir_all(&path)?;
+        let volumes = open_folder(&path)?;
+        let open = || open_below(&volumes, name.as_ref(), OFlags::PATH);
+        match open() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                create(&path_of(&volumes).join(name))?;
+                open()
+            }
+            result => result,
+        }
     }
 
     /// Mounts a writable layer over a folder, unless it is mounted already. Returns the path of the overlay.
@@ -201,7 +215,34 @@ impl Place {
 
 /// Escapes a path so that it is a single file name. Different paths get different names.
 fn flat_name(path: &str) -> String {
-    path.replace('%', "%25").replace('+', "%2B").replace('/', "+")
+    match path {
+        // These would name the folder of all volumes, or the whole disk.
+        "" | "." | ".." => format!("%{path}"),
+        _ => path.replace('%', "%25").replace('+', "%2B").replace('/', "+"),
+    }
+}
+
+/// Opens a file or folder of the user. Returns `None` if it does not exist.
+///
+/// The links in the path were resolved when the system file was checked. A link that has appeared since may
+/// be from a container, so it counts as a missing file.
+fn open_bind(path: &Path) -> io::Result<Option<File>> {
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    let file = match rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::ACCESS | Errno::LOOP) => return Ok(None),
+        result => File::from(result?),
+    };
+    let kind = file.metadata()?.file_type();
+    if !kind.is_dir() && !kind.is_file() {
+        return Err(io::Error::other(format!("{} is neither a file nor a folder", path.display())));
+    }
+    Ok(Some(file))
+}
+
+fn create_folder(path: &Path, (uid, gid): (u32, u32)) -> io::Result<()> {
+    fs::create_dir(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    lchown(path, Some(uid), Some(gid))
 }
 
 fn mount_devices(root: &File, shared_memory: u64) -> io::Result<()> {
@@ -234,15 +275,22 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         fs::read_dir(from)?
             .try_for_each(|entry| entry.and_then(|entry| copy(&entry.path(), &to.join(entry.file_name()))))?;
     } else if file.is_file() {
-        let mut copy = File::create_new(to)?;
-        io::copy(&mut File::open(from)?, &mut copy)?;
-        // Keep the modification time. Faults prefer to damage the newest files, which should be files that
-        // the program has written.
-        copy.set_times(FileTimes::new().set_modified(file.modified()?))?;
+        return copy_file(from, to);
     } else {
         return Ok(());
     }
     copy_attributes(&file, to)
+}
+
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    let mut original = File::open(from)?;
+    let attributes = original.metadata()?;
+    let mut copy = File::create_new(to)?;
+    io::copy(&mut original, &mut copy)?;
+    // Keep the modification time. Faults prefer to damage the newest files, which should be files that the
+    // program has written.
+    copy.set_times(FileTimes::new().set_modified(attributes.modified()?))?;
+    copy_attributes(&attributes, to)
 }
 
 fn copy_attributes(from: &fs::Metadata, to: &Path) -> io::Result<()> {
@@ -251,5 +299,29 @@ fn copy_attributes(from: &fs::Metadata, to: &Path) -> io::Result<()> {
         Err(error) if error.raw_os_error() != Some(libc::EINVAL) => Err(error),
         _ if from.is_symlink() => Ok(()),
         _ => fs::set_permissions(to, from.permissions()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_source_of_a_mount_is_never_a_parent_a_link_or_a_socket() {
+        let folder = tempfile::tempdir().unwrap();
+        let place = Place { disk: folder.path().canonicalize().unwrap(), stage: PathBuf::new() };
+        let volumes = place.disk.join("volumes");
+        let open = |name| place.volume(&flat_name(name), |path| fs::create_dir(path));
+        let names = ["", ".", "..", "%..", "../.."];
+        for name in names {
+            open(name).unwrap();
+        }
+        assert_eq!(volumes.read_dir().unwrap().count(), names.len());
+
+        symlink("/", volumes.join("link")).unwrap();
+        assert!(open("link").is_err());
+        assert!(open_bind(&volumes.join("link/etc")).unwrap().is_none());
+        let _socket = std::os::unix::net::UnixListener::bind(volumes.join("socket")).unwrap();
+        assert!(open_bind(&volumes.join("socket")).is_err());
     }
 }

@@ -8,6 +8,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use rashomon_linux::below::{open_below, open_folder};
 use rashomon_linux::{Ids, doing, namespace, privileges};
 use rashomon_system_file::{Engine, progress};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
@@ -17,7 +18,6 @@ use tar::{Archive, Entry, EntryType};
 
 use super::cache::{self, CachedImage};
 use crate::command::line::PROGRAM_VARIABLE;
-use crate::disk::damage::{open_below, open_folder};
 
 /// The parameters of the process that exports one image.
 #[derive(Debug, Serialize, Deserialize)]
@@ -157,7 +157,7 @@ fn relative(path: &Path) -> io::Result<PathBuf> {
 
 /// Opens a folder, and creates it and its parents if necessary.
 fn create_folder(root: &File, path: &Path) -> io::Result<File> {
-    let open = || open_below(root, &Path::new(".").join(path), OFlags::DIRECTORY);
+    let open = || open_below(root, path, OFlags::DIRECTORY);
     match (open(), path.parent().zip(path.file_name())) {
         (Err(error), Some((parent, name))) if error.kind() == io::ErrorKind::NotFound => {
             rustix::fs::mkdirat(create_folder(root, parent)?, name, Mode::from_raw_mode(0o755))?;

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::{FaultKind, Rng};
-use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
+use rashomon_linux::below::{open_below, open_folder, walk};
+use rustix::fs::OFlags;
 
 /// Half of the time, the file to damage is chosen among this many newest files, because programs never read
 /// most older files.
@@ -17,17 +18,6 @@ const RECENT: usize = 4;
 const WINDOW: u64 = 1 << 20;
 const MAX_CUT: usize = 4096;
 const MAX_FLIPS: usize = 8;
-
-/// Opens a data folder, unless the program has replaced it by a link.
-pub(crate) fn open_folder(dir: &Path) -> io::Result<File> {
-    Ok(rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
-}
-
-/// Opens a file below a folder. The kernel refuses links, other mounts and `..`.
-pub(crate) fn open_below(folder: &File, path: &Path, flags: OFlags) -> io::Result<File> {
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
-    Ok(openat2(folder, path, flags | OFlags::CLOEXEC | OFlags::NONBLOCK, Mode::empty(), resolve)?.into())
-}
 
 /// Empties a data folder.
 pub(crate) fn wipe(dir: &Path) -> io::Result<()> {
@@ -65,7 +55,7 @@ impl Damage {
         rng: &mut Rng,
     ) -> io::Result<Option<Damage>> {
         let root = open_folder(dir)?;
-        let mut paths = files_by_age(dir)?;
+        let mut paths = files_by_age(&root)?;
         paths.retain(|path| is_data(path));
         let candidates = if paths.len() > RECENT && rng.random() { RECENT } else { paths.len() };
         paths[..candidates].shuffle(rng);
@@ -114,19 +104,13 @@ impl Damage {
 
 /// The regular files below a folder, newest first. Skips hard-linked files, which may also have a name
 /// outside the folder.
-fn files_by_age(dir: &Path) -> io::Result<Vec<PathBuf>> {
+fn files_by_age(root: &File) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    let mut folders = vec![PathBuf::new()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(dir.join(&folder))? {
-            let entry = entry?;
-            let file = entry.metadata()?;
-            let path = folder.join(entry.file_name());
-            if file.is_dir() {
-                folders.push(path);
-            } else if file.is_file() && file.nlink() == 1 {
-                files.push((file.modified()?, path));
-            }
+    for found in walk(root) {
+        let found = found?;
+        let file = found.metadata()?;
+        if file.is_file() && file.nlink() == 1 {
+            files.push((file.modified()?, found.path));
         }
     }
     files.sort_unstable();

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rashomon_core::Seed;
+use rashomon_linux::below::{open_below, open_folder, walk};
 use rashomon_linux::block::{self, LOOP_CONTROL};
 use rashomon_linux::namespace::own_mounts;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -228,25 +229,21 @@ type Contents = BTreeMap<PathBuf, Vec<u32>>;
 /// closing a file that was truncated and rewritten makes ext4 write its unsynced data back.
 fn contents(folder: &Path, open: &mut Vec<File>) -> io::Result<Contents> {
     let mut contents = Contents::new();
-    let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            let mut block = Vec::new();
-            let kind = entry.file_type()?;
-            if kind.is_dir() {
-                folders.push(entry.path());
-            } else if kind.is_file() {
-                let mut file = File::open(entry.path())?;
-                let blocks = contents.entry(entry.path()).or_default();
-                while file.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
-                    blocks.push(crc32c::crc32c(&block));
-                    block.clear();
-                }
-                if open.len() < MAX_OPEN {
-                    open.push(file);
-                }
-            }
+    let root = open_folder(folder)?;
+    for found in walk(&root) {
+        let found = found?;
+        if !found.kind.is_file() {
+            continue;
+        }
+        let mut file = open_below(&root, &found.path, rustix::fs::OFlags::RDONLY)?;
+        let blocks = contents.entry(folder.join(found.path)).or_default();
+        let mut block = Vec::new();
+        while file.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
+            blocks.push(crc32c::crc32c(&block));
+            block.clear();
+        }
+        if open.len() < MAX_OPEN {
+            open.push(file);
         }
     }
     Ok(contents)

@@ -4,38 +4,40 @@ use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rashomon_disk::{Entry, Snapshot};
+use rashomon_linux::below::{open_below, open_folder, walk};
 use rashomon_system_file::secrets;
-use rustix::fs::{FileType, OFlags, SeekFrom, seek};
+use rustix::fs::{FileType, Mode, OFlags, SeekFrom, mkdirat, readlinkat, seek, symlinkat};
 use rustix::io::Errno;
-
-use super::damage::{open_below, open_folder};
 
 const CHUNK: usize = 128 * 1024;
 
 /// Writes the snapshot of a FUSE disk to the new folder `to`.
 pub(crate) fn save(snapshot: Snapshot, to: &Path) -> io::Result<()> {
     let (entries, mut data) = snapshot.open()?;
-    entries.iter().try_for_each(|entry| write(entry, to, |chunk, _| data.read_exact(chunk)))
+    let to = create_root(to)?;
+    entries.iter().try_for_each(|entry| write(entry, &to, |chunk, _| data.read_exact(chunk)))
 }
 
 /// Copies `from` to the new folder `to`. An error if the sizes of its files exceed `max_bytes`.
 pub(crate) fn copy(from: &Path, to: &Path, max_bytes: u64) -> io::Result<()> {
     let root = open_folder(from)?;
-    let entries = list(from)?;
+    let entries = list(&root)?;
     if entries.iter().map(|entry| entry.size).fold(0, u64::saturating_add) > max_bytes {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
+    let to = create_root(to)?;
     for mut entry in entries {
         if FileType::from_raw_mode(entry.mode) == FileType::RegularFile {
             let file = open_below(&root, entry.path.as_ref(), OFlags::RDONLY)?;
             entry.extents = extents(&file)?;
-            write(&entry, to, |chunk, offset| file.read_exact_at(chunk, offset))?;
+            write(&entry, &to, |chunk, offset| file.read_exact_at(chunk, offset))?;
         } else {
-            write(&entry, to, |_, _| Ok(()))?;
+            write(&entry, &to, |_, _| Ok(()))?;
         }
     }
     Ok(())
@@ -56,18 +58,19 @@ pub(crate) fn extents(file: &File) -> io::Result<Vec<Range<u64>>> {
 }
 
 /// Lists a folder and everything below it, parents first. The `extents` of the entries are left empty.
-fn list(root: &Path) -> io::Result<Vec<Entry>> {
+fn list(root: &File) -> io::Result<Vec<Entry>> {
+    let mut files = vec![(PathBuf::new(), root.metadata()?)];
+    for found in walk(root) {
+        let found = found?;
+        files.push((found.path.clone(), found.metadata()?));
+    }
     let mut entries = Vec::new();
-    let mut open = vec![PathBuf::new()];
-    while let Some(path) = open.pop() {
-        let source = root.join(&path);
-        let file = source.symlink_metadata()?;
-        if file.is_dir() {
-            for entry in fs::read_dir(&source)? {
-                open.push(path.join(entry?.file_name()));
-            }
+    for (path, file) in files {
+        let mut target = OsString::new();
+        if file.is_symlink() {
+            let link = open_below(root, &path, OFlags::PATH | OFlags::NOFOLLOW)?;
+            target = OsString::from_vec(readlinkat(link, "", Vec::new())?.into_bytes());
         }
-        let target = if file.is_symlink() { fs::read_link(source)?.into() } else { OsString::new() };
         entries.push(Entry {
             path: path.into(),
             mode: file.mode(),
@@ -79,23 +82,35 @@ fn list(root: &Path) -> io::Result<Vec<Entry>> {
     Ok(entries)
 }
 
+fn create_root(folder: &Path) -> io::Result<File> {
+    fs::create_dir_all(folder)?;
+    open_folder(folder)
+}
+
 /// Creates an entry below `root`. `read` fills a buffer with the bytes at an offset, and is called in order.
 fn write(
     entry: &Entry,
-    root: &Path,
+    root: &File,
     mut read: impl FnMut(&mut [u8], u64) -> io::Result<()>,
 ) -> io::Result<()> {
-    let path = root.join(redacted(entry.path.as_ref()));
+    // Two names can become equal when their secrets are replaced. So an earlier entry may have put a link
+    // where this one expects a folder.
+    let path = redacted(entry.path.as_ref());
+    let parent = open_below(root, path.parent().unwrap_or(&path), OFlags::PATH)?;
+    let name = path.file_name().map_or(Path::new("."), Path::new);
     // The owner of the run must be able to read and delete the copy, which must not be setuid.
     let permissions = |owner: u32| Permissions::from_mode(entry.mode & 0o777 | owner);
     match FileType::from_raw_mode(entry.mode) {
         FileType::Directory => {
-            fs::create_dir_all(&path)?;
-            fs::set_permissions(path, permissions(0o700))
+            match mkdirat(&parent, name, Mode::RWXU) {
+                Ok(()) | Err(Errno::EXIST) => {}
+                Err(error) => return Err(error.into()),
+            }
+            open_below(&parent, name, OFlags::DIRECTORY)?.set_permissions(permissions(0o700))
         }
-        FileType::Symlink => symlink(redacted(entry.target.as_ref()), path),
+        FileType::Symlink => Ok(symlinkat(redacted(entry.target.as_ref()), &parent, name)?),
         FileType::RegularFile => {
-            let file = File::create_new(path)?;
+            let file = open_below(&parent, name, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
             file.set_permissions(permissions(0o600))?;
             let zeros = vec![0; CHUNK.min(entry.size as usize)];
             let mut buffer = zeros.clone();

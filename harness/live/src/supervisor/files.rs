@@ -5,10 +5,9 @@ use std::io::{self, Write};
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
+use rashomon_linux::below::{open_below, open_folder};
 use rashomon_system_file::RenderedFile;
 use rustix::fs::{Mode, OFlags, mkdirat};
-
-use crate::disk::damage::{open_below, open_folder};
 
 /// Writes a file and creates its parent folders. Never follows links.
 pub(super) fn write(rendered: &RenderedFile, dir: &Path, owner: Option<(u32, u32)>) -> io::Result<()> {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use rashomon_adapters::secrets;
+use rashomon_linux::below::{open_below, open_folder};
 use rashomon_system_file::NodeContext;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::OFlags;
@@ -18,7 +19,6 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde::{Deserialize, Serialize};
 
 use crate::command::context::NodeCommands;
-use crate::disk::damage::{open_below, open_folder};
 use crate::logging::OrLog;
 use crate::reference_node::{NodeError, doing};
 use crate::subprocess::Subprocess;

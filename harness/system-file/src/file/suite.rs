@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rashomon_adapters::fields::{Field, ProgramError};
 use rashomon_core::TestCommand;
+use rustix::fs::OFlags;
 
 use super::commands::CommandTemplate;
 use super::roles::{self, Role};
@@ -72,7 +73,9 @@ pub(super) fn unused_templates(roles: &[Role], suite: Option<&TestSuite>) -> Opt
     let commands = suite.into_iter().flat_map(|suite| suite.load.iter().chain(&suite.verify));
     let is_used = commands.flat_map(|own| &own.words).any(|word| word.expand(|_| "").contains(TEMPLATES));
     let has_templates = |role: &&Role| {
-        role.launch.container().is_some_and(|container| container.image.root.join(TEMPLATES).is_dir())
+        role.launch
+            .container()
+            .is_some_and(|container| container.image.open(TEMPLATES.as_ref(), OFlags::DIRECTORY).is_ok())
     };
     let names: Vec<&str> = roles.iter().filter(has_templates).map(|role| role.name.as_str()).collect();
     let first = names.first().filter(|_| !is_used)?;

@@ -9,6 +9,7 @@ use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
 use rashomon_core::NodeId;
 use rashomon_linux::privileges::Limit;
+use rustix::fs::OFlags;
 use rustix::thread::CapabilitySet;
 
 use super::mount::Mount;
@@ -160,8 +161,8 @@ impl Container {
             std::env::split_paths(path.unwrap_or("/usr/local/bin:/usr/bin:/bin")).collect();
         folders.extend(next.contains('/').then(|| self.working_dir()));
         let has_program = |folder: &PathBuf| {
-            let file = self.image.root.join(format!("./{}", folder.join(&next).display())).symlink_metadata();
-            file.is_ok_and(|file| !file.is_dir() && file.mode() & 0o111 != 0)
+            let file = self.image.open(&folder.join(&next), OFlags::PATH | OFlags::NOFOLLOW);
+            file.and_then(|file| file.metadata()).is_ok_and(|file| !file.is_dir() && file.mode() & 0o111 != 0)
         };
         if folders.iter().any(has_program) { entrypoint } else { Vec::new() }
     }

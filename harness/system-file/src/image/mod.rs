@@ -9,9 +9,11 @@ pub(crate) mod user;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use rashomon_linux::mount::open_inside;
+use rustix::fs::OFlags;
 use serde::Deserialize;
 
 use engine::{Description, Engine};
@@ -72,6 +74,11 @@ impl Image {
     pub fn named(name: &str, export: ExportImage) -> io::Result<Arc<Image>> {
         static IMAGES: Memo<Arc<Image>> = Memo::new();
         IMAGES.get(name, || Image::load(name, export))
+    }
+
+    /// Opens a file of the image. Links are resolved as in its container, and never lead to this machine.
+    pub fn open(&self, path: &Path, flags: OFlags) -> io::Result<File> {
+        open_inside(&File::open(&self.root)?, path, flags)
     }
 
     /// Like [`Image::named`], without the cache.

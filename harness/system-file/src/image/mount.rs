@@ -33,7 +33,7 @@ pub enum Source {
 }
 
 impl Mount {
-    pub(crate) fn new(target: &str, source: Source, is_read_only: bool) -> Result<Mount, String> {
+    pub(crate) fn new(target: &str, mut source: Source, is_read_only: bool) -> Result<Mount, String> {
         let parts = Path::new(target)
             .components()
             .filter(|part| matches!(part, Component::Normal(_) | Component::ParentDir));
@@ -41,8 +41,8 @@ impl Mount {
         if path == Path::new("/") || path.components().any(|part| part == Component::ParentDir) {
             return Err(format!("nothing can be mounted at `{target}`"));
         }
-        if let Source::Bind(source) = &source {
-            check_bind(source)?;
+        if let Source::Bind(source) = &mut source {
+            *source = resolve_bind(source)?;
         }
         Ok(Mount { target: path, source, is_read_only })
     }
@@ -84,8 +84,9 @@ impl Mount {
     }
 }
 
-/// Refuses a path through which a node could reach the engine, a device or the kernel of this machine.
-fn check_bind(path: &Path) -> Result<(), String> {
+/// Resolves the links in a path. Refuses a path through which a node could reach the engine, a device or the
+/// kernel of this machine.
+fn resolve_bind(path: &Path) -> Result<PathBuf, String> {
     let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let is_special = real.metadata().is_ok_and(|file| !file.is_dir() && !file.is_file());
     let reason = if is_special || real.extension().is_some_and(|extension| extension == "sock") {
@@ -99,7 +100,7 @@ fn check_bind(path: &Path) -> Result<(), String> {
     {
         "belongs to the kernel of this machine"
     } else {
-        return Ok(());
+        return Ok(real);
     };
     Err(format!("{} {reason}, which nodes must not reach", path.display()))
 }

@@ -1,10 +1,8 @@
 //! The users and groups that an image defines.
 
-use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use rashomon_linux::mount::open_inside;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
@@ -31,8 +29,7 @@ impl Image {
     pub(super) fn user(&self, user: &str, groups: &[String]) -> Result<ImageUser, String> {
         let read = |path: &str| {
             let mut bytes = Vec::new();
-            let file =
-                File::open(&self.root).and_then(|root| open_inside(&root, Path::new(path), OFlags::NONBLOCK));
+            let file = self.open(Path::new(path), OFlags::NONBLOCK);
             // An image without these files has only numeric users.
             let _ = file.and_then(|file| file.take(MAX_FILE).read_to_end(&mut bytes));
             String::from_utf8_lossy(&bytes).into_owned()

@@ -1,48 +1,24 @@
 //! Observes some system calls of a program, without privilege: a seccomp filter blocks each observed call
 //! until this process lets it continue. All other system calls pass as usual.
-//!
-//! A filter belongs to a thread and to everything that the thread starts later.
 
 #![expect(unsafe_code, reason = "no safe wrapper of seccomp exists among the dependencies")]
 
 use std::io;
-use std::mem::offset_of;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
 use libc::{
-    SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
-    SECCOMP_IOCTL_NOTIF_RECV, SECCOMP_IOCTL_NOTIF_SEND, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_RET_ALLOW,
-    SECCOMP_RET_USER_NOTIF, SECCOMP_SET_MODE_FILTER, SECCOMP_USER_NOTIF_FLAG_CONTINUE, seccomp_data,
-    seccomp_notif, seccomp_notif_resp, sock_filter, sock_fprog,
+    SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, SECCOMP_IOCTL_NOTIF_RECV,
+    SECCOMP_IOCTL_NOTIF_SEND, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_RET_ALLOW, SECCOMP_RET_USER_NOTIF,
+    SECCOMP_USER_NOTIF_FLAG_CONTINUE, seccomp_notif, seccomp_notif_resp,
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-/// The architecture of the system calls, as `linux/audit.h` numbers it. Calls of another one, such as those
-/// of 32-bit programs, are not observed.
-const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
+use super::program::{Program, Rule};
 
 /// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` of `linux/seccomp.h`.
 const SYNC_WAKE_UP: libc::c_ulong = 1;
-
-/// Which system calls are observed.
-#[derive(Clone, Copy, Debug)]
-pub struct Rule {
-    /// The number of the system call.
-    pub call: libc::c_long,
-    /// The 0-based index of an argument, and a condition on its low 32 bits.
-    pub argument: Option<(usize, Condition)>,
-}
-
-/// A condition on an argument.
-#[derive(Clone, Copy, Debug)]
-pub enum Condition {
-    /// The argument has any of these bits set.
-    AnyBit(u32),
-    /// The argument equals this number.
-    Equals(u32),
-}
 
 /// A system call that waits for permission to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,22 +53,16 @@ impl Observer {
     /// Installs a filter in this thread. The thread must not make an observed call itself, unless another
     /// thread answers.
     pub fn install(rules: &[Rule]) -> io::Result<Observer> {
-        let mut program = compile(rules);
-        let program = sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
-        // Without `SPEC_ALLOW`, older kernels turn on a Spectre mitigation that slows down every filtered
-        // process.
-        let flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-        let install = |flags: libc::c_ulong| {
-            // SAFETY: the kernel reads the program during the call, while `program` is alive.
-            let result = unsafe {
-                libc::syscall(libc::SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &raw const program)
-            };
-            if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result as i32) }
-        };
+        // The calls of 32-bit programs are not observed.
+        let mut program = Program::new(SECCOMP_RET_ALLOW);
+        for rule in rules {
+            program.add(*rule, SECCOMP_RET_USER_NOTIF);
+        }
+        let flags = SECCOMP_FILTER_FLAG_NEW_LISTENER;
         // With `WAIT_KILLABLE_RECV`, ordinary signals cannot interrupt a system call once the observer has
         // received it. Linux before 5.19 lacks the flag.
-        let install = || match install(flags | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
-            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => install(flags),
+        let install = || match program.install(flags | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
+            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => program.install(flags),
             result => result,
         };
         let listener = match install() {
@@ -165,45 +135,4 @@ impl Observer {
         let error = io::Error::last_os_error();
         if result < 0 && error.raw_os_error() != Some(libc::ENOENT) { Err(error) } else { Ok(()) }
     }
-}
-
-/// Compiles rules to a BPF program that filters system calls.
-fn compile(rules: &[Rule]) -> Vec<sock_filter> {
-    let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
-    // A jump that continues with the next instruction if the comparison holds, and otherwise skips `skip`
-    // instructions.
-    let unless = |comparison: u32, k: u32, skip: u8| {
-        let code = (libc::BPF_JMP | comparison | libc::BPF_K) as u16;
-        sock_filter { code, jt: 0, jf: skip, k }
-    };
-    let load = |offset: usize| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32);
-    let result = |action: u32| statement(libc::BPF_RET | libc::BPF_K, action);
-
-    let mut program = vec![
-        load(offset_of!(seccomp_data, arch)),
-        sock_filter { jt: 1, jf: 0, ..unless(libc::BPF_JEQ, ARCHITECTURE, 0) },
-        result(SECCOMP_RET_ALLOW),
-        load(offset_of!(seccomp_data, nr)),
-    ];
-    for Rule { call, argument } in rules {
-        match argument {
-            None => program.extend([unless(libc::BPF_JEQ, *call as u32, 1), result(SECCOMP_RET_USER_NOTIF)]),
-            Some((position, condition)) => {
-                let (comparison, number) = match condition {
-                    Condition::AnyBit(bits) => (libc::BPF_JSET, *bits),
-                    Condition::Equals(number) => (libc::BPF_JEQ, *number),
-                };
-                program.extend([
-                    unless(libc::BPF_JEQ, *call as u32, 4),
-                    // Both architectures are little-endian, so the low 32 bits come first.
-                    load(offset_of!(seccomp_data, args) + position * size_of::<u64>()),
-                    unless(comparison, number, 1),
-                    result(SECCOMP_RET_USER_NOTIF),
-                    result(SECCOMP_RET_ALLOW),
-                ]);
-            }
-        }
-    }
-    program.push(result(SECCOMP_RET_ALLOW));
-    program
 }
