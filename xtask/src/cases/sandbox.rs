@@ -46,7 +46,11 @@ impl Sandbox {
     pub(super) fn create(test: &Test, paths: &Paths) -> Result<Sandbox> {
         let fixture = &test.fixture;
         let mut commands = test.steps.iter().flat_map(|(_, step)| step.run.iter().chain(&step.start));
-        let has_user = commands.any(|command| command.starts_with(AS_USER));
+        let has_user = commands.any(|command| {
+            // The first word may be a variable of the case. The variables of later words may not exist yet.
+            let first = command.split_whitespace().next().unwrap_or_default().to_owned();
+            expand(&first, &test.variables).is_ok_and(|start| start.starts_with(AS_USER))
+        });
         for need in fixture.needs.iter().chain(has_user.then_some(&Need::Root)) {
             check_need(*need, &paths.rashomon).context("this machine cannot run the case")?;
         }
