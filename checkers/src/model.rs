@@ -34,7 +34,9 @@ pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
 
     /// The independent part of the object that an operation uses, such as a key of a map.
     ///
-    /// Each part is checked by itself, from the initial state, which is much faster.
+    /// Each part is checked by itself, from the initial state, which is much faster. Either every operation
+    /// of a history has a key or none has; otherwise the verdict is unknown. So omit this method if an
+    /// operation uses several parts, as the length of a map does.
     fn key(_input: &Self::Input) -> Option<String> {
         None
     }
@@ -67,13 +69,21 @@ impl<M: Model> DataType for ModelType<M> {
         Ok(Some(self.actions[&pair.invoke.index].clone()))
     }
 
-    fn step(&self, state: &M, (input, output): &Action<M>) -> Option<M> {
+    fn step(&self, state: &M, action: &Action<M>) -> Option<M> {
+        let (input, Some(output)) = action else { return self.step_ignoring_result(state, action) };
         let mut next = state.clone();
-        let Some(output) = output else {
-            next.step(input);
-            return Some(next);
-        };
         next.accepts(input, output).then_some(next)
+    }
+
+    fn step_ignoring_result(&self, state: &M, (input, _): &Action<M>) -> Option<M> {
+        let mut next = state.clone();
+        next.step(input);
+        Some(next)
+    }
+
+    /// A model does not say which operations read or write, so a reduction would try them in every order.
+    fn reduces_cores(&self) -> bool {
+        false
     }
 
     fn show(&self, state: &M) -> Value {

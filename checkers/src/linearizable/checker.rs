@@ -28,7 +28,8 @@ const NAMED: usize = 8;
 /// - *Invalid*: one key has no order. Two searches with different fingerprints confirmed that, or a monitor
 ///   and a search. The anomaly's events are a minimal core: no order explains them, even if all other
 ///   operations may take effect at any time or never. Its reason names them, and its details contain what a
-///   diagram needs. A lock with two holders is shown by their two acquires instead.
+///   diagram needs. A lock with two holders is shown by their two acquires instead. For a model that does
+///   not [reduce cores](DataType::reduces_cores), the events lead up to the first impossible result.
 /// - *Unknown*: the budget ran out, the model does not support an operation, or no operation succeeded.
 #[derive(Clone, Debug)]
 pub struct Linearizable<M> {
@@ -124,8 +125,8 @@ impl KeyChecker<'_> {
                     let key = prefix(self.name, history.key.as_deref());
                     let summary = format!("{key}{}: {}", anomaly.name, anomaly.because);
                     let verdict = Verdict::invalid(self.name, summary, vec![anomaly]);
-                    Ok(match core.farthest.filter(|_| !history.object.reduces_cores()) {
-                        Some(farthest) => verdict.with_stat("farthest", farthest.blocking_return),
+                    Ok(match core.first_impossible {
+                        Some(op) => verdict.with_stat("farthest", history.operations[op].ret),
                         None => verdict,
                     })
                 }

@@ -150,9 +150,18 @@ pub trait DataType: Clone + Send + Sync + 'static {
     }
 
     /// Whether to reduce a violation to a minimal set of operations that prove it. That can be slow: without
-    /// known effects, the reduction tries every update in every state.
+    /// known effects, the reduction tries every update in every state. Otherwise a violation is shown as the
+    /// first impossible result, with the operations before it.
     fn reduces_cores(&self) -> bool {
         true
+    }
+
+    /// The state after the action if it had returned another result, where the model can compute that.
+    ///
+    /// Only explanations without a [reduction](DataType::reduces_cores) use this. They then blame an update
+    /// with a wrong result, and not an operation that saw the update and returned earlier.
+    fn step_ignoring_result(&self, _state: &Self::State, _action: &Self::Action) -> Option<Self::State> {
+        None
     }
 
     /// The state as shown to users.

@@ -23,7 +23,7 @@ const CHARACTERS: usize = 120;
 /// Finds the operations outside `core` that wrote the values which `core` reads. Their timing does not
 /// matter, but without them a diagram would show values of unknown origin.
 pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
-    if core.since.is_some() {
+    if core.since.is_some() || core.first_impossible.is_some() {
         return Vec::new();
     }
     let effect = |op: &usize| history.operations[*op].effect;
@@ -38,6 +38,10 @@ pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
 /// Orders as many operations of the violation and its context as possible, to show where every order gets
 /// stuck.
 pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestConfiguration {
+    if let (Some(_), Some(farthest)) = (core.first_impossible, &core.farthest) {
+        // The core may lack the beginning of the prefix, without which every state would be wrong.
+        return farthest.clone();
+    }
     let context = context(history, core);
     let ops = history.relaxed(core.ops.iter().chain(&context).copied(), &core.ops);
     farthest_attempt(history, &ops)
@@ -60,6 +64,7 @@ pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestCo
 /// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations
 ///   `placed`, the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a
 ///   long key was checked by a monitor;
+/// - `illegal`: the operation with the first impossible result, only if the core was not reduced;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;
 /// - `since`: null, or the event at which a recent core starts. Earlier states do not matter, and `initial`
@@ -101,7 +106,8 @@ pub(super) fn details(
         ("since", core.since.into()),
         ("longest", longest.into()),
     ];
-    details.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    let illegal = core.first_impossible.map(|op| ("illegal", history.operations[op].call.into()));
+    details.into_iter().chain(illegal).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The state after each operation of an order, if the whole order is known.

@@ -12,10 +12,11 @@
 
 use super::key_history::{KeyHistory, NEVER, SearchOp, sorted};
 use super::monitors::Conflict;
+use super::prefix;
 use super::search::{FarthestConfiguration, Search};
 use super::solver::{OutOfBudget, farthest_attempt, has_order};
 use crate::Budget;
-use crate::linearizable::Effect;
+use crate::linearizable::{Effect, ObjectType};
 use crate::sort::OrderBy;
 
 /// Step limits of the reduction: per search, and in total. A quick core that is not minimal is more useful
@@ -65,6 +66,8 @@ pub(crate) struct Core {
     pub(crate) is_minimal: bool,
     /// Where a search got stuck in the shortest prefix without an order. `None` if no such search ran.
     pub(crate) farthest: Option<FarthestConfiguration>,
+    /// The operation with the first impossible result, if the core is a whole prefix that was not reduced.
+    pub(crate) first_impossible: Option<usize>,
 }
 
 /// The operations of a core, and whether it is minimal.
@@ -79,14 +82,12 @@ pub(crate) fn from_search(
     farthest: &FarthestConfiguration,
     budget: &Budget<'_>,
 ) -> Result<Option<Core>, OutOfBudget> {
-    let Some(end) = shortest_prefix(history, farthest, budget)? else { return Ok(None) };
-    let prefix = history.ops_before(end);
+    let Some(end) = prefix::shortest(history, farthest.blocking_return, budget)? else { return Ok(None) };
     if !history.object.reduces_cores() {
-        // Another attempt might give up long before the end of the prefix.
-        let farthest = FarthestConfiguration { blocking_return: end - 1, ..farthest.clone() };
-        let ops = prefix.iter().map(|op| op.op as usize).collect();
-        return Ok(Some(Core::new(history, ops, false, Some(farthest))));
+        let end = prefix::extend_to_wrong_result(history, end, budget);
+        return Ok(Some(Core::of_prefix(history, end, farthest)));
     }
+    let prefix = history.ops_before(end);
     let farthest = farthest_attempt(history, &prefix);
     let knows_all_effects = history.knows_all_effects();
     let most = if knows_all_effects { RELATED } else { usize::MAX };
@@ -98,7 +99,15 @@ pub(crate) fn from_search(
         return Ok(Some(Core { since: Some(since), ..Core::new(history, ops, is_minimal, Some(farthest)) }));
     }
     let near = near.or_else(|| neighbourhood(history, end, &farthest, usize::MAX, budget));
-    Ok(near.map(|(ops, is_minimal)| Core::new(history, ops, is_minimal, Some(farthest))))
+    let Some((ops, is_minimal)) = near else { return Ok(None) };
+    // The general explanation blames the last result of a core. If the reduction gave up, that may be a
+    // correct result from after the violation.
+    let has_general_explanation = !knows_all_effects && history.object.object_type() == ObjectType::Register;
+    let returns_later = |op: &usize| (end..NEVER).contains(&history.operations[*op].ret);
+    if has_general_explanation && !is_minimal && ops.iter().any(returns_later) {
+        return Ok(Some(Core::of_prefix(history, end, &farthest)));
+    }
+    Ok(Some(Core::new(history, ops, is_minimal, Some(farthest))))
 }
 
 /// Confirms with a search that the conflict found by a monitor has no order, and finds a core.
@@ -146,52 +155,33 @@ impl Core {
             ops.drain(..left_out);
             ops.sort_unstable();
         }
-        Core { ops, left_out, since: None, is_minimal: is_minimal && left_out == 0, farthest }
+        Core {
+            ops,
+            left_out,
+            since: None,
+            is_minimal: is_minimal && left_out == 0,
+            farthest,
+            first_impossible: None,
+        }
     }
-}
 
-/// The end of the shortest prefix without an order, as the event after its last return. `None` if the whole
-/// history has an order.
-///
-/// If a prefix has no order, neither has any longer prefix. So bisection finds the shortest, starting where
-/// the first search got stuck.
-fn shortest_prefix(
-    history: &mut KeyHistory,
-    farthest: &FarthestConfiguration,
-    budget: &Budget<'_>,
-) -> Result<Option<u32>, OutOfBudget> {
-    let returns = history.operations.iter().map(|operation| operation.ret);
-    let mut returns: Vec<u32> = returns.filter(|ret| *ret != NEVER).collect();
-    returns.sort_unstable();
-    let Some(last) = returns.len().checked_sub(1) else { return Ok(None) };
-    let mut search = Search::default();
-    let mut prefix_has_order = |index: usize| {
-        let end = returns[index] + 1;
-        if has_recent_core(history, end, budget) {
-            return Ok(false);
-        }
+    /// The operations before the event `end`, which have no order. A long prefix keeps only the operations
+    /// that returned last or are still open.
+    fn of_prefix(history: &mut KeyHistory, end: u32, farthest: &FarthestConfiguration) -> Core {
         let prefix = history.ops_before(end);
-        has_order(history, &mut search, &prefix, u64::MAX, budget).0
-    };
-    let mut low = returns.partition_point(|ret| *ret < farthest.blocking_return).min(last);
-    let (mut high, mut stride) = (low, 1);
-    while prefix_has_order(high)? {
-        if high == last {
-            return Ok(None);
-        }
-        low = high + 1;
-        high = (high + stride).min(last);
-        stride *= 2;
-    }
-    while low < high {
-        let middle = low.midpoint(high);
-        if prefix_has_order(middle)? {
-            low = middle + 1;
+        // A search with pruning gets stuck early, but a new attempt may give up even earlier.
+        let farthest = if farthest.blocking_return == end - 1 {
+            farthest.clone()
         } else {
-            high = middle;
-        }
+            farthest_attempt(history, &prefix)
+        };
+        let mut ops: Vec<usize> = prefix.iter().map(|op| op.op as usize).collect();
+        let first_impossible = ops.iter().copied().find(|op| history.operations[*op].ret == end - 1);
+        ops.order_by(|op| (Some(*op) == first_impossible, history.operations[*op].ret));
+        let left_out = ops.len().saturating_sub(DESCRIBED);
+        let ops = sorted(ops.split_off(left_out));
+        Core { ops, left_out, since: None, is_minimal: false, farthest: Some(farthest), first_impossible }
     }
-    Ok(Some(returns[high] + 1))
 }
 
 /// Looks for a core among the operations near `end` and the operations on the states where the search got

@@ -12,7 +12,8 @@
 //! 2. `monitors` check the keys that meet their conditions, and `search` looks for an order for the other
 //!    keys; `solver` schedules both.
 //! 3. `witness` replays the orders found, with code that shares nothing with the monitors and the search.
-//! 4. For a key without an order, `minimal_core` finds a few operations that rule out every order.
+//! 4. For a key without an order, `prefix` finds the first impossible result, and `minimal_core` a few
+//!    operations that rule out every order.
 //! 5. `explain` describes the violation in words, and `details` has the data for a diagram.
 
 mod data_type;
@@ -28,6 +29,7 @@ mod search;
 mod solver;
 
 mod minimal_core;
+mod prefix;
 mod witness;
 
 mod details;

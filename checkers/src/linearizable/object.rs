@@ -26,6 +26,10 @@ pub(crate) trait Object: Send + Sync {
     /// The number of the state after the action, if it is possible in `state`. Adds the state if it is new.
     fn step(&mut self, state: u32, action: usize) -> Option<u32>;
 
+    /// From now on, `step` also allows other results for the operations that returned at or after the event
+    /// `end`. See [`DataType::step_ignoring_result`].
+    fn ignore_results_from(&mut self, end: Option<u32>);
+
     fn is_possible(&self, state: u32, action: usize) -> bool;
 
     /// See [`DataType::reachable`].
@@ -69,6 +73,8 @@ pub(super) struct ModelObject<M: DataType> {
     /// The index of each action in the recording.
     pub(super) ops: Vec<u32>,
     pub(super) states: StateTable<M::State>,
+    /// See [`Object::ignore_results_from`].
+    pub(super) ignored_from: Option<u32>,
 }
 
 impl<M: DataType> ModelObject<M> {
@@ -96,8 +102,20 @@ impl<M: DataType> Object for ModelObject<M> {
     }
 
     fn step(&mut self, state: u32, action: usize) -> Option<u32> {
-        let next = self.model().step(self.states.get(state), self.action(action))?;
+        let ret = self.recording.operations[self.ops[action] as usize].ret;
+        let (state, action) = (self.states.get(state), self.action(action));
+        let next = match self.model().step(state, action) {
+            Some(next) => next,
+            None if self.ignored_from.is_some_and(|end| ret >= end) => {
+                self.model().step_ignoring_result(state, action)?
+            }
+            None => return None,
+        };
         Some(self.states.intern(&self.recording.model, next))
+    }
+
+    fn ignore_results_from(&mut self, end: Option<u32>) {
+        self.ignored_from = end;
     }
 
     fn is_possible(&self, state: u32, action: usize) -> bool {
@@ -159,6 +177,11 @@ impl<M: DataType> Object for ModelObject<M> {
             table.intern(self.model(), self.states.get(*state).clone());
         }
         let ops = actions.iter().map(|action| self.ops[*action]).collect();
-        Box::new(ModelObject { recording: Arc::clone(&self.recording), ops, states: table })
+        Box::new(ModelObject {
+            recording: Arc::clone(&self.recording),
+            ops,
+            states: table,
+            ignored_from: None,
+        })
     }
 }

@@ -89,7 +89,8 @@ impl<M: DataType> Recording<M> {
         }
         let unconstraining = ops.len() - operations.len();
         let key = self.keys[self.operations[ops[0] as usize].key as usize].clone();
-        let object = Box::new(ModelObject { recording: Arc::clone(self), ops: kept, states });
+        let object =
+            Box::new(ModelObject { recording: Arc::clone(self), ops: kept, states, ignored_from: None });
         KeyHistory { key, operations, object, initial, unconstraining, unrecorded }
     }
 }

@@ -34,17 +34,27 @@ fn a_violation_has_the_core_and_the_words_of_the_built_in_model() {
     assert_eq!((&theirs.summary, &theirs.anomalies[0].events), (&ours.summary, &ours.anomalies[0].events));
 }
 
-#[test]
-fn an_impossible_sum_is_shown_with_its_additions() {
-    let counter = Box::new(|line: &str| {
+fn counter() -> Oracle {
+    Box::new(|line: &str| {
         let step: Value = line.parse().unwrap();
         let sum = step["state"].as_u64().unwrap_or(0) + step["input"]["value"].as_u64().unwrap_or(0);
         let is_legal = step["f"] == "add" || step["output"]["value"] == sum;
         Ok(json!({ "states": is_legal.then_some(sum).as_slice() }).to_string())
-    });
+    })
+}
+
+#[test]
+fn an_impossible_sum_is_shown_with_its_additions() {
     let ops = history("0 invoke add 5\n0 ok add 5\n0 invoke add 2\n0 ok add 2\n1 invoke read\n1 ok read 12");
-    let verdict = check_model(counter, &["read".to_owned()], &ops, &Budget::unlimited()).unwrap();
+    let verdict = check_model(counter(), &["read".to_owned()], &ops, &Budget::unlimited()).unwrap();
     assert_eq!(verdict.anomalies[0].events, [0, 1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn an_operation_that_returns_after_the_impossible_result_is_not_blamed() {
+    let ops = history("0 invoke add 5\n0 ok add 5\n0 invoke add 2\n1 invoke read\n1 ok read 12\n0 ok add 2");
+    let verdict = check_model(counter(), &["read".to_owned()], &ops, &Budget::unlimited()).unwrap();
+    assert!(verdict.summary.contains("read -> 12 (op 3) by process 1 is impossible"), "{}", verdict.summary);
 }
 
 #[test]

@@ -34,6 +34,9 @@ pub(in crate::linearizable) fn explain(
     let operations = core.ops.iter().map(|op| history.operations[*op]).collect();
     let ops = core.ops.iter().map(|op| history.object.collection_op(*op)).collect();
     let explainer = Explainer { excerpt, history, core: operations, ops };
+    if let Some(op) = core.first_impossible {
+        return Ok(explainer.first_impossible(&history.operations[op], core.left_out, attempt));
+    }
     if core.left_out > 0 {
         let (name, because) = explainer.no_order(attempt);
         return Ok((name, format!("{because}; {} earlier operations belong to them", core.left_out)));
@@ -97,13 +100,32 @@ impl<'a> Explainer<'a> {
 
     /// The general explanation, for violations that match no known pattern.
     fn no_order(&self, attempt: &FarthestConfiguration) -> Explanation {
-        let impossible = self.impossible().map(|operation| operation.ret);
-        let end = if impossible == Some(attempt.blocking_return) {
+        let end = self.impossible().map(|operation| self.last_state(operation, attempt)).unwrap_or_default();
+        ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
+    }
+
+    /// The explanation for a prefix that was not reduced, and that ends with the result of `operation`.
+    fn first_impossible(
+        &self,
+        operation: &Operation,
+        left_out: usize,
+        attempt: &FarthestConfiguration,
+    ) -> Explanation {
+        let reason = match self.core.len() + left_out {
+            1 => "the initial state does not allow its result".to_owned(),
+            count => format!("no order of the {count} operations up to its return explains their results"),
+        };
+        let (name, end) = (self.full_name(operation), self.last_state(operation, attempt));
+        ("nonlinearizable".to_owned(), format!("{name} is impossible: {reason}{end}"))
+    }
+
+    /// A clause with the state in which `attempt` got stuck. Empty if it got stuck at another operation.
+    fn last_state(&self, impossible: &Operation, attempt: &FarthestConfiguration) -> String {
+        if impossible.ret == attempt.blocking_return {
             format!("; the longest possible order ends in the state {}", self.state(attempt.state))
         } else {
             String::new()
-        };
-        ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
+        }
     }
 
     /// The operation to show as impossible: the one that returned last. The set of operations is minimal, so

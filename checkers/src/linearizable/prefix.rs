@@ -1,0 +1,83 @@
+//! Finds the shortest prefix of a history that has no order. Its last event is the first impossible result.
+//!
+//! The *end* of a prefix is the event after its last return. Operations that are open at the end are pending.
+
+use super::key_history::{KeyHistory, NEVER};
+use super::minimal_core::has_recent_core;
+use super::search::Search;
+use super::solver::{OutOfBudget, has_order};
+use crate::Budget;
+
+/// The step limit of a search that only improves an explanation.
+const EXPLAINING_STEPS: u64 = 1_000_000;
+
+/// The end of the shortest prefix without an order. `None` if the whole history has an order. `stuck` is the
+/// return at which the first search got stuck.
+pub(super) fn shortest(
+    history: &mut KeyHistory,
+    stuck: u32,
+    budget: &Budget<'_>,
+) -> Result<Option<u32>, OutOfBudget> {
+    let mut search = Search::default();
+    bisect(&returns(history), stuck, |end| {
+        if has_recent_core(history, end, budget) {
+            return Ok(false);
+        }
+        let prefix = history.ops_before(end);
+        has_order(history, &mut search, &prefix, u64::MAX, budget).0
+    })
+}
+
+/// Extends a prefix without an order until it has none whatever its open operations return later. Returns
+/// the new end, or the given one if that takes too long.
+///
+/// An open update with a wrong result cannot be placed. So the shortest prefix may end with a correct
+/// operation that has merely seen this update.
+pub(super) fn extend_to_wrong_result(history: &mut KeyHistory, end: u32, budget: &Budget<'_>) -> u32 {
+    let mut search = Search::default();
+    let extended = bisect(&returns(history), end - 1, |end| {
+        history.object.ignore_results_from(Some(end));
+        let prefix = history.ops_before(end);
+        has_order(history, &mut search, &prefix, EXPLAINING_STEPS, budget).0
+    });
+    history.object.ignore_results_from(None);
+    extended.ok().flatten().unwrap_or(end)
+}
+
+/// The returns of a history, sorted.
+fn returns(history: &KeyHistory) -> Vec<u32> {
+    let returns = history.operations.iter().map(|operation| operation.ret);
+    let mut returns: Vec<u32> = returns.filter(|ret| *ret != NEVER).collect();
+    returns.sort_unstable();
+    returns
+}
+
+/// The end of the shortest prefix that includes the return `first` and has no order.
+///
+/// If a prefix has no order, neither has any longer prefix. So bisection finds the shortest.
+fn bisect(
+    returns: &[u32],
+    first: u32,
+    mut has_order_before: impl FnMut(u32) -> Result<bool, OutOfBudget>,
+) -> Result<Option<u32>, OutOfBudget> {
+    let Some(last) = returns.len().checked_sub(1) else { return Ok(None) };
+    let mut low = returns.partition_point(|ret| *ret < first).min(last);
+    let (mut high, mut stride) = (low, 1);
+    while has_order_before(returns[high] + 1)? {
+        if high == last {
+            return Ok(None);
+        }
+        low = high + 1;
+        high = (high + stride).min(last);
+        stride *= 2;
+    }
+    while low < high {
+        let middle = low.midpoint(high);
+        if has_order_before(returns[middle] + 1)? {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(Some(returns[high] + 1))
+}
