@@ -164,6 +164,14 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Whether the object can never be in the state `later` once the action has taken effect.
+    ///
+    /// Only explanations without a [reduction](DataType::reduces_cores) use this. They then show a stale
+    /// read as two operations.
+    fn rules_out(&self, _action: &Self::Action, _later: &Self::State) -> bool {
+        false
+    }
+
     /// The state as shown to users.
     fn show(&self, state: &Self::State) -> Value;
 

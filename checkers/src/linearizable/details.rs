@@ -63,7 +63,7 @@ pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestCo
 ///   and `because`;
 /// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations
 ///   `placed`, the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a
-///   long key was checked by a monitor;
+///   long key was checked by a monitor, or if the model itself named the core;
 /// - `illegal`: the operation with the first impossible result, only if the core was not reduced;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;

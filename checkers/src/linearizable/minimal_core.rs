@@ -85,7 +85,10 @@ pub(crate) fn from_search(
     let Some(end) = prefix::shortest(history, farthest.blocking_return, budget)? else { return Ok(None) };
     if !history.object.reduces_cores() {
         let end = prefix::extend_to_wrong_result(history, end, budget);
-        return Ok(Some(Core::of_prefix(history, end, farthest)));
+        return Ok(Some(match prefix::stale_read(history, end) {
+            Some(ops) => Core::new(history, ops.into(), false, None),
+            None => Core::of_prefix(history, end, farthest),
+        }));
     }
     let prefix = history.ops_before(end);
     let farthest = farthest_attempt(history, &prefix);

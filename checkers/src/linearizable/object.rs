@@ -35,6 +35,9 @@ pub(crate) trait Object: Send + Sync {
     /// See [`DataType::reachable`].
     fn reachable(&self, from: u32, to: u32) -> bool;
 
+    /// See [`DataType::rules_out`].
+    fn rules_out(&self, action: usize, later: u32) -> bool;
+
     /// The number of states known so far.
     fn state_count(&self) -> usize;
 
@@ -124,6 +127,10 @@ impl<M: DataType> Object for ModelObject<M> {
 
     fn reachable(&self, from: u32, to: u32) -> bool {
         self.model().reachable(self.states.get(from), self.states.get(to))
+    }
+
+    fn rules_out(&self, action: usize, later: u32) -> bool {
+        self.model().rules_out(self.action(action), self.states.get(later))
     }
 
     fn lock_op(&self, action: usize) -> Option<LockOp> {

@@ -44,6 +44,16 @@ pub(super) fn extend_to_wrong_result(history: &mut KeyHistory, end: u32, budget:
     extended.ok().flatten().unwrap_or(end)
 }
 
+/// If the prefix ends with a read of a state that an earlier operation rules out, returns that operation and
+/// the read.
+pub(super) fn stale_read(history: &KeyHistory, end: u32) -> Option<[usize; 2]> {
+    let operations = &history.operations;
+    let read = operations.iter().position(|operation| operation.ret == end - 1)?;
+    let state = operations[read].effect.required_state()?;
+    let mut earlier = (0..read).filter(|op| operations[*op].ret < operations[read].call);
+    earlier.find(|op| history.object.rules_out(*op, state)).map(|op| [op, read])
+}
+
 /// The returns of a history, sorted.
 fn returns(history: &KeyHistory) -> Vec<u32> {
     let returns = history.operations.iter().map(|operation| operation.ret);

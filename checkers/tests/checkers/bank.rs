@@ -51,6 +51,32 @@ fn committed_and_aborted_transfers_are_valid() {
 }
 
 #[test]
+fn an_account_may_list_its_transfers_in_any_order() {
+    let text = transfer(0, 2, 3, "ok")
+        + &transfer(0, 1, 1, "ok")
+        + &read(1, (6, "1,2"), (14, "2,1"))
+        + &read(1, (6, "2,1"), (14, "1,2"));
+    for check in [atomic, bank, strict] {
+        assert_is_valid(&check(&text));
+    }
+}
+
+#[test]
+fn an_overdraft_between_two_reads_is_not_linearizable() {
+    let back = transfer(0, 1, 5, "ok").replace(r#""from":0,"to":1"#, r#""from":1,"to":0"#);
+    let (large, last) = (transfer(0, 2, 12, "ok"), read(1, (3, "1,2"), (17, "1,2")));
+    assert_is_valid(&strict(&format!("{back}{large}{last}")));
+    assert_eq!(strict(&format!("{large}{back}{last}")).valid, Validity::Invalid);
+}
+
+#[test]
+fn a_stale_read_is_shown_with_the_transfer_that_it_missed() {
+    let transfers: String = (1..=4).map(|id| transfer(0, id, 1, "ok")).collect();
+    let verdict = strict(&(transfers + &read(1, (7, "4,2,1"), (13, "4,2,1"))));
+    assert_eq!(verdict.anomalies[0].events, [4, 5, 8, 9]);
+}
+
+#[test]
 fn partial_visibility() {
     let text = transfer(0, 1, 3, "ok") + &read(1, (7, "1"), (10, ""));
     assert_anomaly(

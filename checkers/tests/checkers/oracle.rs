@@ -72,7 +72,8 @@ fn search<M: DataType>(
 }
 
 /// Asserts that the checker agrees with the oracle, and that a core is minimal: with all other operations
-/// relaxed there is no order, and with any one operation of the core relaxed too there is one.
+/// relaxed there is no order, and with any one operation of the core relaxed too there is one. A model that
+/// does not reduce cores must show the first impossible result, or a core of any size.
 pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
     checker: &Linearizable<M>,
     model: &M,
@@ -117,10 +118,20 @@ pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
             );
             continue;
         }
-        prop_assert_eq!(&anomaly.details["minimal"], &json!(true));
         prop_assert!(!anomaly.because.is_empty());
+        if let Some(call) = anomaly.details.get("illegal").filter(|_| !model.reduces_cores()) {
+            let invoke = history.op(call.as_u64().expect("an index")).expect("an event");
+            let ret = history.partner_of(invoke).expect("a result").index as usize;
+            let has_order_before = |end| has_order(model.clone(), &prefix(history, end), None);
+            prop_assert!(has_order_before(ret) && !has_order_before(ret + 1), "{:?}", anomaly);
+            continue;
+        }
         let has_order_with = |keep: &[u64]| has_order(model.clone(), history, Some(keep));
         prop_assert!(!has_order_with(&core), "the core has an order: {:?}\n{}", anomaly, text(history));
+        if !model.reduces_cores() {
+            continue;
+        }
+        prop_assert_eq!(&anomaly.details["minimal"], &json!(true));
         for one in 0..core.len() {
             let mut fewer = core.clone();
             fewer.remove(one);
@@ -128,6 +139,14 @@ pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
         }
     }
     Ok(())
+}
+
+/// The events before `end`, without the operations that fail at any time.
+fn prefix(history: &History, end: usize) -> History {
+    let fails =
+        |op: &Op| op.kind == Kind::Fail || history.partner_of(op).is_some_and(|end| end.kind == Kind::Fail);
+    History::excerpt(history.ops()[..end].iter().filter(|op| !fails(op)).cloned().collect())
+        .expect("a history")
 }
 
 /// The history in the notation for histories written by hand.

@@ -72,7 +72,7 @@ pub struct Account {
     pub number: u32,
     /// Its balance.
     pub balance: i64,
-    /// The ids of its transfers, in their order; `None` if the read returned only balances.
+    /// The ids of its transfers, in any order; `None` if the read returned only balances.
     pub transfers: Option<Vec<u64>>,
 }
 

@@ -14,8 +14,8 @@ use crate::linearizable::{DataType, Effect};
 /// A bank with transfers between accounts and reads of all accounts.
 ///
 /// Every transaction of the bank is one operation on this object, so a bank is linearizable exactly when its
-/// transactions are strictly serializable. An account lists the transfers that changed its balance, in order.
-/// So reads determine nearly every state, and the search has few choices left.
+/// transactions are strictly serializable. An account lists the transfers that changed its balance, in any
+/// order. So a read determines which transfers precede it, and the search has few choices left.
 ///
 /// Operations, as `f` and value: `transfer` with `{"id", "from", "to", "amount"}`, possible when the account
 /// has enough money; `read` with an object that maps each account to its `{"balance", "transfers"}` when
@@ -29,7 +29,14 @@ pub struct Bank {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AccountState {
     balance: i64,
+    /// The ids of its transfers, sorted.
     transfers: Vec<u64>,
+}
+
+impl AccountState {
+    fn has(&self, transfer: u64) -> bool {
+        self.transfers.binary_search(&transfer).is_ok()
+    }
 }
 
 /// What one operation on a [`Bank`] did.
@@ -59,9 +66,10 @@ impl Bank {
             if account.number != expected {
                 return Ok(BankAction::Impossible);
             }
-            let Some(transfers) = account.transfers.clone() else {
+            let Some(mut transfers) = account.transfers.clone() else {
                 return Err("the model bank needs reads that list the transfers of each account".to_owned());
             };
+            transfers.sort_unstable();
             accounts.push(Arc::new(AccountState { balance: account.balance, transfers }));
         }
         Ok(BankAction::Read(Arc::new(accounts)))
@@ -102,7 +110,8 @@ impl DataType for Bank {
                 for (number, change) in [(from, -transfer.amount), (to, transfer.amount)] {
                     let account = Arc::make_mut(&mut next[number]);
                     account.balance = account.balance.checked_add(change)?;
-                    account.transfers.push(transfer.id);
+                    let position = account.transfers.partition_point(|id| *id < transfer.id);
+                    account.transfers.insert(position, transfer.id);
                 }
                 Some(Arc::new(next))
             }
@@ -120,7 +129,23 @@ impl DataType for Bank {
     }
 
     fn reachable(&self, from: &Self::State, to: &Self::State) -> bool {
-        from.iter().zip(to.iter()).all(|(from, to)| to.transfers.starts_with(&from.transfers))
+        from.iter().zip(to.iter()).all(|(from, to)| from.transfers.iter().rev().all(|id| to.has(*id)))
+    }
+
+    /// A reduction would try every subset of the transfers that a read lists.
+    fn reduces_cores(&self) -> bool {
+        false
+    }
+
+    fn rules_out(&self, action: &BankAction, later: &Self::State) -> bool {
+        match action {
+            BankAction::Transfer(transfer) => [transfer.from, transfer.to]
+                .into_iter()
+                .filter_map(|number| later.get(number as usize))
+                .any(|account| !account.has(transfer.id)),
+            BankAction::Read(accounts) => !self.reachable(accounts, later),
+            BankAction::Impossible => false,
+        }
     }
 
     fn show(&self, state: &Self::State) -> Value {

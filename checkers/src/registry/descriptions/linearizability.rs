@@ -126,7 +126,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         notes: "The checker treats the whole bank as one object, so this is the same as strict \
             serializability of its transactions.",
         operations: "those of the workload `bank`: `transfer` {id, from, to, amount}; `read` -> balance and \
-            transfers of each account.",
+            transfers of each account, in any order.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "nonlinearizable.",
         source: "Herlihy and Wing 1990; Papadimitriou 1979.",
