@@ -36,8 +36,8 @@ pub enum MutexAction {
 pub struct MutexState {
     /// The process that holds it, if any.
     pub holder: Option<u64>,
-    /// The last token issued; 0 before the first one and without fencing tokens.
-    pub token: u64,
+    /// The last token issued; `None` before the first one and without fencing tokens.
+    pub token: Option<u64>,
 }
 
 impl Mutex {
@@ -88,10 +88,11 @@ impl DataType for Mutex {
     fn step(&self, state: &MutexState, action: &MutexAction) -> Option<MutexState> {
         match *action {
             MutexAction::Acquire(process) => {
-                let token = if self.has_tokens { state.token.saturating_add(1) } else { 0 };
+                let token = self.has_tokens.then(|| state.token.map_or(0, |last| last.saturating_add(1)));
                 state.holder.is_none().then_some(MutexState { holder: Some(process), token })
             }
             MutexAction::AcquireToken(process, token) => {
+                let token = Some(token);
                 let possible = state.holder.is_none() && token > state.token;
                 possible.then_some(MutexState { holder: Some(process), token })
             }
@@ -102,7 +103,7 @@ impl DataType for Mutex {
     }
 
     fn effect(&self, action: &MutexAction) -> Effect<MutexState> {
-        let state = |holder| MutexState { holder, token: 0 };
+        let state = |holder| MutexState { holder, token: None };
         match *action {
             MutexAction::Acquire(process) if !self.has_tokens => {
                 Effect::Cas(state(None), state(Some(process)))
@@ -128,12 +129,25 @@ impl DataType for Mutex {
     }
 
     fn show(&self, state: &MutexState) -> Value {
-        match (state.holder, self.has_tokens) {
+        match (state.holder, state.token) {
             (None, _) => "free".into(),
-            (Some(_), false) if !self.has_owner => "taken".into(),
-            (Some(_), true) if !self.has_owner => format!("taken with token {}", state.token).into(),
-            (Some(process), false) => format!("held by process {process}").into(),
-            (Some(process), true) => format!("held by process {process} with token {}", state.token).into(),
+            (Some(_), None) if !self.has_owner => "taken".into(),
+            (Some(_), Some(token)) if !self.has_owner => format!("taken with token {token}").into(),
+            (Some(process), None) => format!("held by process {process}").into(),
+            (Some(process), Some(token)) => format!("held by process {process} with token {token}").into(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_token_may_be_zero() {
+        let (mutex, acquire) = (Mutex::fenced(), MutexAction::AcquireToken(1, 0));
+        let held = mutex.step(&mutex.initial(), &acquire).unwrap();
+        let free = mutex.step(&held, &MutexAction::Release(1)).unwrap();
+        assert_eq!(mutex.step(&free, &acquire), None);
     }
 }
