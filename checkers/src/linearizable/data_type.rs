@@ -271,6 +271,8 @@ impl CollectionOp {
 pub enum LockOp {
     /// This owner takes the lock.
     Acquire(u64),
+    /// This owner takes the lock, and may lose it from the event with this index on.
+    AcquireUntil(u64, u64),
     /// This owner frees the lock.
     Release(u64),
 }

@@ -11,6 +11,7 @@ use crate::collections::set::{EventualSet, Set};
 use crate::coordination::atomic_commitment::AtomicCommitment;
 use crate::coordination::consensus::Consensus;
 use crate::coordination::critical_sections::CriticalSections;
+use crate::coordination::ephemeral_mutex::EphemeralMutex;
 use crate::coordination::lookups::LookupAgreement;
 use crate::coordination::unique_ids::UniqueIds;
 use crate::coordination::znodes::{Election, Znodes};
@@ -133,6 +134,14 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         is_conclusive: true,
         ..CheckerEntry::new("process-crash-replicas", |_| Box::new(ProcessCrash::Replicated))
+    },
+    CheckerEntry {
+        is_conclusive: true,
+        ..CheckerEntry::new("ephemeral-mutex", |_| Box::new(EphemeralMutex::Plain)).of("lock")
+    },
+    CheckerEntry {
+        is_conclusive: true,
+        ..CheckerEntry::new("ephemeral-fenced-mutex", |_| Box::new(EphemeralMutex::Fenced)).of("lock")
     },
     // Sets, queues and counters.
     CheckerEntry {

@@ -23,6 +23,7 @@ mod critical_sections_oracle;
 mod custom;
 mod effects;
 mod effects_oracle;
+mod ephemeral_mutex;
 mod eventual_sets;
 mod election;
 mod executions;

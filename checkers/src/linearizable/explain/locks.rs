@@ -39,19 +39,23 @@ pub(in crate::linearizable) fn two_holders(
     }))
 }
 
-/// The first two acquires that had both returned before a matching release was called.
+/// The first two acquires that had both returned before a matching release was called, and before
+/// either lock may have expired.
 fn overlap(history: &KeyHistory) -> Option<[Operation; 2]> {
     let (mut acquires, mut releases) = (BTreeMap::new(), BTreeMap::<u64, VecDeque<u32>>::new());
     for (index, operation) in history.operations.iter().enumerate() {
         match history.object.lock_op(index)? {
-            LockOp::Acquire(_) if operation.ret == NEVER => {}
-            LockOp::Acquire(owner) => drop(acquires.insert(operation.ret, (owner, *operation))),
+            LockOp::Acquire(_) | LockOp::AcquireUntil(..) if operation.ret == NEVER => {}
+            LockOp::Acquire(owner) => drop(acquires.insert(operation.ret, (owner, *operation, NEVER))),
+            LockOp::AcquireUntil(owner, expiry) => {
+                acquires.insert(operation.ret, (owner, *operation, expiry as u32));
+            }
             LockOp::Release(owner) => releases.entry(owner).or_default().push_back(operation.call),
         }
     }
     let mut holder = None;
-    for (owner, acquire) in acquires.into_values() {
-        let end = releases.get_mut(&owner).and_then(VecDeque::pop_front).unwrap_or(NEVER);
+    for (owner, acquire, expiry) in acquires.into_values() {
+        let end = releases.get_mut(&owner).and_then(VecDeque::pop_front).unwrap_or(NEVER).min(expiry);
         if end > acquire.ret
             && let Some((first, until)) = holder.replace((acquire, end))
             && until > acquire.ret

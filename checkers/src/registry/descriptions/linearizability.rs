@@ -159,4 +159,30 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         anomalies: "as for `linearizable-register`.",
         source: "as for `process-crash-register`.",
     },
+    Description {
+        checker: "ephemeral-mutex",
+        summary: "a mutex is linearizable, except that a lock may end with the node that granted it",
+        notes: "This checker is for a system with `locks-end-with-node = true`. Once a fault may have ended \
+            the node that replied to an `acquire`, another client may get that lock. The `release` of the \
+            old holder may then fail or succeed, but must not free the lock of the new holder.\n\n\
+            `kill`, `power-off`, `restart`, `wipe`, `bit-flip` and `truncate` end the locks that were \
+            requested before the fault. `stop`, `kill-child`, rolling restarts and upgrades, disk errors \
+            and custom faults may end the locks of their targets until they are healed. So may `membership`, \
+            for every node. Other faults, such as a pause or a partition, end no lock.\n\n\
+            The history does not show that a program has exited by itself outside of these faults. A lock \
+            that ends in this way is reported. The history must fit into memory.",
+        operations: "`acquire`, with the `node` that replied; `release`; the events of the nemesis.",
+        indeterminate: "as for `linearizable-register`.",
+        anomalies: "two-holders, nonlinearizable.",
+        source: "Herlihy and Wing 1990; the manual page of `flock`.",
+    },
+    Description {
+        checker: "ephemeral-fenced-mutex",
+        summary: "a mutex is linearizable and its fencing tokens increase, but a lock may end with its node",
+        notes: "This is `ephemeral-mutex` with fencing tokens. They must also increase after a crash.",
+        operations: "as for `ephemeral-mutex`, but `acquire` -> token.",
+        indeterminate: "as for `linearizable-register`.",
+        anomalies: "two-holders, nonlinearizable.",
+        source: "as for `ephemeral-mutex`.",
+    },
 ];
