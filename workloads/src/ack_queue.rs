@@ -35,7 +35,10 @@ impl AckQueue {
                 receipt.\n\n\
                 An element without an `ack` must become visible again, even if its client stays connected. \
                 The key `settle` of the system file says how long that may take, so this workload requires \
-                that key.",
+                that key.\n\n\
+                Elements may come in any order and more than once, even after their `ack`. At the end of \
+                the run, clients receive through each node until it returns `null`. An element that has \
+                no `ack` and has not come out by then is lost.",
         ops: &["enqueue", "receive", "ack"],
         requests: &[
             RequestExample {

@@ -33,7 +33,10 @@ impl AppendOnly {
                 must show the value at the returned offset. `close_file` lets another client write. It also \
                 succeeds if the file is not open.\n\n\
                 To reveal differences between replicas, the final reads have a field `replica`, from 0 to \
-                2. A system with fewer replicas takes that number modulo its number of replicas.",
+                2. A system with fewer replicas takes that number modulo its number of replicas.\n\n\
+                An offset counts values, from 0. No value may appear twice. A value whose append has an \
+                unknown outcome may appear and vanish again, but the final reads of a file must all be \
+                equal.",
         ops: &["append", "close", "read"],
         requests: &[
             RequestExample {

@@ -42,7 +42,13 @@ impl Bank {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "bank",
         summary: "transfer money between accounts and read all accounts, each in one transaction",
-        notes: "Each key is a bank with 6 accounts, numbered from 0. Each account begins with a balance of 20.",
+        notes: "Each key is a bank with 6 accounts, numbered from 0. Each account begins with a balance of 20.\n\n\
+                A `transfer` must fail, with an error such as 22, if the account `from` has less than \
+                `amount`. `accounts` lists all 6 accounts in the order of their numbers; the example \
+                shows only one. `transfers` has the `id` of every transfer from or to that account, once \
+                and in any order.\n\n\
+                Transactions must be strictly serializable, whatever `isolation` says. So a read must \
+                show every transfer that was acknowledged before it began.",
         ops: &["transfer", "read"],
         requests: &[
             RequestExample {

@@ -35,6 +35,10 @@ impl Consensus {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "consensus",
         summary: "propose values for keys and learn which value is decided",
+        notes: "Each key is one decision. `propose` returns the decided value, which may be that of \
+                another client. All replies for a key must have the same value, from a proposal that did \
+                not fail. `learn` returns `null` if its node knows no decision, even if another node \
+                does.",
         ops: &["propose", "learn"],
         requests: &[
             RequestExample {

@@ -61,7 +61,11 @@ impl ConsumerGroup {
                 generation has begun, since the log may now belong to another client.\n\n\
                 `init_producer` fences off earlier producers with the same name: none of their messages may \
                 follow a message of the new producer. At the end of the run, every node is polled without a \
-                generation.",
+                generation.\n\n\
+                Generations never decrease, and a log has at most one member in each. The next offset of \
+                a log is exactly its last committed offset plus 1, or 0 without a commit. Each \
+                `init_producer` must return a higher `epoch` than the earlier ones for that name. `send` \
+                and `poll` work as in `kafka`, except that a message may have several offsets.",
         ops: &["init", "subscribe", "send", "poll", "commit"],
         requests: &[
             RequestExample {

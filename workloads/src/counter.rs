@@ -24,6 +24,10 @@ impl Counter {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "counter",
         summary: "add amounts to counters and read them",
+        notes: "A counter begins at 0, which a read may return as `null`. It must be \
+                [linearizable](linearizability.md), so a read includes every addition that was \
+                acknowledged or read before it began. For a counter whose reads may be stale, use \
+                `pn-counter`.",
         ops: &["add", "read"],
         requests: &[
             RequestExample {

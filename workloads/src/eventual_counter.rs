@@ -25,7 +25,9 @@ impl EventualCounter {
         name: "g-counter",
         summary: "add amounts to one counter, whose sum all nodes must return in the end",
         notes: "The counter is eventually consistent, so only the final reads of a run must include every \
-                addition.",
+                addition.\n\n\
+                The counter begins at 0, which a read may return as `null`. The final reads must also \
+                agree on the additions whose outcome is unknown.",
         ops: &["add", "read"],
         requests: &[
             RequestExample { request: r#"{"type":"add","delta":3}"#, reply: r#"{"type":"add_ok"}"# },

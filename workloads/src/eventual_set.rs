@@ -32,7 +32,9 @@ impl EventualSet {
     pub const G_SET: WorkloadInfo = WorkloadInfo {
         name: "g-set",
         summary: "add unique elements to one set, which all nodes must show in the end",
-        notes: "The set is eventually consistent, so only the final reads of a run must show every element.",
+        notes: "The set is eventually consistent, so only the final reads of a run must show every element.\n\n\
+                A read lists each element once, in any order. The final reads must also agree on the \
+                requests whose outcome is unknown.",
         ops: &["add", "read"],
         requests: &[
             RequestExample { request: r#"{"type":"add","element":7}"#, reply: r#"{"type":"add_ok"}"# },
@@ -49,7 +51,9 @@ impl EventualSet {
         name: "broadcast",
         summary: "send unique messages to single nodes, which all nodes must show in the end",
         notes: "Messages may take time to spread, so only the final reads of a run must show every message. \
-                As in Maelstrom, the reply to `read` may use the field `messages` instead of `value`.",
+                As in Maelstrom, the reply to `read` may use the field `messages` instead of `value`.\n\n\
+                A read lists each message once, in any order. The final reads must also agree on the \
+                requests whose outcome is unknown.",
         ops: &["broadcast", "read"],
         requests: &[
             RequestExample {

@@ -74,7 +74,11 @@ impl Files {
                 A `read_file` with `\"fresh\":true` must bypass caches, and show every write and record \
                 that was acknowledged before the read began. Other reads during the run may be stale.\n\n\
                 To reveal differences between replicas, the final reads have a field `replica`, from 0 to \
-                2. A system with fewer replicas takes that number modulo its number of replicas.",
+                2. A system with fewer replicas takes that number modulo its number of replicas.\n\n\
+                The final reads must show every acknowledged record at its offset, and every \
+                acknowledged write that was not overwritten. They must agree on each block whose writes \
+                were all acknowledged. Concurrent writes may leave a mix of their blocks, and a record \
+                may have further copies at other offsets.",
         ops: &["write", "append", "read"],
         requests: &[
             RequestExample {

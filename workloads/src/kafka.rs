@@ -53,7 +53,13 @@ impl Kafka {
                 message]`. It may return only a few messages or none, but must keep their order and skip no \
                 message.\n\n\
                 `commit_offsets` stores the offset of the last processed message of each key. A reply may \
-                leave out a key that has no messages, or no committed offset.",
+                leave out a key that has no messages, or no committed offset.\n\n\
+                Each message has exactly one offset. Offsets are not negative and may have gaps. The \
+                messages that one client sends to a log must get increasing offsets. \
+                `list_committed_offsets` may be stale, but must return either 0 or an offset that a \
+                client has committed.\n\n\
+                A `poll` must return only the logs that it asks for. The final polls end at the first \
+                empty reply, and must have returned every acknowledged message by then.",
         ops: &["assign", "send", "poll", "commit"],
         requests: &[
             RequestExample {

@@ -34,7 +34,12 @@ impl Lock {
                 paused. So this workload checks the resource that the lock protects, which must be part of \
                 the system. `work` takes the lock, reads a counter, and increments it one or more times. \
                 `read` returns every access that the resource has accepted, as `[work, token, kind, \
-                value]`. To test a lock service alone, use `mutex`.",
+                value]`. To test a lock service alone, use `mutex`.\n\n\
+                The counter begins at 0, and each write adds 1. The reply to `work` has the value that \
+                it `read`, and the last value that it `wrote`. The `token` is `null` if the lock has no \
+                fencing tokens. Otherwise each `work` has one token, which is higher than those before \
+                it. `read` lists the accesses in the order in which they were accepted, and must not be \
+                stale.",
         ops: &["work", "read"],
         requests: &[
             RequestExample {

@@ -26,7 +26,9 @@ impl Lookup {
                 owner of a key is the first node at or after the key's position. `owner` and `asked`, the \
                 node that answers, are each a name with a position. The optional `hops` counts the other \
                 nodes that the lookup has asked. The ring needs time to repair itself after a fault, so \
-                only the final lookups must name the right owner.",
+                only the final lookups must name the right owner.\n\n\
+                The names must be those of the nodes: `n1`, `n2` and so on. Each node and each key has \
+                one position, which never changes, even after a restart.",
         ops: &["lookup"],
         requests: &[RequestExample {
             request: r#"{"type":"lookup","key":"0"}"#,

@@ -83,6 +83,8 @@ impl Mutex {
     pub const FENCED: WorkloadInfo = WorkloadInfo {
         name: "fenced-mutex",
         summary: "acquire and release locks, which at most one client holds, with fencing tokens that increase",
+        notes: "The rules of `mutex` apply. A `token` is a non-negative integer. It must be higher than \
+                all earlier tokens of that key, even after a crash.",
         requests: &[
             RequestExample {
                 request: r#"{"type":"acquire","key":"0","owner":7}"#,

@@ -35,7 +35,10 @@ impl Queue {
         name: "queue",
         summary: "put unique elements into queues, and take each out exactly once, in any order",
         notes: "If the queue is empty, `dequeue` returns `null`. An element that was dequeued must never be \
-                returned again, even if the reply did not reach the client.",
+                returned again, even if the reply did not reach the client.\n\n\
+                At the end of the run, clients dequeue through each node until it returns `null`. An \
+                acknowledged element that has not come out by then is lost, unless a `dequeue` with an \
+                unknown outcome may have taken it.",
         ops: &["enqueue", "dequeue"],
         requests: &[
             RequestExample {
@@ -58,6 +61,9 @@ impl Queue {
     pub const FIFO: WorkloadInfo = WorkloadInfo {
         name: "fifo-queue",
         summary: "put unique elements into queues, and take each out exactly once, in their order",
+        notes: "The rules of `queue` apply, and each queue must also be \
+                [linearizable](linearizability.md). So the order holds across all clients and nodes, and \
+                `dequeue` may return `null` only if the queue is empty at that moment.",
         checkers: &["total-queue", "linearizable-queue", "stats", "availability"],
         ..Queue::INFO
     };
@@ -67,7 +73,10 @@ impl Queue {
         name: "at-least-once-queue",
         summary: "put unique elements into queues, and take each out at least once, in any order",
         notes: "If the queue is empty, `dequeue` returns `null`. An element may be returned more than once, \
-                but must not be lost.",
+                but must not be lost.\n\n\
+                At the end of the run, clients dequeue through each node until it returns `null`. An \
+                acknowledged element that has not come out by then is lost, unless a `dequeue` with an \
+                unknown outcome may have taken it.",
         checkers: &["total-queue", "stats", "availability"],
         ..Queue::INFO
     };

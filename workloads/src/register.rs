@@ -37,7 +37,9 @@ impl Register {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "register",
         summary: "read, write and compare-and-set registers",
-        notes: "A `cas` must fail with error 22 if the register does not hold the value `from`. These \
+        notes: "Each register must be [linearizable](linearizability.md), so no node may return a stale \
+                value.\n\n\
+                A `cas` must fail with error 22 if the register does not hold the value `from`. These \
                 failures are checked too: error 22 is a violation if the register held `from` throughout \
                 the operation.\n\n\
                 A register that was never written has the value `null`. A read of such a register returns \
@@ -75,7 +77,9 @@ impl Register {
         name: "read-write",
         summary: "read and write registers, without compare-and-set",
         notes: "Use this workload for a store that has no compare-and-set. Every system that supports \
-                `register` supports it too.",
+                `register` supports it too.\n\n\
+                As in `register`, reads must not be stale, and a register that was never written reads \
+                as `null`.",
         ops: &["read", "write"],
         requests: &[
             RequestExample {
@@ -96,7 +100,7 @@ impl Register {
     pub const MANY: WorkloadInfo = WorkloadInfo {
         name: "many-registers",
         summary: "read and write 200 registers, so that a value must last for a long time",
-        notes: "",
+        notes: "The rules are those of `read-write`.",
         make: || Box::new(Register { keys: Keys::new(200), has_cas: false, ..Register::new() }),
         ..Register::READ_WRITE
     };
@@ -105,7 +109,11 @@ impl Register {
     pub const SESSIONS: WorkloadInfo = WorkloadInfo {
         name: "session-register",
         summary: "read and write registers that may be stale, but never contradict what the same client did before",
-        notes: "A node may need to know what a client has already seen at other nodes. For that, a reply \
+        notes: "The writes of each key must have one order that satisfies all four [session \
+                guarantees](checkers.md#session-guarantees). A register that was never written reads as \
+                `null`. Stale reads do not excuse a lost write: the final reads are also checked for \
+                durability.\n\n\
+                A node may need to know what a client has already seen at other nodes. For that, a reply \
                 can have a field `context` of any type, such as a version. The client sends the same \
                 `context` with its next request for that key, to whichever node it asks.",
         checkers: &["session-guarantees", "stats", "availability"],

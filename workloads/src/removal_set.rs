@@ -37,7 +37,9 @@ impl RemovalSet {
         summary: "add unique elements to sets and remove them again; all nodes must agree in the end",
         notes: "The sets are eventually consistent, so only the final reads of a run must show every \
                 change. If the node finds no such element, `remove` must fail with error 22 and change \
-                nothing.",
+                nothing.\n\n\
+                A read lists each element once, in any order. The final reads must also agree on the \
+                requests whose outcome is unknown.",
         ops: &["add", "remove", "read"],
         requests: &[
             RequestExample {

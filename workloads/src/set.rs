@@ -26,6 +26,9 @@ impl Set {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "set",
         summary: "add unique elements to sets and read whole sets",
+        notes: "A set is empty at first. A read lists each element once, in any order. Reads may lag \
+                behind, but the final reads must show every element that was acknowledged or read \
+                before.",
         ops: &["add", "read"],
         requests: &[
             RequestExample {

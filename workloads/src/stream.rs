@@ -94,7 +94,12 @@ impl Stream {
                 the output. The system may answer `savepoint` and `rescale` before it carries them out.\n\n\
                 Clients send at most 67 requests a second. At the end of the run, they send each partition \
                 a record with a very high time, which closes the open windows. All output must then appear \
-                within the recovery timeout.",
+                within the recovery timeout.\n\n\
+                The records of one key and partition must be counted in the order of that partition. A \
+                window has the times from `end` - 100 up to but not including `end`. It may close only \
+                after a record with a time of at least `end`, and must not be output if it is empty. \
+                Clients read the output again from cursor 0, so it must be kept. [The \
+                checker](checkers.md#stream) has the full specification.",
         ops: &["emit", "results", "savepoint", "rescale"],
         requests: &[
             RequestExample {

@@ -62,7 +62,10 @@ impl Transactions {
                 value]`. The reply repeats the steps, and fills in the result of each read. An empty list \
                 can be `[]` or `null`.\n\n\
                 Transactions must be strictly serializable, unless the system, the plan or `--isolation` \
-                names another [isolation level](isolation.md).",
+                names another [isolation level](isolation.md).\n\n\
+                A read returns the values in the order of their appends, including those of earlier \
+                steps of its own transaction. Even at a level that allows stale reads, the final reads \
+                are checked for durability.",
         ops: &["txn"],
         requests: &[RequestExample {
             request: r#"{"type":"txn","txn":[["r",3,null],["append",3,2]]}"#,
@@ -79,7 +82,8 @@ impl Transactions {
         name: "rw-register",
         summary: "write unique values to registers and read them, several in one transaction",
         notes: "Transactions have the same form as in `append`, but the step `w` replaces the \
-                value of a key. A register that was never written reads as `null`.",
+                value of a key. A register that was never written reads as `null`.\n\n\
+                The isolation level and durability are checked as in `append`.",
         requests: &[RequestExample {
             request: r#"{"type":"txn","txn":[["r",3,null],["w",3,2]]}"#,
             reply: r#"{"type":"txn_ok","txn":[["r",3,1],["w",3,2]]}"#,

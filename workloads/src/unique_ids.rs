@@ -15,7 +15,8 @@ impl UniqueIds {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "unique-ids",
         summary: "ask for ids that must all be different",
-        notes: "An id is a JSON value of any type except `null`.",
+        notes: "An id is a JSON value of any type except `null`. It must differ from all other ids of \
+                all nodes, including those from before a crash.",
         ops: &["generate"],
         requests: &[RequestExample {
             request: r#"{"type":"generate"}"#,

@@ -45,7 +45,10 @@ impl Watch {
                 was current when the request began. The list may also have an entry such as \
                 `[10,\"progress\"]`, which promises that all changes up to revision 10 precede it. \
                 `compact` lets the store discard older changes: no client watches from an earlier revision \
-                afterwards.",
+                afterwards.\n\n\
+                A watch lists each change once, in the order of revisions. `range` returns all keys as \
+                of its `revision`, each as `[value, revision of its put]`. It must not be stale: its \
+                revision is at least that of every write or range that ended before it began.",
         ops: &["put", "delete", "range", "watch", "compact"],
         requests: &[
             RequestExample {

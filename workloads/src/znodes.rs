@@ -90,7 +90,17 @@ impl Znodes {
                 its session ends. A sequential node is ephemeral too, and the system appends a number to \
                 its name.\n\
                 - `version` makes a change conditional on the node's current version. Without it, any \
-                version matches.",
+                version matches.\n\n\
+                `connect` counts as a write, and returns an id that was never used before. The `zxid` of \
+                a write must be higher than that of every reply before it began. Reads may be stale, but \
+                the `zxid` of a session never decreases.\n\n\
+                `get` returns the `node` `null` for a missing path, and can watch that path too. A \
+                version begins at 0, and each `set` adds 1. `created` and `modified` are the `zxid` of \
+                the create and of the last write. `owner` is the session of an ephemeral node, and \
+                otherwise `null`. A `create` of an existing path must fail, and so must a `set` or \
+                `delete` of a missing one.\n\n\
+                The numbers of sequential nodes must increase, even after a delete. Pad them with zeros \
+                to one length, because names are compared as strings.",
         ops: &["connect", "create", "set", "delete", "get", "sync"],
         requests: &[
             RequestExample {

@@ -22,7 +22,10 @@ impl Batch {
                 success, `counter` is the number of ids in the output, as the job's last stage has counted \
                 them.\n\n\
                 Two jobs run at a time. A job may fail during faults. But once the faults are healed, every \
-                job must end within the recovery timeout, and one more job must succeed.",
+                job must end within the recovery timeout, and one more job must succeed.\n\n\
+                Rows and their ids may come in any order. Once a job has ended, its state must not \
+                change, and neither may the output or counter of a success. Until it has succeeded, its \
+                output may be any part of the result.",
         ops: &["submit", "status", "output"],
         requests: &[
             RequestExample {

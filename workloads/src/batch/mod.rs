@@ -236,16 +236,16 @@ impl Workload for Batch {
                 pair[0].is_string() && pair[1].is_string() && pair.get(2).is_none()
             }),
             "status" => {
-                match (
-                    reply.get("state").and_then(Value::as_str),
-                    reply.get("counter").and_then(Value::as_u64),
-                ) {
-                    (Some(state @ ("running" | "succeeded" | "failed")), Some(counter)) => {
-                        Ok(json!({"state": state, "counter": counter}))
-                    }
-                    _ => Err("`state` is not running, succeeded or failed, or `counter` is not an integer"
-                        .to_owned()),
-                }
+                let state = reply.get("state").and_then(Value::as_str);
+                let Some(state @ ("running" | "succeeded" | "failed")) = state else {
+                    return Err("`state` is not running, succeeded or failed".to_owned());
+                };
+                let counter = match reply.get("counter") {
+                    // Only a job that has succeeded needs a counter.
+                    None | Some(Value::Null) if state != "succeeded" => 0,
+                    counter => counter.and_then(Value::as_u64).ok_or("`counter` is not an integer")?,
+                };
+                Ok(json!({"state": state, "counter": counter}))
             }
             _ => Ok(Value::Null),
         }
@@ -296,5 +296,19 @@ impl Workload for Batch {
 
     fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
         self.adopt_typed(thread, invocation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_success_needs_a_counter() {
+        let (batch, status) = ((Batch::INFO.make)(), Invocation::new("status", "1", Value::Null));
+        for (state, is_complete) in [("running", true), ("failed", true), ("succeeded", false)] {
+            let reply = serde_json::from_value(json!({"type": "status_ok", "state": state})).unwrap();
+            assert_eq!(batch.response(&status, &reply).is_ok(), is_complete, "{state}");
+        }
     }
 }

@@ -152,7 +152,9 @@ impl Cluster {
                 of an instance as a `run`, from 0. It returns the runs from the number `from` on, and all \
                 that are still running. Its `capacity` must be at least 2 CPUs and 3 GB.\n\n\
                 Regardless of `--rate`, an app changes about once a second, and a worker is inspected about \
-                ten times a second.",
+                ten times a second.\n\n\
+                The `node` of an instance is the name of its worker, such as `n6`, or `null` if it has \
+                none yet.",
         ops: &["apply", "list", "inspect"],
         requests: &[
             RequestExample {

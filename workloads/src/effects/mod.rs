@@ -97,7 +97,11 @@ impl Effects {
                 `configure` sets the weight of a backend at one balancer, which must keep the weight across \
                 restarts. The weight 0 drains the backend. In the reply, `sharing` says how the balancer \
                 follows the weights, and so how exact the shares must be: by `rotation`, at `random` (the \
-                default), or in some `other` way, which promises only to drain.",
+                default), or in some `other` way, which promises only to drain.\n\n\
+                A backend is named as its node is: `n1`, `n2` and so on. A ledger only grows, in the \
+                order of execution. Its positions and the steps of a call count from 0. Only a call with \
+                `\"idempotent\":true` may run more than once. [The checker](checkers.md#effects) has the \
+                full specification.",
         ops: &["call", "configure", "ledger"],
         requests: &[
             RequestExample {
@@ -133,7 +137,9 @@ impl Effects {
                 The reply to `call` promises only that the saga will end. `outcome` returns its `state`: \
                 `running`, `committed`, `compensated` or `unknown`. After the faults, all sagas must end. \
                 New sagas without positive amounts must then commit, since no service may refuse them. In \
-                `rashomon shell`, you type only the amount of each step.",
+                `rashomon shell`, you type only the amount of each step.\n\n\
+                Steps must be applied once and in order, and compensated in reverse order. The states \
+                `committed` and `compensated` are final.",
         ops: &["call", "outcome", "ledger"],
         requests: &[
             RequestExample {
