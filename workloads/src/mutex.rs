@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Time, Value};
+use rashomon_core::{Kind, NodeId, Op, Time, Value};
 
 use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
@@ -40,6 +40,8 @@ struct Lock {
     until: Time,
     /// True if the client holds the lock, and false while it waits for it.
     is_acquired: bool,
+    /// The node that has granted it. If locks belong to a process, no other node can release it.
+    node: Option<NodeId>,
 }
 
 /// Some locks are held for up to this long, so that a fault hits while they are held. Others are released at
@@ -61,7 +63,11 @@ impl Mutex {
         notes: "If the lock is taken, `acquire` may wait, or fail with an error such as 11. Only the \
                 `owner` that acquired a lock may release it. If your locks have leases, make them longer \
                 than the run. An expired lease would give the lock to a second client, which the checker \
-                reports as a violation.",
+                reports as a violation.\n\n\
+                A lock must stay taken when its node crashes. If your locks end with the process that \
+                holds them, as those of `flock` do, set `locks-end-with-node = true` in the system file. \
+                [Another client may then get a lock](checkers.md#ephemeral-mutex) once a fault has ended \
+                the node that granted it. A client sends its `release` to that node first.",
         ops: &["acquire", "release"],
         requests: &[
             RequestExample {
@@ -114,14 +120,18 @@ impl Generator<Invocation> for Mutex {
         let Some(thread) = ready.choose(context.rng).copied() else {
             return Next::Wait(context.free.iter().map(until).min());
         };
-        if let Some(Lock { key, owner, .. }) = self.held.get(&thread) {
-            return Next::Do(thread, Invocation::new("release", key.as_str(), owner.clone()));
+        if let Some(Lock { key, owner, node, .. }) = self.held.get(&thread) {
+            let release = Invocation::new("release", key.as_str(), owner.clone());
+            return Next::Do(thread, Invocation { node: *node, ..release });
         }
         self.last_owner += 1;
         let (key, owner) = (self.keys.draw(context.rng), Value::from(self.last_owner));
         let longest = if context.rng.random_ratio(1, HELD_ONE_IN) { LONGEST_HOLD } else { Duration::ZERO };
         let until = context.now + context.rng.random_range(Duration::ZERO..=longest);
-        self.held.insert(thread, Lock { key: key.clone(), owner: owner.clone(), until, is_acquired: false });
+        self.held.insert(
+            thread,
+            Lock { key: key.clone(), owner: owner.clone(), until, is_acquired: false, node: None },
+        );
         Next::Do(thread, Invocation::new("acquire", key, owner))
     }
 
@@ -132,6 +142,7 @@ impl Generator<Invocation> for Mutex {
             (Kind::Ok, "acquire") => {
                 if let Some(lock) = self.held.get_mut(&thread) {
                     lock.is_acquired = true;
+                    lock.node = op.node.as_ref().and_then(|name| name.parse().ok());
                 }
             }
             // Another client holds the lock, and will release it.
@@ -189,7 +200,8 @@ impl Workload for Mutex {
                 self.last_owner += 1;
                 invocation.value = self.last_owner.into();
                 let owner = invocation.value.clone();
-                self.held.insert(thread, Lock { key, owner, until: Time::ZERO, is_acquired: false });
+                self.held
+                    .insert(thread, Lock { key, owner, until: Time::ZERO, is_acquired: false, node: None });
             }
         }
         Ok(())
@@ -222,13 +234,14 @@ mod tests {
             value,
             key: invocation.key.clone(),
             error: None,
-            node: None,
+            node: Some("n2".to_owned()),
         };
         let acquire = next(&mut mutex);
         mutex.update(3, &op(Kind::Invoke, &acquire, acquire.value.clone()));
         mutex.update(3, &op(Kind::Ok, &acquire, 77.into()));
         let release = next(&mut mutex);
         assert_eq!((&*release.f, &release.key, &release.value), ("release", &acquire.key, &acquire.value));
+        assert_eq!(release.node, Some(NodeId(2)));
         mutex.update(3, &op(Kind::Invoke, &release, release.value.clone()));
         mutex.update(3, &op(Kind::Fail, &release, release.value.clone()));
         assert!(mutex.held.is_empty(), "it is not released again");

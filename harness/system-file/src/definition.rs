@@ -63,6 +63,8 @@ pub struct Program {
     pub workloads: Vec<String>,
     /// The faults that its acknowledged writes survive.
     pub durable: Durable,
+    /// Whether a lock may end with the process of the node that granted it.
+    pub locks_end_with_node: bool,
     /// The declared isolation level of transactions. The name is validated when a plan is built.
     pub isolation: Option<String>,
     /// How long the system needs to converge once all faults are healed.

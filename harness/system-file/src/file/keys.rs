@@ -25,6 +25,10 @@ keys! {
             script that hits only a part of the cluster. With `\"process-crash\"`, writes must survive a \
             kill, but a power failure may lose them",
             link "may lose them" => "../guide/embedded.md#stores-that-may-lose-writes";
+        "locks-end-with-node": Flag => false, "whether a lock may end with the process of the node that \
+            granted it, as with `flock`. It applies to the workloads `mutex` and `fenced-mutex`. Do not set \
+            `durable = false` for such locks, since they would then get no crashes",
+            link "may end" => "checkers.md#ephemeral-mutex";
         "isolation": Text, "the isolation level that the system promises, such as `\"snapshot-isolation\"`. \
             Anomalies that this level allows are not violations [strict serializability]",
             link "isolation level" => "isolation.md";

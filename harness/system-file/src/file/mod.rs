@@ -119,6 +119,7 @@ fn parse_variant(
         value_size,
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
         durable: durable(&file.need("durable")?)?,
+        locks_end_with_node: file.need("locks-end-with-node")?.flag()?,
         isolation: file.read("isolation", Field::text)?.or(former_isolation),
         settle: settle.unwrap_or_default(),
         tcp_retries: file.read("tcp-retries", |field| field.number(1..256))?,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rashomon_checkers::coordination::ephemeral_mutex::EphemeralMutex;
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::process_crash::ProcessCrash;
@@ -125,11 +126,12 @@ fn recorded_verdict(source: &Source) -> Option<RunVerdict> {
     RunFolder::open(path.parent()?).ok()?.verdict().ok()?
 }
 
-/// If the run that recorded this history allowed power failures to lose writes, returns the name of the
+/// If the run that recorded this history allowed faults to lose writes or locks, returns the name of the
 /// checker that it used. Choosing a checker from the operations alone would give one that is too strict.
-fn process_crash_checker(source: &Source) -> Option<String> {
+fn recorded_weaker_checker(source: &Source) -> Option<String> {
     let mut names = recorded_verdict(source)?.checkers.into_iter().map(|verdict| verdict.checker);
-    names.find(|name| [ProcessCrash::Single, ProcessCrash::Replicated].iter().any(|one| one.name() == name))
+    let weaker: [&dyn Checker; 4] = [&ProcessCrash::Single, &ProcessCrash::Replicated, &EphemeralMutex::Plain, &EphemeralMutex::Fenced];
+    names.find(|name| weaker.iter().any(|one| one.name() == name))
 }
 
 /// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
@@ -181,7 +183,7 @@ fn with_test_options(mut question: Question, source: &Source) -> (Question, Opti
     let levels = levels.filter(|_| question.isolation.is_none()).unwrap_or_default();
     let strongest = levels.iter().copied().find(|level| levels.iter().all(|other| level.implies(*other)));
     let weaker = strongest.filter(|level| *level != Level::STRICT_SERIALIZABLE);
-    question.checker = question.checker.or(options.checker).or_else(|| process_crash_checker(source));
+    question.checker = question.checker.or(options.checker).or_else(|| recorded_weaker_checker(source));
     question.isolation = question.isolation.or(weaker);
     (question, weaker.map(|level| format!("jepsen.log names the isolation level {level}")))
 }

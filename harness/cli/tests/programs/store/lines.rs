@@ -1,5 +1,6 @@
 //! The modes that answer JSON lines on standard input.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, io, process, thread};
 
@@ -31,6 +32,8 @@ pub(crate) fn serve(behaviour: &str) -> io::Result<()> {
         "slow-start" => thread::sleep(Duration::from_secs(3)),
         _ => {}
     }
+    // The owner of each lock. Locks are only in memory, so they end with this process.
+    let mut owners = BTreeMap::new();
     for line in io::stdin().lines() {
         let message: Value = line?.parse()?;
         let request = message.get("body").unwrap_or(&message);
@@ -40,6 +43,11 @@ pub(crate) fn serve(behaviour: &str) -> io::Result<()> {
             "write" => write(key, &request["value"].to_string()),
             "read" if read(key).is_null() => (reply["type"], reply["code"]) = ("error".into(), 20.into()),
             "read" => reply["value"] = read(key),
+            "acquire" if owners.contains_key(key) && behaviour != "shared-locks" => {
+                (reply["type"], reply["code"]) = ("error".into(), 22.into());
+            }
+            "acquire" => drop(owners.insert(key.to_owned(), request["owner"].clone())),
+            "release" => owners.retain(|_, owner| *owner != request["owner"]),
             // It loses a micro-operation.
             "txn" => reply["txn"] = request["txn"].as_array().unwrap()[1..].into(),
             _ => {}
