@@ -17,7 +17,7 @@ use crate::linearizable::{DataType, Effect, Linearizable};
 use crate::{Budget, Checker, ValueId};
 
 /// Whether this event makes a node lose its unsynced data.
-pub fn is_power_failure(op: &Op) -> bool {
+fn is_power_failure(op: &Op) -> bool {
     op.process == Process::Nemesis && matches!(op.f.as_str(), "start-power-off" | "stop-fsync-error")
 }
 

@@ -51,6 +51,20 @@ impl Plan {
         self.system.kind.external().is_some_and(ExternalProgram::allows_lost_writes)
     }
 
+    /// The checkers that replace `names` if the system file says that locks end with their node.
+    pub fn lock_checkers(&self, names: &[&str]) -> Option<&'static [&'static str]> {
+        match names {
+            _ if !self.system.kind.external()?.locks_end_with_node() => None,
+            ["linearizable-mutex", "stats", "availability"] => {
+                Some(&["ephemeral-mutex", "stats", "availability"])
+            }
+            ["linearizable-fenced-mutex", "stats", "availability"] => {
+                Some(&["ephemeral-fenced-mutex", "stats", "availability"])
+            }
+            _ => None,
+        }
+    }
+
     /// Whether this plan has a fault that the system file allows to lose acknowledged writes.
     pub fn may_lose_writes(&self) -> bool {
         self.allows_lost_writes()

@@ -67,6 +67,9 @@ pub trait ExternalProgram {
     /// Whether a power failure may lose acknowledged writes.
     fn allows_lost_writes(&self) -> bool;
 
+    /// Whether a lock may end with the process of the node that granted it.
+    fn locks_end_with_node(&self) -> bool;
+
     /// Where the system file defines this command of `[tests]`, as file, line and key. `None` if it does not.
     fn test_command(&self, command: TestCommand) -> Option<&str>;
 

@@ -94,6 +94,10 @@ impl ExternalProgram for Program {
         matches!(self.durable, Durable::ProcessCrash(_))
     }
 
+    fn locks_end_with_node(&self) -> bool {
+        self.locks_end_with_node
+    }
+
     fn test_command(&self, command: TestCommand) -> Option<&str> {
         Some(&self.tests.as_ref()?.command(command)?.place)
     }

@@ -6,7 +6,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
-use rashomon_checkers::process_crash::is_power_failure;
 use rashomon_checkers::registry::find;
 use rashomon_core::{History, Op, Process, Validity};
 use rashomon_verdict::Facts;
@@ -135,9 +134,7 @@ fn key(op: &Op) -> Key {
 impl Window {
     fn extend(&mut self, events: impl Iterator<Item = Op>) {
         let is_known = |key: Key| !self.forgotten.contains(&key) && Some(key) > self.horizon;
-        self.ops.extend(
-            events.filter(|op| (op.process != Process::Nemesis || is_power_failure(op)) && is_known(key(op))),
-        );
+        self.ops.extend(events.filter(|op| is_known(key(op))));
     }
 
     /// Forgets the keys that have no event in the newer half of the window; the workload has usually stopped

@@ -290,7 +290,7 @@ impl Subject {
             rashomon_plan::registry::allowing_rollbacks(workload.checkers, plan.nodes)
                 .unwrap_or(workload.checkers)
         } else {
-            workload.checkers
+            plan.lock_checkers(workload.checkers).unwrap_or(workload.checkers)
         };
         Subject { invariants, clients, checkers, availability: None, commands: None, repeats: 0, shell: None }
     }

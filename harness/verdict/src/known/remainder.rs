@@ -80,7 +80,8 @@ impl Triage<'_> {
     fn check_again(&self, checker: &str, found: &mut Vec<Occurrence>) -> Result<(), String> {
         let mut parts: BTreeMap<_, Vec<Op>> = BTreeMap::new();
         let is_by_key = is_by_key(checker);
-        for op in self.history.ops().iter().filter(|op| op.process != Process::Nemesis) {
+        // A checker of the whole history may allow some results only after a fault.
+        for op in self.history.ops().iter().filter(|op| !is_by_key || op.process != Process::Nemesis) {
             let key = if is_by_key { op.key.as_ref() } else { None };
             parts.entry(key).or_default().push(op.clone());
         }

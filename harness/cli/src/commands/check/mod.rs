@@ -130,7 +130,8 @@ fn recorded_verdict(source: &Source) -> Option<RunVerdict> {
 /// checker that it used. Choosing a checker from the operations alone would give one that is too strict.
 fn recorded_weaker_checker(source: &Source) -> Option<String> {
     let mut names = recorded_verdict(source)?.checkers.into_iter().map(|verdict| verdict.checker);
-    let weaker: [&dyn Checker; 4] = [&ProcessCrash::Single, &ProcessCrash::Replicated, &EphemeralMutex::Plain, &EphemeralMutex::Fenced];
+    let weaker: [&dyn Checker; 4] =
+        [&ProcessCrash::Single, &ProcessCrash::Replicated, &EphemeralMutex::Plain, &EphemeralMutex::Fenced];
     names.find(|name| weaker.iter().any(|one| one.name() == name))
 }
 
