@@ -14,7 +14,7 @@ use rashomon_plan::{AdaptiveOptions, Learned, Random};
 use super::agenda::{Agenda, Prepared};
 use super::executor::Executor;
 use super::trials::Trial;
-use crate::{CrashSearch, FaultCommand, Observation, Reached, Strategy};
+use crate::{CrashSearch, FaultCommand, Observation, Reached, Strategy, TrialReport, TrialState};
 
 /// The initial timeouts of the adaptive nemesis.
 #[derive(Clone, Copy, Debug)]
@@ -38,10 +38,10 @@ pub struct NewTrial {
 
 /// The nemesis that adapts the timing of its faults to the reactions of the system.
 #[derive(Debug)]
-pub struct AdaptiveNemesis {
-    pub(super) agenda: Agenda,
+pub(super) struct AdaptiveNemesis {
+    agenda: Agenda,
     executor: Executor,
-    pub(super) new_trial: Option<NewTrial>,
+    new_trial: Option<NewTrial>,
     is_done: bool,
 }
 
@@ -56,53 +56,6 @@ impl AdaptiveNemesis {
         let agenda = Agenda::new(plan, options, roles, timeouts.run, rng);
         let executor = Executor::new(plan, timeouts, agenda.deadlines());
         AdaptiveNemesis { agenda, executor, new_trial: None, is_done: false }
-    }
-
-    /// Whether the trials are over, so that the run can end before its time limit.
-    pub fn is_done(&self) -> bool {
-        self.is_done
-    }
-
-    /// Drops all further steps and trials. Returns false if the trials were already over.
-    pub(super) fn end(&mut self) -> bool {
-        let was_running = !self.is_done;
-        self.is_done = true;
-        was_running
-    }
-
-    /// Whether the next step begins a trial.
-    pub fn is_between_trials(&self) -> bool {
-        self.executor.is_idle()
-    }
-
-    /// Whether the next trial waits for a recovery check.
-    pub fn is_at_recovery_check(&self) -> bool {
-        !self.is_done && self.executor.is_at_recovery_check()
-    }
-
-    /// Whether the trials are over, and some kinds of fault were left out to stay within the time budget.
-    pub fn has_dropped_kinds(&self) -> bool {
-        self.is_done && self.agenda.has_dropped_kinds()
-    }
-
-    /// The reactions that the faults have caused so far.
-    pub fn reached(&self) -> &Reached {
-        &self.executor.reached
-    }
-
-    /// What this run has learned so far. For crash points, this counts only the waits that timed out, and not
-    /// the faults that were injected.
-    pub fn learned(&self) -> Learned {
-        let crashes = &self.executor.crashes;
-        Learned {
-            points: crashes.misses.clone(),
-            rare_points: crashes.rare.by_state.clone(),
-            ..self.reached().learned.clone()
-        }
-    }
-
-    pub(super) fn crash_search(&mut self) -> &mut CrashSearch {
-        &mut self.executor.crashes
     }
 
     fn begin_trial(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) {
@@ -144,7 +97,9 @@ impl Strategy for AdaptiveNemesis {
                 agenda.observe_tries(&all.trials);
                 executor.crashes.known.clone_from(&all.points);
             }
-            Observation::Sync(..) => {}
+            Observation::TimeLeft(time, is_last_run) => agenda.set_deadline(now + time, is_last_run),
+            Observation::TrialsCancelled => self.is_done = true,
+            Observation::Sync(..) | Observation::Backoff(..) => {}
         }
     }
 
@@ -156,7 +111,7 @@ impl Strategy for AdaptiveNemesis {
         if self.next_due().is_none_or(|due| due > now) {
             return Vec::new();
         }
-        let was_idle = self.executor.is_idle();
+        let was_idle = self.executor.state() == TrialState::Idle;
         let commands = self.executor.due(now, cluster, rng);
         if was_idle {
             self.begin_trial(now, cluster, rng);
@@ -170,5 +125,31 @@ impl Strategy for AdaptiveNemesis {
 
     fn breakpoints(&self) -> Vec<Breakpoint> {
         self.executor.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
+    }
+
+    fn trial_state(&self) -> Option<TrialState> {
+        Some(if self.is_done { TrialState::Done } else { self.executor.state() })
+    }
+
+    fn take_new_trial(&mut self) -> Option<NewTrial> {
+        self.new_trial.take()
+    }
+
+    fn trial_report(&self) -> TrialReport {
+        let Executor { crashes, reached, .. } = &self.executor;
+        let learned = Learned {
+            points: crashes.misses.clone(),
+            rare_points: crashes.rare.by_state.clone(),
+            ..reached.learned.clone()
+        };
+        TrialReport {
+            reached: Reached { learned, ..*reached },
+            remaining: self.agenda.remaining(),
+            has_dropped_kinds: self.is_done && self.agenda.has_dropped_kinds(),
+        }
+    }
+
+    fn crash_search(&mut self) -> Option<&mut CrashSearch> {
+        Some(&mut self.executor.crashes)
     }
 }

@@ -17,6 +17,7 @@ use super::failover::{FailoverDetector, Keys, Write};
 use super::outage::{can_fail_over, first_node_of_action, hit};
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
+use super::strategy::TrialState;
 use super::{FaultCommand, Timeouts};
 
 /// Polling interval while waiting for the system.
@@ -131,7 +132,7 @@ impl Executor {
     }
 
     pub(super) fn begin(&mut self, now: Time, steps: Vec<Step>, round: Option<Round>, deadlines: Deadlines) {
-        assert!(self.is_idle(), "the last trial has not passed its recovery check");
+        assert_eq!(self.state(), TrialState::Idle, "the last trial has not passed its recovery check");
         assert!(matches!(steps.last(), Some(Step::RecoveryCheck)), "a trial ends with a recovery check");
         assert!(self.active.is_empty(), "the last trial has left a fault active");
         assert!(self.crashes.attempt.is_none(), "the last trial has left a breakpoint set");
@@ -141,17 +142,17 @@ impl Executor {
         self.wake = now;
     }
 
-    pub(super) fn is_idle(&self) -> bool {
-        self.trial.steps.is_empty()
-    }
-
-    pub(super) fn is_at_recovery_check(&self) -> bool {
-        matches!(self.trial.steps.front(), Some(Step::RecoveryCheck))
+    pub(super) fn state(&self) -> TrialState {
+        match self.trial.steps.front() {
+            None => TrialState::Idle,
+            Some(Step::RecoveryCheck) => TrialState::AtRecoveryCheck,
+            Some(_) => TrialState::Running,
+        }
     }
 
     /// Ends the trial, and returns how long its recovery check took.
     pub(super) fn pass_recovery_check(&mut self, now: Time) -> Duration {
-        assert!(self.is_at_recovery_check(), "no recovery check is waiting");
+        assert_eq!(self.state(), TrialState::AtRecoveryCheck, "no recovery check is waiting");
         let took = now.since(self.since);
         self.next_step(now);
         took

@@ -35,7 +35,6 @@ mod strategy;
 mod trials;
 mod selection;
 
-use std::any::Any;
 use std::time::Duration;
 
 use random::RandomFaults;
@@ -43,7 +42,8 @@ pub use random::{REACTION, up_to};
 use rashomon_core::{Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
 use rashomon_plan::{MaxDown, Nemesis, Pacing};
 
-pub use adaptive::{AdaptiveNemesis, NewTrial, Timeouts};
+use adaptive::AdaptiveNemesis;
+pub use adaptive::{NewTrial, Timeouts};
 pub use crashes::CrashSearch;
 pub use crashes::{Attempt, Moment, planned};
 pub use executor::Reached;
@@ -54,7 +54,7 @@ use recorded::RecordedFaults;
 use script::ScriptedFaults;
 pub use selection::{can_select, select_trials};
 use strategy::Strategy;
-pub use strategy::{Observation, Seen};
+pub use strategy::{Observation, Seen, TrialReport, TrialState};
 
 /// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
 const POINT_WAIT: Duration = Duration::from_secs(10);
@@ -189,70 +189,47 @@ impl FaultScheduler {
         self.strategy.unfired(seen)
     }
 
-    fn strategy<S: Strategy>(&self) -> Option<&S> {
-        (self.strategy.as_ref() as &dyn Any).downcast_ref()
+    /// Whether the nemesis groups its faults into trials.
+    pub fn has_trials(&self) -> bool {
+        self.strategy.trial_state().is_some()
     }
 
-    fn strategy_mut<S: Strategy>(&mut self) -> Option<&mut S> {
-        (self.strategy.as_mut() as &mut dyn Any).downcast_mut()
+    /// Whether the nemesis has trials, and they are in this state.
+    pub fn is(&self, state: TrialState) -> bool {
+        self.strategy.trial_state() == Some(state)
     }
 
-    /// The adaptive nemesis, if the plan uses it.
-    pub fn adaptive(&self) -> Option<&AdaptiveNemesis> {
-        self.strategy()
+    /// The results of the trials so far. The report is empty if the nemesis has no trials.
+    pub fn trial_report(&self) -> TrialReport {
+        self.strategy.trial_report()
     }
 
-    /// Sets the time at which the adaptive nemesis stops injecting faults. If this is the last run that fits
-    /// into the budget, the nemesis keeps running trials until then.
-    pub fn set_deadline(&mut self, deadline: Time, is_last_run: bool) {
-        let deadline = self.elapsed(deadline);
-        if let Some(adaptive) = self.strategy_mut::<AdaptiveNemesis>() {
-            adaptive.agenda.set_deadline(deadline, is_last_run);
-        }
-    }
-
-    /// The names of the required trials that the adaptive nemesis has not begun yet.
-    pub fn remaining_trials(&self) -> Vec<String> {
-        self.adaptive().map(|adaptive| adaptive.agenda.remaining()).unwrap_or_default()
-    }
-
-    /// The trial that the adaptive nemesis has begun since the last call.
+    /// The trial that has begun since the last call.
     pub fn take_new_trial(&mut self) -> Option<NewTrial> {
-        self.strategy_mut::<AdaptiveNemesis>()?.new_trial.take()
+        self.strategy.take_new_trial()
     }
 
-    /// Ends the adaptive nemesis early. Returns false if it has already ended, or if the plan does not use
-    /// it.
+    /// Drops all further trials. Returns false if they were already over, or if the nemesis has none.
     pub fn end_trials(&mut self) -> bool {
-        self.strategy_mut().is_some_and(AdaptiveNemesis::end)
+        let was_running = self.has_trials() && !self.is(TrialState::Done);
+        self.observe(self.start, Observation::TrialsCancelled);
+        was_running
     }
 
-    /// The search for crash points, which only the adaptive nemesis has.
+    /// The search for crash points, if the nemesis has one.
     pub fn crash_search(&mut self) -> Option<&mut CrashSearch> {
-        self.strategy_mut().map(AdaptiveNemesis::crash_search)
+        self.strategy.crash_search()
     }
 
     /// Resumes random faults on a timer at `now`, after all faults were healed. Returns false if the plan has
     /// no such faults.
     pub fn resume(&mut self, now: Time, unused: FaultId) -> bool {
-        let now = self.elapsed(now);
-        let Some(random) = self.strategy_mut::<RandomFaults>() else { return false };
-        random.resume(now, unused);
-        random.next_due().is_some()
-    }
-
-    /// Heals the `active` faults at `now`, and begins no fault for `length`. This applies only to random
-    /// faults on a timer, and has no effect on the other strategies.
-    pub fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
-        let now = self.elapsed(now);
-        if let Some(random) = self.strategy_mut::<RandomFaults>() {
-            random.suspend(now, length, active);
-        }
+        self.strategy.resume(self.elapsed(now), unused)
     }
 
     /// Whether a fault may wait for a sync.
     pub fn triggers_on_syncs(&self) -> bool {
-        self.strategy().is_some_and(RandomFaults::triggers_on_syncs)
+        self.strategy.triggers_on_syncs()
     }
 }
 

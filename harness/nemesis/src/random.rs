@@ -125,19 +125,10 @@ impl RandomFaults {
         }
     }
 
-    /// Begins again at `now`, after all faults were healed. New fault ids begin at `unused` or later.
-    pub(super) fn resume(&mut self, now: Time, unused: FaultId) {
-        self.heals.clear();
-        self.planned.clear();
-        self.has_begun = false;
-        self.next_id = self.next_id.max(unused.0);
-        self.next_start = self.next_start.map(|_| now);
-    }
-
     /// Heals the `active` faults at `now`, and resumes after `length`. Faults that have not begun are
     /// cancelled, and their kinds are chosen again later.
-    pub(super) fn suspend(&mut self, now: Time, length: Duration, active: Vec<FaultId>) {
-        self.heals.extend(active.into_iter().map(|id| (id, now)));
+    fn suspend(&mut self, now: Time, length: Duration, active: &[FaultId]) {
+        self.heals.extend(active.iter().map(|id| (*id, now)));
         for planned in std::mem::take(&mut self.planned).into_values() {
             self.kinds.put_back(planned.fault.kind());
         }
@@ -195,11 +186,6 @@ impl RandomFaults {
         let fault = self.choices.fault(kind, rng);
         let id = self.fresh_id();
         self.planned.insert(id, Planned { at, fault, power_off: None, trigger: None, source: Some(node) });
-    }
-
-    /// Whether a power failure may wait for a sync.
-    pub(super) fn triggers_on_syncs(&self) -> bool {
-        self.triggered && self.kinds.contains(&FaultKind::PowerOff)
     }
 
     /// Handles the beginning of a sync. A power failure that waits for this sync starts before the sync
@@ -333,8 +319,22 @@ impl Strategy for RandomFaults {
             Observation::Probe(node, probe) => self.observe_probe(now, node, probe, rng),
             Observation::Sync(node, sync) => self.observe_sync(now, node, sync, rng),
             Observation::NoEffect(kind) => self.retry(kind),
+            Observation::Backoff(active, length) => self.suspend(now, length, active),
             _ => {}
         }
+    }
+
+    fn resume(&mut self, now: Time, unused: FaultId) -> bool {
+        self.heals.clear();
+        self.planned.clear();
+        self.has_begun = false;
+        self.next_id = self.next_id.max(unused.0);
+        self.next_start = self.next_start.map(|_| now);
+        self.next_start.is_some()
+    }
+
+    fn triggers_on_syncs(&self) -> bool {
+        self.triggered && self.kinds.contains(&FaultKind::PowerOff)
     }
 
     fn next_due(&self) -> Option<Time> {

@@ -1,6 +1,5 @@
 //! What all nemeses have in common: they observe a run, and return the commands that are due.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use rashomon_core::{
 };
 use rashomon_plan::{Learned, ProbeMatch};
 
-use crate::{FaultCommand, Write};
+use crate::{CrashSearch, FaultCommand, NewTrial, Reached, Write};
 
 /// Something that has happened in a run. A nemesis ignores what it does not need.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +36,36 @@ pub enum Observation<'a> {
     Recovered,
     /// The merged observations of all runs of the search so far, including this run.
     Search(&'a Learned),
+    /// The budget has this much time left for trials. The flag says that no further run fits into it.
+    TimeLeft(Duration, bool),
+    /// Too few operations succeed. Random faults on a timer heal these active faults, and pause for this long.
+    Backoff(&'a [FaultId], Duration),
+    /// The run has no use or no time for further trials.
+    TrialsCancelled,
+}
+
+/// How far a nemesis is with its trials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrialState {
+    /// The next step begins a trial.
+    Idle,
+    /// A trial injects or heals its faults.
+    Running,
+    /// The next trial waits for a recovery check.
+    AtRecoveryCheck,
+    /// The trials are over, so the run can end before its time limit.
+    Done,
+}
+
+/// The results of the trials so far.
+#[derive(Debug, Default)]
+pub struct TrialReport {
+    /// The system's reactions. For crash points, this counts only the waits that timed out.
+    pub reached: Reached,
+    /// The names of the required trials that have not begun.
+    pub remaining: Vec<String>,
+    /// Whether the trials are over, and some kinds of fault were left out to stay within the time budget.
+    pub has_dropped_kinds: bool,
 }
 
 /// What did occur in a run, to explain why a fault of its plan was never triggered.
@@ -50,7 +79,7 @@ pub struct Seen<'a> {
 }
 
 /// A way to decide which faults are injected when. All times count from the start of the run.
-pub(super) trait Strategy: Any + Debug {
+pub(super) trait Strategy: Debug {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng);
 
     /// When the next command is due; `None` if there is none, or if it waits for an observation.
@@ -75,5 +104,30 @@ pub(super) trait Strategy: Any + Debug {
     /// Describes the faults that the plan lists, and that were never injected.
     fn unfired(&self, _seen: &Seen<'_>) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Begins again after all faults were healed, with ids from `unused` on. Returns false if it cannot.
+    fn resume(&mut self, _now: Time, _unused: FaultId) -> bool {
+        false
+    }
+
+    fn triggers_on_syncs(&self) -> bool {
+        false
+    }
+
+    fn trial_state(&self) -> Option<TrialState> {
+        None
+    }
+
+    fn take_new_trial(&mut self) -> Option<NewTrial> {
+        None
+    }
+
+    fn trial_report(&self) -> TrialReport {
+        TrialReport::default()
+    }
+
+    fn crash_search(&mut self) -> Option<&mut CrashSearch> {
+        None
     }
 }

@@ -32,7 +32,7 @@ fn commands(scheduler: &mut FaultScheduler, until: Duration) -> Vec<(Time, Fault
     let mut commands = Vec::new();
     while let Some(now) = scheduler.next_due().filter(|due| *due <= Time::ZERO + until) {
         commands.extend(scheduler.due(now, &cluster()).into_iter().map(|order| (now, order)));
-        if scheduler.adaptive().is_some_and(AdaptiveNemesis::is_at_recovery_check) {
+        if scheduler.is(TrialState::AtRecoveryCheck) {
             scheduler.observe(now, Observation::Recovered);
         }
     }
@@ -52,7 +52,7 @@ fn suspended_faults_are_healed_and_begin_again() {
     let at = Duration::from_secs(6);
     let length = Duration::from_secs(3);
     assert_eq!(commands(&mut scheduler, at).len(), 1);
-    scheduler.suspend(Time::ZERO + at, length, vec![FaultId(0)]);
+    scheduler.observe(Time::ZERO + at, Observation::Backoff(&[FaultId(0)], length));
     let later = commands(&mut scheduler, RUN);
     let [(healed, FaultCommand::Heal { .. }), (injected, FaultCommand::Inject { .. })] = &later[..] else {
         panic!("expected one heal and one injection");

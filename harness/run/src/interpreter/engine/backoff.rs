@@ -6,6 +6,7 @@
 //! runs are not affected.
 
 use rashomon_core::Time;
+use rashomon_nemesis::Observation;
 use rashomon_verdict::Work;
 
 use super::Interpreter;
@@ -42,7 +43,7 @@ impl Interpreter<'_> {
         self.backoff = Backoff::Applied;
         self.scale_timeouts(TIMEOUT_FACTOR);
         let active = self.faults.active();
-        self.faults.scheduler.suspend(now, at / 2, active);
+        self.faults.scheduler.observe(now, Observation::Backoff(&active, at / 2));
     }
 
     /// Restores the timeouts of clients, so that scenarios and health checks are as strict as in any run.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
-use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Observation};
 use rashomon_plan::{ExternalProgram, Nemesis};
+use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_results::Ended;
 use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
 
@@ -73,11 +73,11 @@ impl Interpreter<'_> {
             self.faults.scheduler.postpone(now.since(due) + TICK);
             return Ok(());
         }
-        if self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_between_trials) {
+        if self.faults.scheduler.is(TrialState::Idle) {
             self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
             self.share_coverage();
         }
-        if self.faults.scheduler.adaptive().is_some() {
+        if self.faults.scheduler.has_trials() {
             self.inform_nemesis(now);
         }
         // A recording names its nodes, and the seeds of a simulation keep their random faults.

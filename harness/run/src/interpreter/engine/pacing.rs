@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use rashomon_core::Time;
+use rashomon_nemesis::Observation;
 use rashomon_results::measurement::Recovery;
 
 use super::Interpreter;
@@ -138,7 +139,7 @@ impl Interpreter<'_> {
         }
         // Another run could begin only after the final checks of this one.
         let is_last_run = !self.pacing.budget.fits_run(self.pacing.reserved + self.pacing.overhead);
-        self.faults.scheduler.set_deadline(now + time.max(SHORTEST_TRIAL), is_last_run);
+        self.faults.scheduler.observe(now, Observation::TimeLeft(time.max(SHORTEST_TRIAL), is_last_run));
     }
 
     pub(crate) fn is_over_budget(&self) -> bool {

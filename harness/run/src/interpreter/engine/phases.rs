@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rashomon_core::{Connections, NodeId, Point, Scenario, Time, Usage, WorldError};
-use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, Seen};
+use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_plan::{ExternalProgram, Measure};
 use rashomon_results::Ended;
@@ -47,12 +47,12 @@ impl Interpreter<'_> {
             record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
             record.ended = Ended::Failed;
         }
-        record.is_out_of_time |=
-            self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::has_dropped_kinds);
+        let trials = self.faults.scheduler.trial_report();
+        record.is_out_of_time |= trials.has_dropped_kinds;
         if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
-        record.remaining_trials = self.faults.scheduler.remaining_trials();
+        record.remaining_trials = trials.remaining;
         record.silent = self.world.connections().map(Connections::silent).unwrap_or_default();
         record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
         record.totals.leader_changes = self.faults.leader_changes();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{FaultKind, Time};
-use rashomon_nemesis::{AdaptiveNemesis, Observation};
+use rashomon_nemesis::{Observation, TrialState};
 use rashomon_plan::ExternalProgram;
 use rashomon_results::{Note, NoteKind};
 
@@ -18,7 +18,7 @@ impl Interpreter<'_> {
             // Only `verify` shows whether the system serves, and that runs at the recovery check.
             self.faults.scheduler.observe(now, Observation::Progress(now));
         }
-        if self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_between_trials) {
+        if self.faults.scheduler.is(TrialState::Idle) {
             let calls = self.calls();
             self.faults.scheduler.observe(now, Observation::Calls(&calls));
         }

@@ -29,11 +29,9 @@ impl Interpreter<'_> {
     /// Exchanges the counts of trials and points with the other runs of a search. A run does that before it
     /// chooses a trial and right afterwards, so that no other run chooses the same.
     pub(super) fn share_coverage(&mut self) {
-        let (Some(search), Some(adaptive)) = (&self.search, self.faults.scheduler.adaptive()) else {
-            return;
-        };
+        let Some(search) = &self.search else { return };
         let record = &self.reporter.record;
-        let mut own = adaptive.learned();
+        let mut own = self.faults.scheduler.trial_report().reached.learned;
         own.points.add(&record.points);
         if let Some(all) = search.exchange(own, self.pacing.overhead) {
             self.faults.scheduler.observe(self.world.now(), Observation::Search(&all));

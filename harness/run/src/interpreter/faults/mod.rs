@@ -11,7 +11,7 @@ use rashomon_core::{
     AnyProbe, Cluster, Counter, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Impact, Kind, Link,
     NodeId, Op, Outcome, Point, Process, Roles, Skew, Target, TestCommand, Time, Value, World,
 };
-use rashomon_nemesis::{AdaptiveNemesis, FaultCommand, FaultScheduler, Observation, leaves_majority};
+use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
 use rashomon_plan::{MaxDown, System, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{Coverage, ScheduleEntry, ScheduleEvent, Tries, disruption};
@@ -229,7 +229,7 @@ impl Faults {
 
     /// Whether the adaptive nemesis has injected its last fault.
     pub(super) fn has_none_left(&self) -> bool {
-        self.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_done)
+        self.scheduler.is(TrialState::Done)
     }
 
     /// Whether the nemesis has not begun, or has ended.
@@ -285,7 +285,7 @@ impl Faults {
         let running = world.running();
         // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier
         // leader for the successor.
-        let leader = self.leader(if self.scheduler.adaptive().is_some() { &self.nodes } else { &running });
+        let leader = self.leader(if self.scheduler.has_trials() { &self.nodes } else { &running });
         let is_settled = self.ending.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
         self.scheduler.observe(now, Observation::Ready(&ready));

@@ -170,21 +170,21 @@ impl ExternalView {
             Evidence::Writes => "the leader was inferred: the node that acknowledges writes",
             Evidence::Traffic => "the leader was inferred: the centre of the traffic between nodes",
         });
-        let Some(adaptive) = faults.scheduler.adaptive() else {
+        if !faults.scheduler.has_trials() {
             record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
-        };
-        let Reached { failovers, triggered, learned, .. } = adaptive.reached();
-        record.learned.clone_from(learned);
-        record.totals.failovers = Some(*failovers);
+        }
+        let Reached { failovers, triggered, learned } = faults.scheduler.trial_report().reached;
+        record.learned.clone_from(&learned);
+        record.totals.failovers = Some(failovers);
         record.totals.restarts = Some(restarts);
         let leader = leader.or(faults.leader(&faults.nodes).map(|_| "the system reported its leader"));
         let disk = if plan.system.durable { " from disk" } else { "" };
         let mut reached = format!(
             "reached: {}, {}{disk}, {} right after an event",
-            counted(*failovers, "failover", "failovers"),
+            counted(failovers, "failover", "failovers"),
             counted(restarts, "restart", "restarts"),
-            counted(*triggered, "fault", "faults"),
+            counted(triggered, "fault", "faults"),
         );
         reached.extend(leader.map(|leader| format!("; {leader}")));
         record.notes.push(Note::new(NoteKind::Reached, reached));
@@ -196,7 +196,7 @@ impl ExternalView {
             .filter(|(role, _)| role.serves != Serves::Nothing)
             .map(|(_, own)| own.len())
             .sum();
-        if *failovers == 0 && plan.has_clients() && (servers > 1 || leader.is_some()) {
+        if failovers == 0 && plan.has_clients() && (servers > 1 || leader.is_some()) {
             missed
                 .push(format!("a failover{}", if leader.is_none() { " (no leader was found)" } else { "" }));
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
 use rashomon_core::{TestCommand, Time};
-use rashomon_nemesis::{AdaptiveNemesis, Observation};
+use rashomon_nemesis::{Observation, TrialState};
 use rashomon_verdict::{RECOVERY_CHECK, Symptom};
 
 use super::backlog::ClientState;
@@ -31,7 +31,7 @@ impl Interpreter<'_> {
     /// Runs a recovery check if the adaptive nemesis is waiting for one. The next trial begins only if the
     /// check passes.
     pub(crate) fn check_between_trials(&mut self) -> Step {
-        let is_due = self.faults.scheduler.adaptive().is_some_and(AdaptiveNemesis::is_at_recovery_check);
+        let is_due = self.faults.scheduler.is(TrialState::AtRecoveryCheck);
         if !is_due || self.recovery.is_checking || self.faults.is_stopped() {
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl Interpreter<'_> {
     /// If a script still has an active fault, the final reads come first, since new writes could hide a loss.
     /// The check at the end of the run then does this work.
     pub(crate) fn check_after_last_fault(&mut self) -> Step {
-        let has_trials = self.faults.scheduler.adaptive().is_some();
+        let has_trials = self.faults.scheduler.has_trials();
         if !self.is_after_first_fault()
             || self.recovery.timeline.is_none()
             || self.is_exhausted

@@ -64,7 +64,7 @@ impl Interpreter<'_> {
         };
         let last = timeline.series(signal).and_then(|series| series.samples.last());
         if self.enforces_recovery()
-            && self.faults.scheduler.adaptive().is_none()
+            && !self.faults.scheduler.has_trials()
             && last.is_some_and(|last| last.start >= timeline.healed && last.result.is_error())
             && !self.recovery.has_noted_open_recovery
         {

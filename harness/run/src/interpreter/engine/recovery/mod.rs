@@ -223,7 +223,7 @@ impl Interpreter<'_> {
         let Limits { timeout, settle, min_failure, .. } = timeline.limits;
         let suspicious = LONG_RECOVERY..timeout + settle + min_failure;
         self.enforces_recovery()
-            && self.faults.scheduler.adaptive().is_none()
+            && !self.faults.scheduler.has_trials()
             && self.meter.is_none()
             // A node at a breakpoint is blocked until its fault begins, so that fault must not wait.
             && self.faults.breakpoints.reached.is_none()
