@@ -16,6 +16,7 @@ use crate::interpreter::faults::separate;
 use crate::interpreter::health::request_line;
 use crate::interpreter::health::selectors::{has_result, has_selectors, wrong_file};
 use crate::interpreter::{Completed, Fallible, clients, serving};
+use crate::progress::Phase;
 
 impl Interpreter<'_> {
     pub(super) fn call(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Fallible {
@@ -65,7 +66,7 @@ impl Interpreter<'_> {
             is_recorded,
             hidden_error: None,
         };
-        if self.last_ok.is_some()
+        if self.phase == Phase::Main
             && self.plan.nemesis.adaptive().is_some()
             && self.workload.inner().is_write(&open.invocation)
         {
@@ -143,8 +144,8 @@ impl Interpreter<'_> {
             }
         }
         let Completed { open, op, .. } = &completed;
-        if let (Kind::Ok, Some(last)) = (op.kind, self.last_ok) {
-            self.last_ok = Some(op.time);
+        if op.kind == Kind::Ok && self.phase == Phase::Main {
+            let last = std::mem::replace(&mut self.last_ok, op.time);
             if op.time.since(last) <= min_outage(self.plan.rate) || self.holds_clients() {
                 self.reporter.record.totals.served = self.reporter.record.totals.served + op.time.since(last);
             }
@@ -159,7 +160,7 @@ impl Interpreter<'_> {
         }
         // In a shell, add each typed key to the final reads, unless the system has refused it.
         if self.is_by_hand
-            && self.last_ok.is_some()
+            && self.phase == Phase::Main
             && open.thread < self.pool.concurrency()
             && op.kind != Kind::Fail
             && let Some(Value::String(key)) = self.workload.inner().request(&open.invocation).body.get("key")
@@ -191,7 +192,7 @@ impl Interpreter<'_> {
             self.pacing.observe_answer(completed);
         }
         self.sample_request(completed);
-        if self.last_ok.is_none() {
+        if self.phase != Phase::Main {
             return Ok(());
         }
         // Injected faults may make any number of requests fail, so those failures do not count against the

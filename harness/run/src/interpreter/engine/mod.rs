@@ -36,7 +36,7 @@ use super::observation::outages::Outages;
 use super::record::HistoryLog;
 use super::record::reporter::Reporter;
 use super::{Load, Monitor, Sink};
-use crate::progress::Observer;
+use crate::progress::{Observer, Phase};
 use crate::{SearchRun, TimeBudget};
 
 /// Runs one plan.
@@ -69,9 +69,9 @@ pub struct Interpreter<'a> {
     meter: Option<Meter>,
     /// The last request of each operation, if the run has scenarios.
     last_requests: BTreeMap<String, Body>,
-    /// When the last operation succeeded. `None` outside of the main phase, in which the plan's faults are
-    /// injected.
-    last_ok: Option<Time>,
+    phase: Phase,
+    /// When the last operation of the main phase succeeded.
+    last_ok: Time,
     /// Whether the workload cannot supply a new write for the final check, because it only replays a list of
     /// operations or has run its closing phase.
     is_exhausted: bool,
@@ -132,7 +132,8 @@ impl<'a> Interpreter<'a> {
             events: SeenEvents::default(),
             meter: None,
             last_requests: BTreeMap::new(),
-            last_ok: None,
+            phase: Phase::Starting,
+            last_ok: Time::ZERO,
             is_exhausted: false,
             is_by_hand: false,
         }

@@ -76,7 +76,7 @@ impl Interpreter<'_> {
         self.end_trial(false);
         self.stop_observing_faults()?;
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
-        self.reporter.observer.event(&Event::Phase(Phase::Draining));
+        self.enter(Phase::Draining);
         self.drain(&mut ())?;
         self.end_backoff();
         self.faults.stop();
@@ -86,11 +86,14 @@ impl Interpreter<'_> {
         self.baseline.selectors.finish()
     }
 
+    fn enter(&mut self, phase: Phase) {
+        self.phase = phase;
+        self.reporter.observer.event(&Event::Phase(phase));
+    }
+
     fn warm_up(&mut self) -> Step {
         let is_black_box = self.plan.system.kind.is_black_box();
-        if is_black_box {
-            self.reporter.observer.event(&Event::Phase(Phase::WarmingUp));
-        }
+        self.enter(Phase::WarmingUp);
         if self.is_by_hand {
             self.observation.trust_one_write();
             health::await_first_read(self)?;
@@ -213,14 +216,14 @@ impl Interpreter<'_> {
 
     /// Runs the workload under the faults of the plan.
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
-        assert!(self.last_ok.is_none(), "the main phase has already begun");
+        assert_eq!(self.phase, Phase::WarmingUp, "the main phase follows the warm-up");
         self.begin_observing_services();
         self.gather_baseline()?;
         self.world.end_warm_up()?;
         let usage = self.prepare_measurement()?;
         let start = self.world.now();
         self.reporter.observer.event(&Event::Tick(start));
-        self.reporter.observer.event(&Event::Phase(Phase::Main));
+        self.enter(Phase::Main);
         self.faults.start(start);
         // Only a simulation knows when a sync begins, so only there can a power failure wait for a sync.
         if self.faults.scheduler.triggers_on_syncs()
@@ -230,7 +233,7 @@ impl Interpreter<'_> {
         }
         self.workload.set_mean(mean_interval(self.plan));
         self.reporter.record.totals.start = start;
-        self.last_ok = Some(start);
+        self.last_ok = start;
         let result = match (shell, usage) {
             (Some(shell), _) => {
                 self.scale_timeouts(Shell::timeouts(self.plan));
@@ -244,7 +247,6 @@ impl Interpreter<'_> {
         let served = self.reporter.record.totals.served;
         let result = result.and_then(|()| self.check_after_last_fault());
         self.reporter.record.totals.served = served;
-        self.last_ok = None;
         self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             let seen = Seen {
@@ -388,7 +390,7 @@ impl Interpreter<'_> {
     fn end(&mut self) -> Step<String> {
         assert!(self.faults.is_stopped(), "the final checks begin while the nemesis runs");
         assert!(self.pool.is_idle(), "the final checks begin while an operation is open");
-        self.reporter.observer.event(&Event::Phase(Phase::Healing));
+        self.enter(Phase::Healing);
         self.heal_all()?;
         self.check_interruption()?;
         if self.check_nodes().is_ok() && !self.reporter.observer.has_violation() {
@@ -401,7 +403,7 @@ impl Interpreter<'_> {
         }
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
-        self.reporter.observer.event(&Event::Phase(Phase::FinalReads));
+        self.enter(Phase::FinalReads);
         self.close()?;
         let first = self.history.next_index();
         let reads = health::final_reads(self, &[]);
@@ -464,7 +466,7 @@ impl Interpreter<'_> {
                 && record.crashed.is_empty()
                 && !self.reporter.observer.has_violation();
             if record.ended == Ended::TimeLimit && (has_passed || may_be_known) {
-                self.reporter.observer.event(&Event::Phase(Phase::Scenario(name)));
+                self.enter(Phase::Scenario(name));
                 self.run_scenario(scenario)?;
             }
             if self.reporter.record.ended == Ended::Complete {

@@ -13,6 +13,7 @@ use rashomon_verdict::{CheckResult, Failure, Incident};
 
 use super::Interpreter;
 use crate::interpreter::{Fallible, Halt, InterpreterError, Report, Step};
+use crate::progress::Phase;
 
 /// The name of this check in the verdict.
 const CHECK: &str = "tests";
@@ -124,7 +125,7 @@ impl<'a> Interpreter<'a> {
             return Ok(());
         }
         self.poll_test()?;
-        let is_due = self.last_ok.is_some() && self.now() >= self.suite.started + LOAD_INTERVAL;
+        let is_due = self.phase == Phase::Main && self.now() >= self.suite.started + LOAD_INTERVAL;
         if is_due && self.suite.running.is_none() { self.start_test(Load) } else { Ok(()) }
     }
 
@@ -137,10 +138,10 @@ impl<'a> Interpreter<'a> {
         if has_passed {
             self.suite.passes += 1;
         }
-        if self.last_ok.is_some() {
+        if self.phase == Phase::Main {
             let totals = &mut self.reporter.record.totals;
             totals.served = totals.served + self.world.now().since(start);
-            self.last_ok = Some(self.now());
+            self.last_ok = self.now();
         }
         Ok((self.suite.started, has_passed))
     }
