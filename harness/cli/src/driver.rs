@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rashomon_core::FabricKind;
@@ -141,20 +141,14 @@ impl Driver {
         }
     }
 
-    /// Calls `work` for the items in parallel, and `collect` for one result at a time.
-    ///
-    /// No item starts after Ctrl-C, or after `collect` breaks. Items in progress are still collected.
+    /// Calls [`side_by_side`] with the jobs of this command. No item starts after Ctrl-C.
     pub(crate) fn for_each<T, R>(
         &self,
         items: impl Iterator<Item = T> + Send,
         work: impl Fn(T) -> R + Sync,
         collect: impl FnMut(R) -> ControlFlow<()> + Send,
     ) {
-        let collect = Mutex::new(collect);
-        side_by_side(items, self.jobs, &self.interrupted, |item| {
-            let result = work(item);
-            collect.lock().expect("collecting a result does not panic")(result)
-        });
+        side_by_side(items, self.jobs, &self.interrupted, work, collect);
     }
 
     /// Describes all runs so far. `command` repeats them.
@@ -166,9 +160,4 @@ impl Driver {
             ..rashomon_run::info(first).timed(self.elapsed())
         }
     }
-}
-
-/// For the `collect` callback of [`Driver::for_each`]: stops further runs from starting if `condition` holds.
-pub(crate) fn stop_if(condition: bool) -> ControlFlow<()> {
-    if condition { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }

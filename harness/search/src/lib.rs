@@ -10,7 +10,7 @@ pub mod zoo;
 pub mod shrink;
 pub mod testing;
 
-pub use parallel::side_by_side;
+pub use parallel::{side_by_side, stop_if};
 
 /// Makes the reference systems available to a unit test.
 #[cfg(test)]

@@ -105,8 +105,11 @@ fn no_accepted_option_makes_a_correct_system_invalid() {
         count += ends.len() * runs.len();
         let runs = ends.iter().flat_map(|options| runs.iter().map(move |run| (options, *run)));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        side_by_side(runs, threads, &AtomicBool::new(false), |(options, (seed, scenario))| {
-            if let Some(failure) = run(&system, options, seed.parse().unwrap(), scenario) {
+        let execute = |(options, (seed, scenario)): (_, (&str, _))| {
+            run(&system, options, seed.parse().unwrap(), scenario)
+        };
+        side_by_side(runs, threads, &AtomicBool::new(false), execute, |failure| {
+            if let Some(failure) = failure {
                 println!("FAILED: {failure}");
                 failures.fetch_add(1, Ordering::Relaxed);
             }

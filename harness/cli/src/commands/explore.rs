@@ -1,6 +1,7 @@
 //! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -9,11 +10,11 @@ use indicatif::ProgressBar;
 use rashomon_core::{Cause, FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Plan};
-use rashomon_results::{Case, Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, Suite, counted};
+use rashomon_results::{Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, counted};
 use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget, not_run};
-use rashomon_search::sweep::{Capacity, MAX_CLUSTERS, seed_name, swept_case, workload_order};
+use rashomon_search::sweep::{Capacity, MAX_CLUSTERS, Sweep, seed_name, swept_case, workload_order};
 
-use crate::driver::{Driver, stop_if};
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
@@ -68,13 +69,10 @@ struct Exploration<'a> {
     experience: Experience,
     /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
     capacity: Option<Mutex<Capacity>>,
-    /// Whether the search has its result, and has interrupted its other runs.
-    is_over: AtomicBool,
 }
 
 #[derive(Default)]
 struct Results {
-    cases: Vec<Case>,
     highlights: Highlights,
     /// The error that ends the search: the harness has failed, or the system has never started.
     error: Option<(Exit, String)>,
@@ -82,8 +80,6 @@ struct Results {
     /// it.
     failovers: Option<u64>,
     restarts: u64,
-    /// The kinds of fault that have taken effect.
-    kinds: Vec<FaultKind>,
 }
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
@@ -110,7 +106,6 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         bar,
         experience: Experience::default(),
         capacity: is_adaptive.then(Mutex::default),
-        is_over: AtomicBool::new(false),
     };
     let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();
     let plans = positions.map_while(|(count, position)| {
@@ -128,18 +123,17 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let execute = |begun: Result<(SearchRun, Plan), String>| {
         begun.map(|(link, plan)| (search.run(&plan, &link), link, plan))
     };
-    search.driver.for_each(plans.fuse(), execute, |run| {
-        match run {
-            Ok((outcome, link, plan)) => search.record(&plan, link, outcome, &mut results),
+    let driver = &search.driver;
+    let sweep =
+        Sweep::run(plans.fuse(), driver.jobs(), &driver.interrupted, execute, |sweep, run| match run {
+            Ok((outcome, link, plan)) => search.record(sweep, &plan, link, outcome, &mut results),
             Err(text) => {
                 results.error = Some((Exit::Usage, text));
-                search.stop();
+                search.stop(sweep);
             }
-        }
-        stop_if(search.is_over.load(Ordering::Relaxed))
-    });
+        });
     search.bar.finish_and_clear();
-    Ok(search.conclude(results, space(&request, &first), &first, &budget))
+    Ok(search.conclude(sweep, results, space(&request, &first), &first, &budget))
 }
 
 /// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if
@@ -185,8 +179,9 @@ impl Exploration<'_> {
         }
     }
 
-    fn stop(&self) {
-        self.is_over.store(true, Ordering::Relaxed);
+    /// Ends the search, and interrupts its other runs.
+    fn stop(&self, sweep: &mut Sweep) {
+        sweep.is_over = true;
         self.driver.interrupted.store(true, Ordering::Relaxed);
     }
 
@@ -210,6 +205,7 @@ impl Exploration<'_> {
     /// Adds a run to the results. The next run may begin as soon as `link` has ended.
     fn record(
         &self,
+        sweep: &mut Sweep,
         plan: &Plan,
         link: SearchRun,
         outcome: Result<FinishedRun, RunError>,
@@ -217,11 +213,11 @@ impl Exploration<'_> {
     ) {
         let budget = self.driver.shared.budget;
         let has_overlapped = link.has_overlapped() && self.capacity.is_some();
-        if self.is_left_out(plan, outcome.as_ref(), has_overlapped) {
+        if self.is_left_out(sweep, plan, outcome.as_ref(), has_overlapped) {
             link.end(None, budget);
             return;
         }
-        let verdict = results.add(plan, outcome.as_ref(), self.driver.is_interrupted());
+        let verdict = results.add(sweep, plan, outcome.as_ref(), self.driver.is_interrupted());
         let text = match verdict.status {
             // Print the reason now, because the summary at the end may omit this run.
             Status::Unknown => format!("unknown: {}", verdict.summary.lines().next().unwrap_or_default()),
@@ -236,7 +232,7 @@ impl Exploration<'_> {
         }
         let is_invalid = verdict.status == Status::Invalid;
         if results.error.is_some() || is_invalid && !self.arguments.keep_going {
-            self.stop();
+            self.stop(sweep);
         }
         link.end(outcome.as_ref().ok(), budget);
         if let Ok(mut run) = outcome {
@@ -257,16 +253,16 @@ impl Exploration<'_> {
     /// finishing. For example, it was interrupted when another run found a violation.
     fn is_left_out(
         &self,
+        sweep: &Sweep,
         plan: &Plan,
         outcome: Result<&FinishedRun, &RunError>,
         has_overlapped: bool,
     ) -> bool {
-        let is_over = self.is_over.load(Ordering::Relaxed);
         match outcome {
             Ok(FinishedRun { verdict, .. }) => {
-                is_over && verdict.ended == Ended::Interrupted && verdict.status != Status::Invalid
+                sweep.is_over && verdict.ended == Ended::Interrupted && verdict.status != Status::Invalid
             }
-            Err(_) if is_over => true,
+            Err(_) if sweep.is_over => true,
             // Two clusters may need the same socket or lock file.
             Err(error)
                 if has_overlapped
@@ -284,22 +280,28 @@ impl Exploration<'_> {
         }
     }
 
-    fn conclude(&self, results: Results, space: SearchSpace, first: &Plan, budget: &str) -> Exit {
-        let Results { mut cases, error, failovers, restarts, kinds, highlights } = results;
+    fn conclude(
+        &self,
+        mut sweep: Sweep,
+        results: Results,
+        space: SearchSpace,
+        first: &Plan,
+        budget: &str,
+    ) -> Exit {
+        let Results { error, failovers, restarts, highlights } = results;
         let ExploreArguments { output, plan: flags, seeds, shard, .. } = self.arguments;
         let failed = error.as_ref().map_or(Exit::Valid, |(exit, text)| fail(*exit, text));
-        if cases.is_empty() && error.is_some() {
+        if sweep.cases.is_empty() && error.is_some() {
             return failed;
         }
-        cases.sort_by_key(|case| case.info.seed);
-        let mut problems: Vec<String> = error.into_iter().map(|(_, text)| text).collect();
-        if self.driver.is_interrupted() && !self.is_over.load(Ordering::Relaxed) {
-            problems.push("interrupted before the end of the budget".to_owned());
+        sweep.errors.extend(error.map(|(_, text)| text));
+        if self.driver.is_interrupted() && !sweep.is_over {
+            sweep.errors.push("interrupted before the end of the budget".to_owned());
         }
         if let Some(run) = &highlights.example
             && let Err(error) = run.folder.make_latest()
         {
-            problems.push(error.to_string());
+            sweep.errors.push(error.to_string());
         }
         let seeds = seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
         // Shards are merged by their command, and each may have chosen another first seed.
@@ -307,9 +309,7 @@ impl Exploration<'_> {
         let command = format!("{} --budget {budget}{seeds}", command("explore", first, flags));
         let mut info = self.driver.suite_info(first, &command);
         info.workload.clone_from(&flags.fields.workload);
-        let (name, count) = (format!("explore {}", first.system.name), cases.len().max(1) as u64);
-        let mut suite = Suite::new(name, info, count, cases, problems).with_spaces(vec![space]);
-        suite.shard = shard.part();
+        let mut suite = sweep.into_suite("explore", info, *shard, 1).with_spaces(vec![space]);
         suite.notes = self.experience.overrun().into_iter().chain(highlights.notes).collect();
         let exit = conclude_suite(&suite, highlights.example.as_ref(), output);
         if output.json {
@@ -318,7 +318,8 @@ impl Exploration<'_> {
         // If the search found nothing, the user needs to know how much it has tested.
         if highlights.example.is_none() || output.prints_each_run() {
             outln!();
-            let kinds: Vec<&str> = kinds.iter().map(FaultKind::name).collect();
+            let kinds: BTreeSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();
+            let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
             print_paragraph(
                 "faults  ",
                 &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },
@@ -352,6 +353,7 @@ impl Exploration<'_> {
 impl Results {
     fn add(
         &mut self,
+        sweep: &mut Sweep,
         plan: &Plan,
         outcome: Result<&FinishedRun, &RunError>,
         is_interrupted: bool,
@@ -361,8 +363,8 @@ impl Results {
             Err(error) => {
                 let verdict = not_run(plan, error.to_string());
                 // If an earlier run started, the system file is not at fault.
-                if error.is_usage() && !self.cases.is_empty() || is_interrupted {
-                    self.cases.push(swept_case(plan, &verdict));
+                if error.is_usage() && !sweep.cases.is_empty() || is_interrupted {
+                    sweep.cases.push(swept_case(plan, &verdict));
                 } else {
                     self.error = Some((error.into(), error.to_string()));
                 }
@@ -377,11 +379,7 @@ impl Results {
             *self.failovers.get_or_insert(0) += count;
         }
         self.restarts += verdict.totals.restarts.unwrap_or(0);
-        self.kinds
-            .extend(verdict.coverage.iter().filter(|fault| fault.took_effect > 0).map(|fault| fault.kind));
-        self.kinds.sort_unstable();
-        self.kinds.dedup();
-        self.cases.push(swept_case(plan, &verdict));
+        sweep.cases.push(swept_case(plan, &verdict));
         verdict
     }
 }

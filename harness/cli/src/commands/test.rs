@@ -1,6 +1,5 @@
 //! `rashomon test`: runs a plan against real processes.
 
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -8,9 +7,9 @@ use indicatif::ProgressBar;
 use rashomon_core::FabricKind;
 use rashomon_nemesis::select_trials;
 use rashomon_plan::{Environment, Plan, PlanError, Schedule};
-use rashomon_results::{Case, Suite, counted};
+use rashomon_results::{Case, counted};
 use rashomon_run::progress::Observer;
-use rashomon_search::sweep::seed_name;
+use rashomon_search::sweep::{Sweep, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
@@ -124,7 +123,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         1 => ProgressBar::hidden(),
         _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
     };
-    let (mut cases, mut problems, mut usage) = (Vec::new(), Vec::new(), None);
+    let mut usage = None;
     let mut highlights = Highlights::default();
     let execute = |run: &Run| {
         let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
@@ -134,10 +133,11 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         };
         (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
     };
-    driver.for_each(work.runs.iter(), execute, |(name, outcome)| {
+    let runs = work.runs.iter();
+    let sweep = Sweep::run(runs, driver.jobs(), &driver.interrupted, execute, |sweep, (name, outcome)| {
         match outcome {
             Ok(outcome) => {
-                problems.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
+                sweep.errors.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
                 if arguments.output.prints_each_run() {
                     print(&outcome);
                 } else {
@@ -145,29 +145,25 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
                         errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display());
                     });
                 }
-                cases.push(Case::new(&name, &outcome.verdict));
+                sweep.cases.push(Case::new(&name, &outcome.verdict));
                 highlights.add(outcome);
             }
             // An error in the system file affects every seed.
-            Err(error) if error.is_usage() && cases.is_empty() => {
+            Err(error) if error.is_usage() && sweep.cases.is_empty() => {
                 usage = Some(error);
-                return ControlFlow::Break(());
+                sweep.is_over = true;
             }
-            Err(error) => problems.push(format!("{name}: {error}")),
+            Err(error) => sweep.errors.push(format!("{name}: {error}")),
         }
         bar.inc(1);
-        ControlFlow::Continue(())
     });
     bar.finish_and_clear();
     if let Some(error) = usage {
         return Err(CommandError::usage(&error));
     }
-    cases.sort_by_key(|case: &Case| case.info.seed);
-    let failed = if problems.is_empty() { Exit::Valid } else { Exit::Harness };
+    let failed = if sweep.errors.is_empty() { Exit::Valid } else { Exit::Harness };
     let info = driver.suite_info(&work.plan, &work.command);
-    let mut suite =
-        Suite::new(format!("test {}", work.plan.system.name), info, work.runs.len() as u64, cases, problems);
-    suite.shard = arguments.shard.shard.part();
+    let mut suite = sweep.into_suite("test", info, arguments.shard.shard, work.runs.len() as u64);
     suite.notes = highlights.notes;
     Ok(conclude_suite(&suite, highlights.example.as_ref(), &arguments.output).max(failed))
 }

@@ -14,72 +14,57 @@ mod black_box_tests;
 #[cfg(test)]
 mod regressions;
 
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::Validity;
 use rashomon_plan::Plan;
-use rashomon_results::RunVerdict;
+use rashomon_results::{Case, RunInfo, RunVerdict, Shard, Suite};
 use rashomon_run::{in_memory, info, not_run};
 use rashomon_verdict::check::Limits;
 
-use crate::side_by_side;
+use crate::{side_by_side, stop_if};
 #[cfg(feature = "live")]
 pub use capacity::{Capacity, MAX_CLUSTERS};
 pub use determinism::Difference;
 pub use seeds::{SeedResults, SeedRun, SweepOutcome, seed_name, swept_case};
 pub use workloads::workload_order;
 
-/// A seed whose run is not valid, although its faults took effect.
-#[derive(Clone, Debug)]
-pub struct FailedSeed {
-    /// The seed.
-    pub seed: u64,
-    /// The verdict on its run.
-    pub verdict: RunVerdict,
-}
-
-/// The results of all seeds.
-#[derive(Clone, Debug, Default)]
+/// The loop over seeds that `test`, `explore`, `sim` and tests in Rust share, and its results so far.
+#[derive(Debug, Default)]
 pub struct Sweep {
-    /// How many seeds ran.
-    pub ran: u64,
-    /// How many runs showed each allowed behaviour that looks like a bug.
-    pub controls: BTreeMap<String, u64>,
-    /// The runs that are invalid or unknown, by seed.
-    pub failures: Vec<FailedSeed>,
+    /// One case for each run that counts.
+    pub cases: Vec<Case>,
+    /// The reasons why the sweep cannot be valid, whatever its cases say.
+    pub errors: Vec<String>,
+    /// Whether the sweep has its result. No further seed begins then, and none counts as missing.
+    pub is_over: bool,
 }
 
-/// Calls `run` for each seed, `jobs` at a time, and collects the verdicts. No further seed begins after a
-/// failure for which `is_last` holds.
-pub fn sweep(
-    seeds: impl Iterator<Item = u64> + Send,
-    jobs: usize,
-    is_last: impl Fn(&RunVerdict) -> bool + Sync,
-    interrupted: &AtomicBool,
-    run: impl Fn(u64) -> RunVerdict + Sync,
-) -> Sweep {
-    let sweep = Mutex::new(Sweep::default());
-    side_by_side(seeds, jobs, interrupted, |seed| {
-        let verdict = run(seed);
-        let mut sweep = sweep.lock().expect("no thread panics while it counts");
-        sweep.ran += 1;
-        for seen in &verdict.controls {
-            *sweep.controls.entry(seen.control.clone()).or_default() += 1;
-        }
-        if verdict.valid == Validity::Valid || verdict.is_vacuous() {
-            return ControlFlow::Continue(());
-        }
-        let is_last = is_last(&verdict);
-        sweep.failures.push(FailedSeed { seed, verdict });
-        if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    let mut sweep = sweep.into_inner().expect("no thread panicked while it counted");
-    sweep.failures.sort_by_key(|failure| failure.seed);
-    sweep
+impl Sweep {
+    /// Calls `execute` for each seed, `jobs` at a time. `record` adds one result at a time to the sweep.
+    pub fn run<T, R>(
+        seeds: impl Iterator<Item = T> + Send,
+        jobs: usize,
+        interrupted: &AtomicBool,
+        execute: impl Fn(T) -> R + Sync,
+        mut record: impl FnMut(&mut Sweep, R) + Send,
+    ) -> Sweep {
+        let mut sweep = Sweep::default();
+        side_by_side(seeds, jobs, interrupted, execute, |result| {
+            record(&mut sweep, result);
+            stop_if(sweep.is_over)
+        });
+        sweep
+    }
+
+    /// The verdict of `command` on all cases. Unless the sweep is over, it needs at least `planned` cases.
+    pub fn into_suite(mut self, command: &str, info: RunInfo, shard: Shard, planned: u64) -> Suite {
+        self.cases.sort_by_key(|case| case.info.seed);
+        let ran = self.cases.len() as u64;
+        let expected = if self.is_over { ran } else { planned.max(ran) };
+        let name = format!("{command} {}", info.system.as_deref().unwrap_or_default());
+        Suite { shard: shard.part(), ..Suite::new(name, info, expected, self.cases, self.errors) }
+    }
 }
 
 /// Simulates a plan in memory, and returns its verdict.
@@ -94,6 +79,7 @@ pub fn check(plan: &Plan) -> RunVerdict {
 mod tests {
     use std::time::Duration;
 
+    use rashomon_core::Validity;
     use rashomon_plan::{Faults, PlanFile};
 
     use super::*;

@@ -11,12 +11,13 @@ use std::time::Instant;
 use rashomon_core::Validity;
 use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
-use rashomon_results::{Case, RunInfo, RunVerdict, Status, Suite};
+use rashomon_results::{Case, RunInfo, RunVerdict, Shard, Status, Suite};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
 use serde_json::json;
 
 use crate::shrink::sim::{Kept, NotShrunk};
+use crate::sweep::Sweep;
 use crate::sweep::determinism::{self, Difference};
 
 /// Maximum number of findings for which a sweep stores and shrinks a run.
@@ -91,11 +92,6 @@ impl SeedRun {
         SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference }
     }
 
-    /// Whether the run is invalid, or unknown although its faults took effect.
-    pub fn has_failed(&self) -> bool {
-        self.case.valid != Validity::Valid && !self.case.vacuous
-    }
-
     /// The key by which the simplest run with a finding is selected. It matches the order of
     /// [`Suite::findings`].
     fn complexity(&self) -> (u64, u64) {
@@ -124,10 +120,9 @@ impl SeedRun {
 /// Shrinks the stored run of a plan.
 type Shrink<'a> = dyn Fn(&Plan, &Settings, FinishedRun) -> Result<Kept, RunError> + 'a;
 
-/// Collects the seeds of a sweep.
+/// The evidence that a sweep of simulations keeps besides its cases.
 #[derive(Debug, Default)]
 pub struct SeedResults {
-    cases: Vec<Case>,
     /// The simplest violation of each symptom.
     simplest: BTreeMap<String, SeedRun>,
     difference: Option<Difference>,
@@ -145,9 +140,10 @@ pub struct SweepOutcome {
 }
 
 impl SeedResults {
-    /// Adds a seed.
-    pub fn add(&mut self, seed: SeedRun) {
-        self.cases.push(seed.case.clone());
+    /// Adds a seed to `sweep`. A failure ends the sweep, unless it `keeps_going`.
+    pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun, keeps_going: bool) {
+        sweep.is_over |= !keeps_going && seed.case.valid != Validity::Valid && !seed.case.vacuous;
+        sweep.cases.push(seed.case.clone());
         if self.difference.is_none() {
             self.difference.clone_from(&seed.difference);
         }
@@ -159,29 +155,23 @@ impl SeedResults {
         }
     }
 
-    /// The number of seeds so far.
-    pub fn count(&self) -> u64 {
-        self.cases.len() as u64
-    }
-
-    /// Decides the verdict on `expected` seeds, and writes the folders of their violations.
+    /// Decides the verdict on `planned` seeds, and writes the folders of their violations.
     ///
     /// If two runs of a seed differed, a valid sweep becomes unknown, unless `allows_nondeterminism` is set.
     pub fn conclude(
         self,
+        mut sweep: Sweep,
         info: RunInfo,
-        expected: u64,
+        shard: Shard,
+        planned: u64,
         allows_nondeterminism: bool,
         shrink: &Shrink<'_>,
     ) -> Result<SweepOutcome, RunError> {
-        let SeedResults { mut cases, mut simplest, mut difference } = self;
-        cases.sort_by_key(|case| case.info.seed);
-        let errors = match &difference {
-            Some(difference) if !allows_nondeterminism => vec![difference.note().text],
-            Some(_) | None => Vec::new(),
-        };
-        let name = format!("sim {}", info.system.as_deref().unwrap_or_default());
-        let mut suite = Suite::new(name, info, expected, cases, errors);
+        let SeedResults { mut simplest, mut difference } = self;
+        if !allows_nondeterminism {
+            sweep.errors.extend(difference.iter().map(|difference| difference.note().text));
+        }
+        let mut suite = sweep.into_suite("sim", info, shard, planned);
         let violations: Vec<SeedRun> =
             suite.findings().iter().filter_map(|group| simplest.remove(&group.finding.symptom)).collect();
         let mut kept = Vec::new();

@@ -1,16 +1,17 @@
 //! A sweep of simulated seeds as a test.
 
-use std::ops::{ControlFlow, Range, RangeInclusive};
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use rashomon_core::{AnySystem, Validity, Value};
 use rashomon_plan::draw::draw_for;
 use rashomon_plan::registry::ExternalChecker;
 use rashomon_plan::{Environment, Faults, Plan, PlanFile, System};
+use rashomon_results::Shard;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, simulated};
 use rashomon_workloads::WorkloadInfo;
@@ -19,8 +20,7 @@ use super::environment::{self, CurrentTest};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 use crate::shrink::sim::{Effort, Kept, NotShrunk, keep, shrink};
-use crate::side_by_side;
-use crate::sweep::{SeedResults, SeedRun, SweepOutcome};
+use crate::sweep::{SeedResults, SeedRun, Sweep, SweepOutcome};
 
 /// The name of a plan's text in errors.
 const PLAN: &str = "the plan";
@@ -202,11 +202,23 @@ impl Simulation {
             None => self.seeds.start..=self.seeds.end - 1,
         };
         let first = self.plan_of(*seeds.start())?;
-        let results = self.sweep(seeds)?;
+        let planned = seeds.end() - seeds.start() + 1;
+        let (mut results, mut failure) = (SeedResults::default(), None);
+        let execute = |seed| self.run_seed(seed, seed == first.seed.0);
+        let sweep = Sweep::run(seeds, self.jobs, &AtomicBool::new(false), execute, |sweep, run| match run {
+            Ok(run) => results.add(sweep, run, self.keeps_going),
+            Err(error) => {
+                failure.get_or_insert(error);
+                sweep.is_over = true;
+            }
+        });
+        if let Some(error) = failure {
+            return Err(error);
+        }
         let info = rashomon_run::info(&first).timed(begun.elapsed());
-        let count = results.count();
         let shrink = |plan: &Plan, settings: &Settings, run| self.shrink(plan, settings, run);
-        let mut sweep = results.conclude(info, count, self.allows_nondeterminism, &shrink)?;
+        let mut sweep =
+            results.conclude(sweep, info, Shard::WHOLE, planned, self.allows_nondeterminism, &shrink)?;
         if sweep.suite.valid == Validity::Unknown && sweep.difference.is_none() {
             self.keep_unknown(&mut sweep)?;
         }
@@ -232,23 +244,6 @@ impl Simulation {
         }
         let time_limit = self.fields.time_limit.or_else(|| file.as_ref()?.0.time_limit);
         Ok(assemble(Some(draw_for(&asked, Environment::Simulation, time_limit)))?)
-    }
-
-    fn sweep(&self, seeds: RangeInclusive<u64>) -> Result<SeedResults, TestError> {
-        let first = *seeds.start();
-        let results = Mutex::new(Ok(SeedResults::default()));
-        side_by_side(seeds, self.jobs, &AtomicBool::new(false), |seed| {
-            let run = self.run_seed(seed, seed == first);
-            let goes_on = run.as_ref().is_ok_and(|run| self.keeps_going || !run.has_failed());
-            let mut results = results.lock().expect("adding a result does not panic");
-            match (&mut *results, run) {
-                (Ok(results), Ok(run)) => results.add(run),
-                (Ok(_), Err(error)) => *results = Err(error),
-                (Err(_), _) => {}
-            }
-            if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        });
-        results.into_inner().expect("adding a result does not panic")
     }
 
     fn run_seed(&self, seed: u64, is_first: bool) -> Result<SeedRun, TestError> {

@@ -18,10 +18,16 @@ use rashomon_run::progress::NoObserver;
 use rashomon_run::{Settings, live};
 use serde::Serialize;
 
-use crate::sweep::{check, sweep};
+use crate::sweep::check;
+use crate::{side_by_side, stop_if};
 
 /// The distance between the first seeds of two searches, which keeps their ranges of seeds from overlapping.
 const APART: u64 = 1_000_000;
+
+struct CheckedSeed {
+    seed: u64,
+    verdict: RunVerdict,
+}
 
 /// How hard to search.
 #[derive(Clone, Debug)]
@@ -286,28 +292,34 @@ impl Subject {
         let mut search = SearchResult { searches, ..SearchResult::default() };
         let mut seeds = Vec::new();
         let mut times = Vec::new();
+        let execute = |seed| {
+            let plan = self.plan(seed).expect("what is right for one seed is right for all");
+            CheckedSeed { seed, verdict: check(&plan) }
+        };
         for first in (0..search.searches).map(|number| number * APART) {
             let begun = Instant::now();
-            let swept = sweep(
-                first..first + most,
-                effort.jobs,
-                |verdict| is_faulty && self.is_find(verdict),
-                interrupted,
-                |seed| check(&self.plan(seed).expect("what is right for one seed is right for all")),
-            );
-            search.runs += swept.ran;
-            let seen = self.variant.name().and_then(|name| swept.controls.get(name));
-            search.seen += seen.copied().unwrap_or(0);
+            let (mut ran, mut failures) = (0, Vec::new());
+            side_by_side(first..first + most, effort.jobs, interrupted, execute, |run| {
+                let verdict = &run.verdict;
+                ran += 1;
+                search.seen +=
+                    u64::from(verdict.controls.iter().any(|seen| self.variant.name() == Some(&seen.control)));
+                let has_failed = verdict.valid != Validity::Valid && !verdict.is_vacuous();
+                let is_last = has_failed && is_faulty && self.is_find(verdict);
+                failures.extend(has_failed.then_some(run));
+                stop_if(is_last)
+            });
+            search.runs += ran;
+            failures.sort_by_key(|failure| failure.seed);
             let (invalid, others): (Vec<_>, Vec<_>) =
-                swept.failures.into_iter().partition(|failure| self.is_find(&failure.verdict));
+                failures.into_iter().partition(|failure| self.is_find(&failure.verdict));
             if let Some(failure) = invalid.first() {
                 search.add_find(failure.seed, &failure.verdict);
                 seeds.push(failure.seed - first + 1);
                 times.push(begun.elapsed());
             }
-            let problem = |failure: crate::sweep::FailedSeed| {
-                format!("seed {}: {}", failure.seed, failure.verdict.summary)
-            };
+            let problem =
+                |failure: CheckedSeed| format!("seed {}: {}", failure.seed, failure.verdict.summary);
             let has_bug = is_faulty && !invalid.is_empty();
             // Ignore seeds after the first violation: which of them ran depends on thread timing.
             let last = match invalid.first() {
@@ -319,7 +331,7 @@ impl Subject {
                 .filter(|failure| failure.seed < last && is_problem(&failure.verdict, has_bug));
             search.problems.extend(unexpected.map(problem));
             search.is_interrupted |=
-                invalid.is_empty() && swept.ran < most && interrupted.load(Ordering::Relaxed);
+                invalid.is_empty() && ran < most && interrupted.load(Ordering::Relaxed);
         }
         Ok(search.with_medians(seeds, times))
     }

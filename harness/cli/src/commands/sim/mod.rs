@@ -12,9 +12,9 @@ use rashomon_plan::{Environment, Plan};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::shrink::sim::NotShrunk;
-use rashomon_search::sweep::{Difference, SeedResults, SeedRun, SweepOutcome};
+use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Sweep, SweepOutcome};
 
-use crate::driver::{Driver, stop_if};
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
@@ -128,26 +128,21 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
         SeedRun::new(plan, settings, Some(seed) == first_of_shard)
     };
     let mut results = SeedResults::default();
-    let mut is_done = false;
     let mut time_for_seeds = arguments.budget;
-    driver.for_each(seeds, execute, |run| {
+    let sweep = Sweep::run(seeds, driver.jobs(), &driver.interrupted, execute, |sweep, run| {
         let case = &run.case;
         bar.inc(1);
         if case.valid == Validity::Invalid {
             bar.set_message(format!("{}: {}", case.name, case.summary));
         }
-        is_done |= run.has_failed() && !arguments.keep_going;
         if case.valid == Validity::Invalid && !arguments.no_shrink {
             time_for_seeds = arguments.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
         }
-        is_done |= time_for_seeds.is_some_and(|time| driver.elapsed() >= time);
-        results.add(run);
-        stop_if(is_done)
+        sweep.is_over |= time_for_seeds.is_some_and(|time| driver.elapsed() >= time);
+        results.add(sweep, run, arguments.keep_going);
     });
     bar.finish_and_clear();
 
-    // A sweep that ends with its first failure or with its budget is complete.
-    let expected = if is_done { results.count() } else { expected };
     let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
     let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
     let info = driver.suite_info(
@@ -157,12 +152,11 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     let shrink = |plan: &Plan, settings: &Settings, run| {
         shrink::shrink_and_keep(arguments, plan, run, settings, driver)
     };
-    let SweepOutcome { mut suite, kept, difference } =
-        match results.conclude(info, expected, arguments.allow_nondeterminism, &shrink) {
+    let SweepOutcome { suite, kept, difference } =
+        match results.conclude(sweep, info, shard, expected, arguments.allow_nondeterminism, &shrink) {
             Ok(outcome) => outcome,
             Err(error) => return fail(Exit::Harness, &error),
         };
-    suite.shard = shard.part();
     let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {
         for run in &kept {

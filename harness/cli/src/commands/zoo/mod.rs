@@ -9,9 +9,10 @@ use clap::Args;
 use rashomon_core::Map;
 use rashomon_plan::{Environment, registry};
 use rashomon_results::{Case, RunInfo, Shard, Suite, index};
+use rashomon_search::stop_if;
 use rashomon_search::zoo::{Effort, Examination, SearchResult, Subject, Variant, ZooOutcome};
 
-use crate::driver::{Driver, stop_if};
+use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::plan::program;
 use crate::output::flags::OutputArguments;
