@@ -231,6 +231,8 @@ pub struct Plan {
     pub simulation: Simulation,
     /// Which faults, and when.
     pub nemesis: Nemesis,
+    /// Whether the seed chose the kinds of fault, because no flag or file names any.
+    pub has_drawn_faults: bool,
     /// The scenarios that follow the faults, in the order in which they run.
     pub scenarios: Vec<Scenario>,
     /// The merged options that this plan was made from. Use it for options that have no field above.
@@ -447,6 +449,7 @@ impl Plan {
         if is_search && let Some(kinds) = &mut faults.kinds {
             kinds.make_pool();
         }
+        let has_drawn_faults = base.is_some() && asked.nemesis.is_none() && faults.kinds.is_none();
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
@@ -500,6 +503,7 @@ impl Plan {
             options: asked.options.clone(),
             simulation,
             nemesis,
+            has_drawn_faults,
             scenarios: Vec::new(),
             given: Box::new(asked),
         };

@@ -114,13 +114,7 @@ pub(super) fn shortcomings(
     let is_missing = |fault: &&Coverage| {
         fault.took_effect == 0 && !is_expected(fault) && (ended != Ended::Violation || fault.injected > 0)
     };
-    for fault in coverage.iter().filter(is_missing) {
-        problems.push(match fault.injected {
-            0 => vacuous(&format!("{} was requested and never injected", fault.kind)),
-            1 => vacuous(&format!("{} was injected once and never took effect", fault.kind)),
-            n => vacuous(&format!("{} was injected {n} times and never took effect", fault.kind)),
-        });
-    }
+    problems.extend(coverage.iter().filter(is_missing).map(Coverage::no_effect));
     match ended {
         Ended::Interrupted => problems.push(Problem::new(Cause::Interrupted, "interrupted before its end")),
         Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),

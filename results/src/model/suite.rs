@@ -125,6 +125,9 @@ pub struct Case {
     /// operation never succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub vacuous: bool,
+    /// Whether the case is vacuous only because a randomly chosen fault had no effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missed_drawn_fault: bool,
     /// The failures, grouped by signature.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<RunFinding>,
@@ -222,17 +225,22 @@ pub struct Suite {
 }
 
 /// Returns a problem if most cases tested too little to prove anything, overall or for one workload.
+///
+/// Whether a randomly chosen fault takes effect in one case is chance. So these faults are judged over all
+/// cases: one case that counts must have had an effective fault.
 fn too_many_vacuous(cases: &[Case]) -> Option<String> {
-    let (vacuous, all) = (cases.iter().filter(|case| case.vacuous).count(), cases.len());
+    let has_effect = cases.iter().any(|case| !case.vacuous && !case.faults.effective.is_empty());
+    let is_wasted = |case: &&Case| case.vacuous && !(case.missed_drawn_fault && has_effect);
+    let (vacuous, all) = (cases.iter().filter(is_wasted).count(), cases.len());
     if vacuous * 2 <= all {
-        return untested_workload(cases);
+        return untested_workload(cases, is_wasted);
     }
     let why = "a fault never took effect, or some kind of operation never succeeded";
     Some(format!("{vacuous} of {all} cases prove nothing: {why}"))
 }
 
 /// Names a workload whose cases are nearly all vacuous, as when one of its operations never succeeds.
-fn untested_workload(cases: &[Case]) -> Option<String> {
+fn untested_workload(cases: &[Case], is_wasted: impl Fn(&&Case) -> bool) -> Option<String> {
     /// Minimum number of cases of a workload. With fewer, all of them might have tested too little by chance.
     const ENOUGH: usize = 20;
     let mut workloads: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
@@ -241,7 +249,7 @@ fn untested_workload(cases: &[Case]) -> Option<String> {
     }
     workloads.into_iter().find_map(|(workload, mut cases)| {
         let all = cases.len();
-        cases.retain(|case| case.vacuous);
+        cases.retain(&is_wasted);
         (all >= ENOUGH && cases.len() * 4 > all * 3).then(|| {
             let (count, Case { name, summary, .. }) = (cases.len(), cases[0]);
             format!("{count} of {all} cases of the workload {workload} prove nothing; {name}: {summary}")
@@ -503,6 +511,19 @@ mod tests {
         };
         assert!(problems(15).is_empty());
         assert!(problems(16)[0].starts_with("16 of 20 cases of the workload set prove nothing"));
+    }
+
+    #[test]
+    fn drawn_faults_must_take_effect_somewhere_in_the_sweep() {
+        let valid = |missed_drawn_fault, effective| {
+            let missed = Case { vacuous: true, missed_drawn_fault, ..case(1, Unknown) };
+            let mut cases = vec![case(0, Valid), missed.clone(), missed];
+            cases[0].faults.effective = effective;
+            Suite::new("x", RunInfo::default(), 3, cases, vec![]).valid
+        };
+        assert_eq!(valid(true, vec![FaultKind::Kill]), Valid);
+        assert_eq!(valid(true, vec![]), Unknown, "no fault had an effect");
+        assert_eq!(valid(false, vec![FaultKind::Kill]), Unknown, "most cases tested too little");
     }
 
     #[test]

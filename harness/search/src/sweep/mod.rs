@@ -79,7 +79,7 @@ pub fn check(plan: &Plan) -> RunVerdict {
 mod tests {
     use std::time::Duration;
 
-    use rashomon_core::Validity;
+    use rashomon_core::{Cause, Problem, Validity};
     use rashomon_plan::{Faults, PlanFile};
 
     use super::*;
@@ -101,6 +101,23 @@ mod tests {
             check(&plan).totals.ok
         };
         assert!(succeeded(true) * 2 < succeeded(false), "a leader lets only eight requests wait");
+    }
+
+    #[test]
+    fn only_a_fault_that_the_seed_chose_may_miss() {
+        crate::register_systems();
+        // The nodes of this system send each other no messages.
+        let text = r#"{"version": 1, "system": "echo", "nodes": 2, "time-limit": "5s",
+            "nemesis": {"kinds": ["loss"]}}"#;
+        let named: PlanFile = rashomon_plan::parse("plan", text).unwrap();
+        let unnamed = PlanFile { nemesis: None, ..named.clone() };
+        let plan = |flags| Plan::assemble(flags, None, Some(named.clone()), Faults::default(), 1).unwrap();
+        let drawn = plan(unnamed);
+        let mut verdict = check(&drawn);
+        assert!(swept_case(&drawn, &verdict).missed_drawn_fault, "{}", verdict.summary);
+        assert!(!swept_case(&plan(named.clone()), &verdict).missed_drawn_fault);
+        verdict.problems.push(Problem::new(Cause::Vacuous, "too few writes succeeded"));
+        assert!(!swept_case(&drawn, &verdict).missed_drawn_fault);
     }
 
     /// The verdict on seed 1 of a plan.

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use rashomon_core::Validity;
+use rashomon_core::{FaultKind, Validity};
 use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
-use rashomon_results::{Case, RunInfo, RunVerdict, Shard, Status, Suite};
+use rashomon_results::{Case, Coverage, RunInfo, RunVerdict, Shard, Status, Suite};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
 use serde_json::json;
@@ -31,8 +31,18 @@ pub fn seed_name(seed: u64) -> String {
 /// Creates the test case that represents a seed in the results, with a description of its random plan.
 pub fn swept_case(plan: &Plan, verdict: &RunVerdict) -> Case {
     let mut case = Case { vacuous: verdict.is_vacuous(), ..Case::new(seed_name(plan.seed.0), verdict) };
+    case.missed_drawn_fault = case.vacuous && plan.has_drawn_faults && lacks_only_effects(verdict);
     case.details.insert("profile".to_owned(), describe(plan).into());
     case
+}
+
+/// Whether a run would be valid if all of its faults had taken effect.
+fn lacks_only_effects(verdict: &RunVerdict) -> bool {
+    // A custom fault without effect has a failing command, which is not a matter of chance.
+    let faults = verdict.coverage.iter().filter(|fault| !matches!(fault.kind, FaultKind::Custom(_)));
+    let missed: Vec<_> = faults.map(Coverage::no_effect).collect();
+    verdict.problems.iter().all(|problem| missed.contains(problem))
+        && verdict.checkers.iter().all(|checker| checker.valid == Validity::Valid)
 }
 
 fn is_failure(verdict: &RunVerdict) -> bool {

@@ -1,6 +1,6 @@
 //! The effects of the faults of a run.
 
-use rashomon_core::{Counts, FaultKind, Impact};
+use rashomon_core::{Cause, Counts, FaultKind, Impact, Problem};
 use serde::{Deserialize, Serialize};
 
 use crate::text::describe;
@@ -34,6 +34,16 @@ impl Coverage {
         self.injected += 1;
         self.took_effect += u64::from(impact.took_effect);
         impact.counts.iter().for_each(|(counter, count)| self.counts.add(counter, count));
+    }
+
+    /// The problem of a run in which this kind never took effect.
+    pub fn no_effect(&self) -> Problem {
+        let text = match self.injected {
+            0 => "was requested and never injected".to_owned(),
+            1 => "was injected once and never took effect".to_owned(),
+            count => format!("was injected {count} times and never took effect"),
+        };
+        Problem::new(Cause::Vacuous, format!("vacuous: {} {text}", self.kind))
     }
 
     /// Describes the total effect of all injections.

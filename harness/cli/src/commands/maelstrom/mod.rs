@@ -102,6 +102,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         fabric: FabricKind::default(),
         disk: DiskKind::default(),
         impossible_faults: Vec::new(),
+        has_drawn_faults: false,
         workload: known.name.to_owned(),
         time_limit: arguments.time_limit,
         rate: arguments.rate,
