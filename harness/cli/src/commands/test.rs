@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 use rashomon_core::FabricKind;
 use rashomon_nemesis::select_trials;
 use rashomon_plan::{Environment, Plan, PlanError, Schedule};
-use rashomon_results::{Case, counted};
+use rashomon_results::{Case, Note, NoteKind, Status, counted};
 use rashomon_run::progress::Observer;
 use rashomon_search::sweep::{Sweep, seed_name};
 
@@ -63,6 +63,9 @@ pub(crate) struct TestArguments {
     /// Run the same seed this many times.
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) times: u64,
+    /// With --seeds or --times, begin no further run after a violation.
+    #[arg(long)]
+    pub(crate) until_failure: bool,
     /// Continue each run until its time limit, also after a violation.
     #[arg(long)]
     pub(crate) full_length: bool,
@@ -146,6 +149,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
                     });
                 }
                 sweep.cases.push(Case::new(&name, &outcome.verdict));
+                sweep.is_over |= arguments.until_failure && outcome.verdict.status == Status::Invalid;
                 highlights.add(outcome);
             }
             // An error in the system file affects every seed.
@@ -165,6 +169,11 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let info = driver.suite_info(&work.plan, &work.command);
     let mut suite = sweep.into_suite("test", info, arguments.shard.shard, work.runs.len() as u64);
     suite.notes = highlights.notes;
+    if arguments.until_failure && suite.status == Status::Valid {
+        let tries = counted(suite.cases.len() as u64, "time", "times");
+        let text = format!("tried {tries} without a violation; a rare failure may need more tries");
+        suite.notes.insert(0, Note::new(NoteKind::Scope, text));
+    }
     Ok(conclude_suite(&suite, highlights.example.as_ref(), &arguments.output).max(failed))
 }
 
@@ -199,11 +208,13 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     Ok(Work { runs, command: format!("{}{} --seeds {seeds}", command(&plan), trial_flags(arguments)), plan })
 }
 
-/// Formats `--only` and `--keep-going` for the command that repeats all runs. The command of a single run
+/// Formats the flags that select trials and runs, for the command of all runs. The command of a single run
 /// does not need this, because each run adds the flags for its own trials.
 fn trial_flags(arguments: &TestArguments) -> String {
     let only = arguments.only.iter().map(|name| format!(" --only {}", plan::quoted(name)));
-    only.chain(arguments.keep_going.then(|| " --keep-going".to_owned())).collect()
+    only.chain(arguments.keep_going.then(|| " --keep-going".to_owned()))
+        .chain(arguments.until_failure.then(|| " --until-failure".to_owned()))
+        .collect()
 }
 
 /// Plans `--times` runs of the same plan and seed.

@@ -90,8 +90,18 @@ fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
     let folder = services("");
     let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db"))).ended;
     let ended = ended.exits(1).prints("1 failed; 1 not run (--keep-going runs them)");
-    let ended = ended.prints("--seed 1 --only 'kill db'\n");
+    let ended = ended.prints("--seed 1 --only 'kill db' --seeds 10 --until-failure\n");
     assert!(ended.stdout.lines().count() <= 35, "{}", ended.stdout);
+}
+
+#[test]
+fn a_trial_is_repeated_until_it_fails_and_a_pass_counts_its_tries() {
+    let folder = store::folder(FILE, "");
+    let test = "test store.toml --only all --seeds 2 --until-failure";
+    store::run(&mut command(&folder, test)).ended.exits(0).prints("tried 2 times without a violation");
+    let broken = store::run(&mut command(&folder, &format!("{test} --set behaviour=then-unavailable")));
+    let ended = broken.ended.exits(1).prints("1 case: 0 valid, 1 invalid");
+    assert!(!ended.stdout.contains("did not run"), "{}", ended.stdout);
 }
 
 #[test]

@@ -11,6 +11,10 @@ use rashomon_verdict::check::Limits;
 
 use crate::{SearchRun, TimeBudget};
 
+/// Maximum number of runs of the command that repeats a failed trial. A failure that shows in every third run
+/// is then missed less than 2% of the time.
+const MAX_TRIES: u32 = 10;
+
 /// The settings of a run that are not stored in its plan.
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
@@ -54,6 +58,7 @@ impl Settings {
     }
 
     /// The command that repeats only this trial of the run in `folder`, if the trial can be selected.
+    /// It tries several seeds, because a failure may depend on the target and the timing of the fault.
     ///
     /// For a search, the command names the stored plan. The seed is not enough, since the earlier runs of a
     /// search decide which trials a run has.
@@ -61,11 +66,12 @@ impl Settings {
         if !can_select(plan, trial) {
             return None;
         }
-        self.command_for(&[trial.to_owned()]).or_else(|| {
+        let once = self.command_for(&[trial.to_owned()]).or_else(|| {
             let program = self.command.split(' ').next()?;
             let file = folder.plan_file();
             shlex::try_join([program, "test", "--plan", file.to_str()?, "--only", trial]).ok()
-        })
+        })?;
+        Some(format!("{once} --seeds {MAX_TRIES} --until-failure"))
     }
 
     /// The `[[known]]` entries that apply to a run.
