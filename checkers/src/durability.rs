@@ -10,7 +10,7 @@ use std::ops::Range;
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Op, Validity, Value, Verdict};
 
-use crate::anomalies::{Anomalies, completed};
+use crate::anomalies::{Anomalies, anomaly, completed};
 use crate::archive::{Archive, EventRanges};
 use crate::describe::{node, returned};
 use crate::isolation::{Isolation, Level};
@@ -199,12 +199,15 @@ impl Durability {
                     _ => continue,
                 };
                 let (invoke, completion) = &reads[state.read];
-                anomalies.report(LOST, [*pair, Pair { invoke, completion: Some(completion) }], || {
-                    format!(
+                anomalies.add(LOST, || {
+                    let because = format!(
                         "the {action} of {value} to key {key} was acknowledged (op {begin}), but after all faults \
                          were healed and the `settle` time had passed, {nodes} {found} (final read: op {})",
                         invoke.index
-                    )
+                    );
+                    let ops = vec![*pair, Pair { invoke, completion: Some(completion) }];
+                    let append = [("list".to_owned(), key.as_str().into()), ("element".to_owned(), value.into())];
+                    anomaly(LOST, because, ops, append.into_iter().filter(|_| *verb == "append"))
                 });
             }
         };

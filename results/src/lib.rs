@@ -14,6 +14,7 @@ mod html;
 mod text;
 
 pub use html::{index, report};
+pub use model::blame::Blame;
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use model::points::{PointCoverage, Tries};
 pub use model::suite::{Case, SearchSpace, Shard, Suite};

@@ -36,7 +36,7 @@ pub fn combine(mut all: Vec<RunVerdict>) -> (usize, RunVerdict) {
         for finding in other.findings {
             let checkers = [OTHER_RUN.to_owned()].into();
             let run = other.info.run.clone();
-            known::add(&mut main.findings, RunFinding { checkers, fault: None, run, ..finding });
+            known::add(&mut main.findings, RunFinding { checkers, blame: None, run, ..finding });
         }
         main.unused_known.retain(|entry| other.unused_known.contains(entry));
         main.info.seconds += other.info.seconds;

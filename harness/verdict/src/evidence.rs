@@ -35,6 +35,7 @@ pub(crate) fn with_findings(
         faults: &record.faults,
         silent: &record.silent,
         recovery_checks: &record.recovery_checks,
+        recoveries: &record.recoveries,
         history: &run.history,
         names: &rules.names,
         roles,

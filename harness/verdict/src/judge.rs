@@ -37,7 +37,7 @@ pub fn judge(run: &CheckedRun, control_run: Option<&RunVerdict>) -> RunVerdict {
         verdict.trials = trials::conclude(&run.facts, &verdict.findings);
     }
     if let Some(anomaly) = verdict.checkers.iter().find_map(|row| row.anomalies.first()) {
-        let losses = folder.losses(anomaly, &run.history);
+        let losses = folder.losses(anomaly);
         verdict.notes.extend(
             losses.unwrap_or_else(|error| Some(Note::new(NoteKind::LostOperations, error.to_string()))),
         );

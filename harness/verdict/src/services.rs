@@ -30,7 +30,7 @@ pub fn table(record: &Record, rules: &Rules, roles: &Roles, findings: &[RunFindi
         let next = faults.get(position + 1).map_or(Time::MAX, |next| next.from);
         let is_alone = busy_until <= fault.from && fault.until <= next;
         busy_until = busy_until.max(fault.until);
-        let own = findings.iter().filter(|finding| finding.fault == Some(fault.id));
+        let own = findings.iter().filter(|finding| finding.names(fault.id));
         let status = own.map(RunFinding::status).max().unwrap_or_default();
         let is_in_first_start = fault.from < record.totals.start;
         if (!is_alone || is_in_first_start) && status == Status::Valid {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::Time;
+use rashomon_core::{FaultId, Time};
 use rashomon_results::measurement::Recovery;
 use rashomon_results::services::Observed;
 use rashomon_results::trials::{TrialResult, TrialStatus};
@@ -33,6 +33,16 @@ pub struct TrialSpan {
 }
 
 impl TrialSpan {
+    /// Whether a finding fails this trial, which has these faults. It does if its headline names one of
+    /// them, or if the trial has all suspects. A trial that did not pass its check needs only one suspect.
+    fn is_blamed(&self, faults: &[FaultId], finding: &RunFinding) -> bool {
+        let Some(blame) = &finding.blame else { return !self.has_passed };
+        match faults.iter().filter(|id| blame.suspects.contains(id)).count() {
+            0 => self.is_quiet && !self.has_passed && blame.suspects.is_empty() && self.from <= blame.until,
+            own => !blame.named().is_empty() || own == blame.suspects.len() || !self.has_passed,
+        }
+    }
+
     /// The result of the trial, before findings are attributed to it. `outages` is `None` if the run has no
     /// clients.
     pub fn result(
@@ -91,8 +101,7 @@ fn describe(outage: Option<Duration>, recovery: Option<Duration>) -> String {
     outage.into_iter().chain(recovery).collect::<Vec<_>>().join(", ")
 }
 
-/// The results of all planned trials. A finding belongs to the trial of the fault that it names. Without
-/// one, it belongs to the trial that has not passed its check, if there is one.
+/// The results of all planned trials.
 pub(crate) fn conclude(
     Facts { record, rules, trial_commands, .. }: &Facts,
     findings: &[RunFinding],
@@ -101,10 +110,12 @@ pub(crate) fn conclude(
     let mut results = Vec::new();
     for span in &record.trials {
         let mut result = span.result(&record.faults, outages, &record.recoveries, &record.observed);
-        let is_own =
-            |finding: &&RunFinding| finding.fault.map_or(!span.has_passed, |id| result.faults.contains(&id));
+        let is_own = |finding: &&RunFinding| span.is_blamed(&result.faults, finding);
         if let Some(finding) = findings.iter().rev().filter(is_own).max_by_key(|finding| finding.status()) {
             result.summary = rules.names.apply(&finding.effect);
+            if finding.blame.as_ref().is_some_and(|blame| !result.has_all(&blame.suspects)) {
+                result.summary.insert_str(0, "this or another trial: ");
+            }
             result.status = match finding.status() {
                 Status::Invalid => TrialStatus::Failed,
                 Status::Known => TrialStatus::Known,
@@ -131,4 +142,29 @@ pub(crate) fn conclude(
         }
     }
     results
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_results::Blame;
+
+    use super::*;
+
+    #[test]
+    fn only_a_trial_with_a_suspect_fails() {
+        let fails = |has_passed, suspects: &[u32]| {
+            let (from, until) = (Time(1), Time(2));
+            let trial =
+                TrialSpan { name: "kill".into(), is_quiet: false, from, until, has_passed, refused: 0 };
+            let suspects = suspects.iter().copied().map(FaultId).collect();
+            let blame = Some(Blame { from, until, suspects, is_guess: false });
+            trial.is_blamed(&[4, 5, 6, 7].map(FaultId), &RunFinding { blame, ..RunFinding::default() })
+        };
+        assert!(!fails(false, &[1, 2]), "the trial was only running when an older loss showed");
+        assert!(!fails(false, &[]));
+        assert!(fails(true, &[3, 4]));
+        assert!(fails(true, &[4, 5, 6, 7]));
+        assert!(!fails(true, &[1, 2, 3, 4]));
+        assert!(fails(false, &[1, 2, 3, 4]));
+    }
 }

@@ -3,6 +3,7 @@
 
 use rashomon_core::{Anomaly, History, Time, Value, Verdict};
 
+use crate::Blame;
 use crate::text::describe;
 
 /// The anomalies of one name that one checker found.
@@ -57,6 +58,9 @@ pub(crate) fn rest(verdict: &Verdict, shown: usize) -> Option<String> {
 
 /// When an anomaly became visible, if that is known.
 pub(crate) fn moment(anomaly: &Anomaly, history: &History) -> Option<Time> {
+    if let Some(blame) = Blame::of(anomaly) {
+        return Some(blame.until);
+    }
     anomaly.details.get("time").and_then(Value::as_u64).map(Time).or_else(|| {
         let mut core = describe::core(history, anomaly);
         let impossible = describe::impossible(anomaly, &core);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::assertions;
 use crate::text::describe;
-use crate::{Case, RunVerdict};
+use crate::{Blame, Case, RunVerdict};
 
 /// A verdict after applying the `[[known]]` entries, with which a system file accepts known failures. It
 /// decides the exit code. The variants go from best to worst, and several runs have the worst status among
@@ -85,9 +85,9 @@ pub struct RunFinding {
     /// failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
-    /// The fault that the sentence names, if it names only one.
+    /// The window and the suspects of the first failure, if a program had it in this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault: Option<FaultId>,
+    pub blame: Option<Blame>,
     /// The log lines that appeared only during or after faults, each with its node and count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub new_lines: Vec<String>,
@@ -112,6 +112,11 @@ impl RunFinding {
             None if self.checkers.is_empty() => Status::Unknown,
             None => Status::Invalid,
         }
+    }
+
+    /// Whether the sentence names this fault.
+    pub fn names(&self, fault: FaultId) -> bool {
+        self.blame.as_ref().is_some_and(|blame| blame.named().contains(&fault))
     }
 
     /// `new`, `known` or `undecided`.

@@ -1,27 +1,23 @@
 //! The crash behind an anomaly, and the file operations that it lost.
 
-use rashomon_core::{Anomaly, History, Time};
+use rashomon_core::Anomaly;
 
-use crate::model::anomalies::moment;
 use crate::store::{Crash, FileOperation};
 use crate::text::describe;
-use crate::{Note, NoteKind, RunFolder, StoreError};
+use crate::{Blame, Note, NoteKind, RunFolder, Schedule, StoreError};
 
 /// Maximum number of operations in a note.
 const MAX_LISTED: usize = 8;
 
-/// The position of the crash that most likely caused an anomaly. That is the first crash that lost data
-/// between the anomaly's last two operations, or else the last crash before the anomaly.
-pub(crate) fn suspect(crashes: &[Crash], anomaly: &Anomaly, history: &History) -> Option<usize> {
-    let until = moment(anomaly, history).unwrap_or(Time::MAX);
-    let before = &crashes[..crashes.partition_point(|crash| crash.time <= until)];
-    let since =
-        describe::core(history, anomaly).iter().nth_back(1).map_or(Time::MAX, |(invoke, _)| invoke.time);
-    before
-        .iter()
-        .position(|crash| crash.time >= since && crash.lost_bytes > 0)
-        .or_else(|| before.iter().rposition(|crash| is_at_node(crash, anomaly)))
-        .or(before.len().checked_sub(1))
+/// The position of the crash to show for an anomaly, among those since its first suspect began. That is the
+/// last crash of the node that has failed, or else the first that lost data, or else the last.
+pub(crate) fn suspect(crashes: &[Crash], anomaly: &Anomaly, schedule: &Schedule) -> Option<usize> {
+    let blame = Blame::of(anomaly)?;
+    let since = schedule.entries.iter().find(|entry| blame.suspects.contains(&entry.id))?.time;
+    let mut suspected = (0..crashes.len()).filter(|at| (since..=blame.until).contains(&crashes[*at].time));
+    (suspected.clone().rfind(|at| is_at_node(&crashes[*at], anomaly)))
+        .or_else(|| suspected.clone().find(|at| crashes[*at].lost_bytes > 0))
+        .or_else(|| suspected.next_back())
 }
 
 fn is_at_node(crash: &Crash, anomaly: &Anomaly) -> bool {
@@ -34,9 +30,10 @@ fn is_damaged(operation: &FileOperation) -> bool {
 
 impl RunFolder {
     /// A note that lists what the power failure before an anomaly has lost. `None` if it lost nothing.
-    pub fn losses(&self, anomaly: &Anomaly, history: &History) -> Result<Option<Note>, StoreError> {
+    pub fn losses(&self, anomaly: &Anomaly) -> Result<Option<Note>, StoreError> {
         let crashes = self.crashes()?;
-        let Some(last) = suspect(&crashes, anomaly, history) else { return Ok(None) };
+        let schedule = self.schedule()?.unwrap_or_default();
+        let Some(last) = suspect(&crashes, anomaly, &schedule) else { return Ok(None) };
         // Look for the node's last power failure. The suspected crash may be only a kill during the recovery
         // from it.
         let crash =

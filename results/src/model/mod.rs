@@ -2,6 +2,7 @@
 
 pub(crate) mod anomalies;
 pub mod assertions;
+pub(crate) mod blame;
 pub mod comparison;
 pub(crate) mod points;
 pub(crate) mod faults;

@@ -74,6 +74,11 @@ impl TrialResult {
             run: None,
         }
     }
+
+    /// Whether all these faults belong to this trial.
+    pub fn has_all(&self, faults: &[FaultId]) -> bool {
+        faults.iter().all(|id| self.faults.contains(id))
+    }
 }
 
 /// Counts the results: `1 passed, 1 failed; 12 not run (--keep-going runs them)`. `None` without trials.

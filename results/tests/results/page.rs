@@ -10,7 +10,7 @@ use rashomon_core::{
 use rashomon_results::logs::{LogLine, NodeLog};
 use rashomon_results::report::{Parts, render, render_parts};
 use rashomon_results::{
-    Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
+    Blame, Ended, Network, NodeReport, RunVerdict, Schedule, ScheduleEntry, ScheduleEvent, Totals,
 };
 use serde_json::json;
 
@@ -533,4 +533,27 @@ fn absurd_times_are_drawn() {
         torn: false,
     };
     complete(&render_parts(&bare(&history, &schedule)));
+}
+
+#[test]
+fn the_drawing_and_the_link_to_the_logs_follow_the_blame() {
+    let second = |seconds: u32| Time::from(Duration::from_secs(seconds.into()));
+    let ops =
+        vec![op(0, 0, Kind::Invoke, 0, "read", json!(null)), op(1, 99_000, Kind::Ok, 0, "read", json!(1))];
+    let history = History::new(ops).unwrap();
+    let kill = |node: u16| ScheduleEntry {
+        disruption: Some(rashomon_core::Disruption::Kill { nodes: vec![NodeId(node)] }),
+        ..ScheduleEntry::new(second(node.into()), FaultId(node.into()), ScheduleEvent::Injected)
+    };
+    let schedule = Schedule { entries: (1..=9).map(kill).collect(), torn: false };
+    let mut anomaly =
+        serde_json::from_value(json!({"name": "lost", "because": "", "events": [0, 1]})).unwrap();
+    Blame { from: second(7), until: second(8), suspects: vec![FaultId(7)], is_guess: false }
+        .attach(&mut anomaly);
+    let rows = vec![Verdict::invalid("set", "", vec![anomaly])];
+    let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(&history), Ended::TimeLimit);
+    let logs = &[NodeLog { node: "n1".into(), lines: vec![LogLine::default()], files: vec![] }];
+    let page = render_parts(&Parts { verdict: Some(&verdict), logs, ..bare(&history, &schedule) });
+    assert!(page.contains("kill n7</text>") && !page.contains("kill n1</text>"));
+    assert!(page.contains("Show the logs at 8.000 s"));
 }

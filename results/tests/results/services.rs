@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use rashomon_core::{Anomaly, Class, FaultKind, Time, Verdict};
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, Time, Verdict};
 use rashomon_results::services::{Observed, ServiceCell};
 use rashomon_results::terminal::{Shown, Style, render, render_suite};
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{
-    Case, Coverage, Ended, Note, NoteKind, RunFinding, RunInfo, RunVerdict, SearchSpace, Status, Suite,
-    Totals, markdown,
+    Blame, Case, Coverage, Ended, Note, NoteKind, RunFinding, RunInfo, RunVerdict, SearchSpace, Status,
+    Suite, Totals, markdown,
 };
 use serde_json::json;
 
@@ -72,7 +72,9 @@ fn red() -> RunVerdict {
         TrialStatus::NotRun,
         "--keep-going runs them".into(),
     ));
+    verdict.trials.iter_mut().find(|trial| trial.command.is_some()).unwrap().faults = vec![FaultId(1)];
     verdict.findings.push(RunFinding {
+        blame: Some(Blame { from: Time(1), until: Time(2), suspects: vec![FaultId(1)], is_guess: false }),
         sentence: "after `kill db` (back after 2.4 s), `GET /` never succeeded again".into(),
         new_lines: vec![
             "api: OperationalError: Lost connection (526 times after the fault had ended)".into(),
@@ -122,4 +124,13 @@ fn a_red_search() {
     let plan = json!({});
     let example = Shown { plan: Some(&plan), ..Shown::new(&verdict) };
     insta::assert_snapshot!(render_suite(&search(&verdict), Some(&example), Style::default()));
+}
+
+#[test]
+fn one_trial_is_repeated_only_if_it_has_all_suspects() {
+    for (suspects, is_alone) in [(vec![1], true), (vec![1, 2], false), (vec![], false)] {
+        let mut verdict = red();
+        verdict.findings[0].blame.as_mut().unwrap().suspects = suspects.into_iter().map(FaultId).collect();
+        assert_eq!(test(&verdict).contains("--only"), is_alone);
+    }
 }

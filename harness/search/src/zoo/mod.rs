@@ -330,8 +330,7 @@ impl Subject {
                 .into_iter()
                 .filter(|failure| failure.seed < last && is_problem(&failure.verdict, has_bug));
             search.problems.extend(unexpected.map(problem));
-            search.is_interrupted |=
-                invalid.is_empty() && ran < most && interrupted.load(Ordering::Relaxed);
+            search.is_interrupted |= invalid.is_empty() && ran < most && interrupted.load(Ordering::Relaxed);
         }
         Ok(search.with_medians(seeds, times))
     }

@@ -225,8 +225,7 @@ keys! {
 
     pub(crate) KNOWN {
         "anomaly": ONE_OR_MORE, "the exact name of the anomaly, or a list of names";
-        "fault": Text, "optional: a fault that was active when the anomaly arose, or in the last trial \
-            before it";
+        "fault": Text, "optional: a fault that is suspected of the anomaly";
         "target": Text, "optional: the role that this fault hit";
         "role": Text, "optional: the role that failed";
         "during": Text, "optional: when the failure occurs: `first-start`, `recovery` or `serving`";

@@ -6,12 +6,14 @@
 //! run is `unknown`. So is a run that a known failure ended before its final reads. The verdicts of the
 //! checkers stay `invalid` in any case.
 
+mod blame;
 mod occurrence;
 mod origin;
 mod remainder;
 mod roles;
 mod signature;
 mod story;
+mod witnesses;
 
 #[cfg(test)]
 mod tests;
@@ -19,7 +21,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use rashomon_core::{Anomaly, Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
+use rashomon_core::{Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
+use rashomon_results::measurement::Recovery;
 use rashomon_results::{EntryInfo, RunFinding, RunVerdict, Status, headline};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
@@ -55,6 +58,8 @@ pub(crate) struct Triage<'a> {
     pub faults: &'a [InjectedFault],
     /// When the system was healthy between two trials.
     pub recovery_checks: &'a [Time],
+    /// When the system recovered from each fault.
+    pub recoveries: &'a [Recovery],
     /// The connections that were silent at the end of the run.
     pub silent: &'a [rashomon_core::SilentConnection],
     pub history: &'a History,
@@ -79,16 +84,13 @@ impl Triage<'_> {
                 let text = format!("a known finding may hide another violation of {}: {reason}", row.checker);
                 verdict.problems.push(Problem::new(Cause::Budget, text));
             }
-            if !self.entries.is_empty() {
-                show_new_first(row, &found);
-            }
             all.extend(found);
         }
-        verdict.findings = self.findings(&all);
+        verdict = self.with_findings(verdict, all);
         for finding in control_run.iter().flat_map(|control_run| &control_run.findings) {
             add(
                 &mut verdict.findings,
-                RunFinding { checkers: [CONTROL_RUN.into()].into(), fault: None, ..finding.clone() },
+                RunFinding { checkers: [CONTROL_RUN.into()].into(), blame: None, ..finding.clone() },
             );
         }
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
@@ -108,21 +110,45 @@ impl Triage<'_> {
         RunVerdict { is_cut_short: true, problems, ..verdict }.concluded()
     }
 
-    /// One finding for each entry that matches, and for each new symptom. The earliest comes first.
+    /// Adds the findings to a verdict. The anomaly of the first finding becomes the first of the verdict, since
+    /// reports and `shrink` begin with that one.
+    fn with_findings(&self, mut verdict: RunVerdict, mut all: Vec<Occurrence>) -> RunVerdict {
+        all.sort_by_cached_key(|found| self.rank(found));
+        let Some(first) = all.first() else { return verdict };
+        verdict.findings = self.findings(&all);
+        verdict.checkers.sort_by_key(|row| row.checker != first.checker);
+        for row in &mut verdict.checkers {
+            keep_earliest(row, &all);
+        }
+        let noun = verdict.noun.clone();
+        verdict.with_noun(|_| noun.as_deref())
+    }
+
+    /// Orders anomalies: new ones before known ones, and then by their last suspect. After the same fault,
+    /// fewer suspects come first, then plain evidence, and then the earliest.
+    fn rank(&self, found: &Occurrence) -> impl Ord + use<> {
+        let suspects = self.suspects(&found.blame);
+        // A lost append or half a transfer is easier to see than that no order of operations fits.
+        let is_about_order =
+            ["edges", "rules_out"].iter().any(|key| found.anomaly.details.contains_key(*key))
+                || found.checker.starts_with("linearizable") && found.checker != remainder::REGISTER;
+        let last = suspects.last().map(|fault| fault.from);
+        (found.entry.is_some(), last, suspects.len(), is_about_order, found.blame.until)
+    }
+
+    /// One finding for each entry that matches, and for each new symptom, in the order of `all`.
     fn findings(&self, all: &[Occurrence]) -> Vec<RunFinding> {
         let suggested = signature::suggest(all, self.roles.iter().count() > 1);
-        let mut groups = BTreeMap::<_, Vec<(&Occurrence, &Signature)>>::new();
+        let mut positions = BTreeMap::new();
+        let mut groups: Vec<Vec<(&Occurrence, &Signature)>> = Vec::new();
         for (found, signature) in all.iter().zip(&suggested) {
-            groups
-                .entry(found.entry.ok_or_else(|| signature.symptom()))
-                .or_default()
-                .push((found, signature));
+            let position =
+                positions.entry(found.entry.ok_or_else(|| signature.symptom())).or_insert_with(|| {
+                    groups.push(Vec::new());
+                    groups.len() - 1
+                });
+            groups[*position].push((found, signature));
         }
-        let mut groups: Vec<_> = groups.into_values().collect();
-        for group in &mut groups {
-            group.sort_by_key(|(found, _)| found.at);
-        }
-        groups.sort_by_key(|group| (group[0].0.entry.is_some(), group[0].0.at));
         let new = groups.iter().filter(|group| group[0].0.entry.is_none()).count();
         groups.drain(new.min(MAX_KEPT)..new);
         groups.iter().map(|group| self.finding(group)).collect()
@@ -135,9 +161,14 @@ impl Triage<'_> {
         let finding = RunFinding {
             sentence: self.sentence(first, &effect) + &self.silence(first).unwrap_or_default(),
             effect,
-            fault: if let [only] = first.suspects[..] { Some(self.faults[only].id) } else { None },
+            blame: Some(first.blame.clone()),
             checkers: all.iter().map(|found| found.checker.clone()).collect(),
-            events: first.events,
+            events: self
+                .history
+                .ops()
+                .iter()
+                .rfind(|op| op.time <= first.blame.until)
+                .map_or(0, |op| op.index),
             ..RunFinding::default()
         };
         if let Some(entry) = first.entry.map(|position| info(&self.entries[position])) {
@@ -183,17 +214,24 @@ pub(crate) fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     }
 }
 
-/// Keeps the first few anomalies of a checker, with new anomalies before known ones. Reports and `shrink` use
-/// the first anomaly, and should show what is new.
-fn show_new_first(row: &mut Verdict, found: &[Occurrence]) {
-    let (new, known): (Vec<_>, Vec<_>) = found.iter().partition(|found| found.entry.is_none());
-    let kept: Vec<Anomaly> = new.iter().chain(&known).take(MAX_KEPT).map(|one| one.anomaly.clone()).collect();
-    if kept[0] != row.anomalies[0] {
-        row.summary = format!("{}: {}", kept[0].name, kept[0].because);
+/// Keeps one anomaly of a checker for each symptom, node and set of suspects: the first in `all`. The others
+/// are only counted.
+fn keep_earliest(row: &mut Verdict, all: &[Occurrence]) {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    let mut seen = BTreeSet::new();
+    let mut kept = Vec::new();
+    for found in all.iter().filter(|found| found.checker == row.checker) {
+        let Occurrence { anomaly, blame, .. } = found;
+        let count = counts.entry(&anomaly.name).or_default();
+        *count += 1;
+        let kind = (&anomaly.name, Signature::without_fault(found), occurrence::node(anomaly));
+        if (kept.len() < MAX_KEPT || *count == 1) && seen.insert((kind, &blame.suspects)) {
+            kept.push(anomaly.clone());
+        }
     }
-    let mut counts = BTreeMap::<&str, u64>::new();
-    for one in found {
-        *counts.entry(&one.anomaly.name).or_default() += 1;
+    let Some((first, old)) = kept.first().zip(row.anomalies.first()) else { return };
+    if first.because != old.because {
+        row.summary = format!("{}: {}", first.name, first.because);
     }
     row.stats.entry("anomalies").or_insert_with(|| serde_json::json!(counts));
     row.anomalies = kept;

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checkers::registry::find;
 use rashomon_core::{Anomaly, Cause, History, Kind, Map, Op, Process, Validity, Value, Verdict};
 
-use super::occurrence::{Occurrence, impossible};
+use super::occurrence::Occurrence;
+use super::witnesses::{Witnesses, impossible};
 use super::{MAX_MATCHED, Triage};
 use crate::check::is_by_key;
 
@@ -22,10 +23,11 @@ impl Triage<'_> {
     pub(super) fn collect(&self, row: &Verdict, found: &mut Vec<Occurrence>) -> Result<(), String> {
         let checker = row.checker.as_str();
         let is_of_logs = checker == "logs";
-        let fatal = if is_of_logs { self.fatal_anomalies(&row.anomalies[0]) } else { None };
+        let fatal = if is_of_logs { self.fatal_anomalies(&row.anomalies) } else { None };
         let is_cut_short = is_of_logs && fatal.is_none();
         let described = fatal.unwrap_or_else(|| row.anomalies.clone());
-        found.extend(described.into_iter().map(|anomaly| self.occurrence(checker, anomaly, self.history)));
+        let witnesses = Witnesses::new(row, self.history);
+        found.extend(described.into_iter().map(|anomaly| self.occurrence(checker, anomaly, &witnesses)));
         if found.iter().any(|one| one.entry.is_none()) {
             return Ok(());
         }
@@ -63,14 +65,18 @@ impl Triage<'_> {
     }
 
     /// Creates an anomaly for each line that matches `fatal-log`, so that each is matched with the entries.
-    /// The verdict itself has only one anomaly per node.
-    fn fatal_anomalies(&self, first: &Anomaly) -> Option<Vec<Anomaly>> {
+    /// The verdict itself has only one anomaly per node, with the first such line and those that follow it.
+    fn fatal_anomalies(&self, of_nodes: &[Anomaly]) -> Option<Vec<Anomaly>> {
         let lines = self.evidence.fatal_lines().filter(|lines| !lines.is_empty())?;
+        let excerpt = |line: String| {
+            let own = of_nodes.iter().find(|own| own.evidence.first() == Some(&line));
+            own.map_or(vec![line], |own| own.evidence.clone())
+        };
         let anomalies = lines.into_iter().map(|(node, at, line)| Anomaly {
             because: format!("nodes/{node}/stderr.log matches `fatal-log`"),
-            evidence: vec![line],
+            evidence: excerpt(line),
             details: Map::from_iter([("time".into(), at.0.into()), ("node".into(), node.to_string().into())]),
-            ..first.clone()
+            ..of_nodes[0].clone()
         });
         Some(anomalies.collect())
     }
@@ -107,9 +113,10 @@ impl Triage<'_> {
                 Validity::Unknown | Validity::Valid => return Ok(()),
             }
             let first = found.len();
+            let witnesses = Witnesses::new(&verdict, &history);
             let anomalies = verdict.anomalies;
             ops = without_results(checker, &anomalies, &history);
-            found.extend(anomalies.into_iter().map(|anomaly| self.occurrence(checker, anomaly, &history)));
+            found.extend(anomalies.into_iter().map(|anomaly| self.occurrence(checker, anomaly, &witnesses)));
             if found[first..].iter().any(|one| one.entry.is_none()) {
                 return Ok(());
             }

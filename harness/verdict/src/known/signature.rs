@@ -42,7 +42,7 @@ impl Signature {
         }
     }
 
-    fn without_fault(found: &Occurrence) -> Signature {
+    pub(super) fn without_fault(found: &Occurrence) -> Signature {
         let name = found.anomaly.name.as_str();
         let names = match name {
             _ if found.needs_fault => &[NO_RECOVERY][..],
@@ -160,8 +160,8 @@ pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signat
             signature.fault = likeliest;
         }
         if has_several_roles {
-            let last = found.candidates.iter().rfind(|(kind, _)| Some(*kind) == signature.fault);
-            signature.target = last.and_then(|(_, target)| target.clone());
+            let last = found.acceptable.iter().rfind(|(kind, _)| Some(*kind) == signature.fault);
+            signature.target = last.and_then(|(_, targets)| targets.first().cloned());
             signature.role.clone_from(&found.role);
         }
         signature
@@ -171,7 +171,7 @@ pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signat
 
 /// The faults that an entry for this occurrence may name.
 fn candidates(found: &Occurrence) -> impl Iterator<Item = FaultKind> {
-    let kinds: BTreeSet<FaultKind> = found.candidates.iter().map(|(kind, _)| *kind).collect();
+    let kinds: BTreeSet<FaultKind> = found.acceptable.iter().map(|(kind, _)| *kind).collect();
     kinds.into_iter()
 }
 

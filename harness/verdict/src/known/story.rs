@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
+use rashomon_core::{HARNESS_LOG_PREFIX, Kind, NodeId, SilentConnection, Time};
 use rashomon_results::logs::without_colours;
 use rashomon_results::{counted, is_error, quotes};
 use rashomon_system_file::secrets;
@@ -13,8 +13,6 @@ use super::Triage;
 use super::occurrence::{Occurrence, detail};
 use crate::{InjectedFault, RECOVERY_CHECK};
 
-/// Maximum number of faults that a sentence names.
-const MAX_FAULTS: usize = 3;
 /// Maximum number of silent connections that a finding names.
 const MAX_SILENT: usize = 4;
 /// Maximum number of new log lines that a finding shows.
@@ -52,45 +50,6 @@ impl Tally {
 }
 
 impl Triage<'_> {
-    /// The indices of the faults that may have caused an anomaly: those since the last recovery check that
-    /// could have shown it.
-    ///
-    /// `near` are the faults around the anomaly's span of time. If `is_exact`, that span is reliable, and
-    /// other faults are not suspected.
-    pub(super) fn suspects(
-        &self,
-        (from, until): (Time, Time),
-        near: &[&InjectedFault],
-        is_exact: bool,
-    ) -> Vec<usize> {
-        let recovery_check = self.recovery_checks.iter().rfind(|at| **at <= from);
-        let is_recent = |fault: &InjectedFault| {
-            let is_near = near.iter().any(|other| std::ptr::eq(*other, fault));
-            // Faults at messages come in a series that forms one trial, so all of them are suspects.
-            let is_of_round = fault.is_at_message();
-            recovery_check.map_or(is_near || is_of_round, |at| {
-                fault.from >= *at && (is_near || is_of_round || !is_exact)
-            })
-        };
-        // A crash is a suspect even without a measured effect, since the restart can go wrong.
-        let could_harm =
-            |fault: &InjectedFault| fault.from <= until && (fault.took_effect || fault.kind.ends_process());
-        let earlier: Vec<usize> = (0..self.faults.len()).filter(|at| could_harm(&self.faults[*at])).collect();
-        let recent: Vec<usize> = earlier.iter().copied().filter(|at| is_recent(&self.faults[*at])).collect();
-        // Prefer other suspects to slow disks, which usually only prepare a power failure, and to restarts
-        // that repair a failed disk.
-        let has_disk_error = recent.iter().any(|at| self.faults[*at].kind.is_disk_error());
-        let is_main = |at: &usize| match self.faults[*at].kind {
-            FaultKind::SlowDisk => false,
-            kind => kind != FaultKind::Restart || !has_disk_error,
-        };
-        let main = |all: &[usize]| all.iter().copied().filter(is_main).collect::<Vec<_>>();
-        [main(&recent), main(&earlier), earlier]
-            .into_iter()
-            .find(|found| !found.is_empty())
-            .unwrap_or_default()
-    }
-
     /// Describes the one suspect that all these occurrences share, such as `kill db`. `None` if they share
     /// none or several.
     pub(super) fn common_fault(&self, all: &[&Occurrence]) -> Option<String> {
@@ -98,43 +57,51 @@ impl Triage<'_> {
             services if services.is_empty() || self.names.is_empty() => fault.kind.to_string(),
             services => format!("{} {services}", fault.kind),
         };
-        let labels = |found: &&Occurrence| {
-            found.suspects.iter().map(|at| label(&self.faults[*at])).collect::<BTreeSet<_>>()
-        };
+        let labels =
+            |found: &&Occurrence| self.suspects(&found.blame).into_iter().map(label).collect::<BTreeSet<_>>();
         let mut common = all.iter().map(labels).reduce(|one, other| &one & &other)?;
         if common.len() == 1 { common.pop_first() } else { None }
     }
 
-    /// One sentence about an occurrence with this symptom, and the faults before it.
+    /// One sentence about an occurrence with this symptom, and its suspects.
     pub(super) fn sentence(&self, first: &Occurrence, symptom: &str) -> String {
-        let suspects: Vec<&InjectedFault> = first.suspects.iter().map(|at| &self.faults[*at]).collect();
-        let advice = "`rashomon shrink` finds the faults that this needs";
-        match suspects[..] {
-            [] if self.faults.is_empty() => symptom.to_owned(),
-            [] => format!("before any fault had an effect, {symptom}"),
-            [fault] if fault.is_at_message() => format!("after {}, {symptom}", fault.text),
-            [one, ..] if suspects.iter().all(|fault| fault.kind == one.kind && fault.is_at_message()) => {
-                format!("after `{}` at {} messages, {symptom} ({advice})", one.kind, suspects.len())
+        let blame = &first.blame;
+        let suspects = self.suspects(blame);
+        let faults = match suspects[..] {
+            [] if self.faults.iter().all(|fault| fault.from > blame.until) => {
+                return format!("no fault is needed: {symptom}");
             }
-            [fault] if first.at < fault.until => format!("during `{}`, {symptom}", fault.text),
-            [fault] => format!("after `{}`{}, {symptom}", fault.text, length(fault)),
-            _ if suspects.len() > MAX_FAULTS => {
-                format!("after {} faults, {symptom} ({advice})", suspects.len())
+            [] => "before any fault had an effect".to_owned(),
+            [fault] if fault.is_at_message() => format!("after {}", fault.text),
+            [one, ..] if suspects.iter().all(|fault| fault.kind == one.kind && fault.is_at_message()) => {
+                format!("after `{}` at {} messages", one.kind, suspects.len())
+            }
+            [fault] if blame.until < fault.until => format!("during `{}`", fault.text),
+            [fault] => format!("after `{}`{}", fault.text, length(fault)),
+            [oldest, .., last] if blame.named().is_empty() => {
+                format!("after {} faults from `{}` to `{}`", suspects.len(), oldest.text, last.text)
             }
             _ => {
                 let texts: Vec<&str> = suspects.iter().map(|fault| fault.text.as_str()).collect();
-                format!("after `{}`, {symptom} ({advice})", texts.join("` and `"))
+                format!("after `{}`", texts.join("` and `"))
             }
-        }
+        };
+        let caveat = match suspects.len() {
+            _ if blame.is_guess => " (the fault is a guess: the system had recovered from it)",
+            2.. => " (`rashomon shrink` finds the faults that this needs)",
+            _ => "",
+        };
+        format!("{faults}, {symptom}{caveat}")
     }
 
     /// Names the silent connections that may explain a hang, in further sentences.
     pub(super) fn silence(&self, found: &Occurrence) -> Option<String> {
         let is_hang = found.checker == RECOVERY_CHECK;
         // Other checkers see a hang as work that is missing at the end.
-        let is_at_end = self.faults.last().is_some_and(|last| last.from < found.at);
-        let explains =
-            |own: &&SilentConnection| own.since < found.at && (is_hang || own.is_awaited && is_at_end);
+        let is_at_end = self.faults.last().is_some_and(|last| last.from < found.blame.until);
+        let explains = |own: &&SilentConnection| {
+            own.since < found.blame.until && (is_hang || own.is_awaited && is_at_end)
+        };
         let mut pairs = BTreeSet::new();
         let silent =
             self.silent.iter().filter(explains).filter(|own| pairs.insert((own.link, own.port, own.open_at)));
@@ -158,7 +125,7 @@ impl Triage<'_> {
 
     /// Names a request that has never succeeded again since the last suspected fault ended.
     pub(super) fn lasting_failure(&self, all: &[&Occurrence]) -> Option<String> {
-        let since = all[0].suspects.iter().map(|at| self.faults[*at].until).max()?;
+        let since = self.suspects(&all[0].blame).iter().map(|fault| fault.until).max()?;
         let anomaly = &all.iter().find(|found| found.anomaly.details.contains_key("operation"))?.anomaly;
         let operation: String = detail(anomaly, "operation")?;
         let request: String = detail(anomaly, "request")?;
@@ -171,10 +138,11 @@ impl Triage<'_> {
     /// and never before the first fault. Lines that continue after the healing come first, since any outage
     /// causes errors while it lasts.
     pub(super) fn new_lines(&self, found: &Occurrence, sentence: &str) -> Vec<String> {
-        let (Some(first), Some(last)) = (found.suspects.first(), found.suspects.last()) else {
+        let suspects = self.suspects(&found.blame);
+        let (Some(first), Some(last)) = (suspects.first(), suspects.last()) else {
             return Vec::new();
         };
-        let since = self.faults[*first].from;
+        let since = first.from;
         let calm = self
             .faults
             .iter()
@@ -183,16 +151,16 @@ impl Triage<'_> {
         let Some(calm) = calm.filter(|calm| *calm <= since) else { return Vec::new() };
         // Ignore lines after the last operation, which may be about the shutdown at the end of the run.
         let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
-        let found_at = if found.at == Time::MAX { end } else { found.at };
-        let until = self.faults.get(last + 1).map_or(end, |next| next.from).max(found_at);
-        let healed = self.faults[*last].ready.unwrap_or(self.faults[*last].until).min(until);
+        let next = self.faults.iter().find(|next| next.from > last.from);
+        let until = next.map_or(end, |next| next.from).max(found.blame.until);
+        let healed = last.ready.unwrap_or(last.until).min(until);
         let rank = |tally: &Tally| {
             Reverse((tally.continues, is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]))
         };
         let mut lines = Vec::new();
         for node in NodeId::first(self.nodes) {
             // Show only the errors of a node that a fault has hit, since any restart logs many new lines.
-            let was_hit = found.suspects.iter().any(|at| self.faults[*at].nodes.contains(&node));
+            let was_hit = suspects.iter().any(|fault| fault.nodes.contains(&node));
             let mut own = self.tallies(node, [calm, since, until], healed);
             own.retain(|tally| (!was_hit || is_error(&tally.text)) && !quotes(sentence, &tally.text));
             own.sort_by_cached_key(rank);

@@ -1,8 +1,10 @@
 use std::time::Duration;
 
+use rashomon_checkers::durability::Durability;
+use rashomon_checkers::{Budget, Checker};
 use rashomon_core::FaultKind::{self, FsyncError, Kill, Pause, Restart};
 use rashomon_core::{Class, FaultId, NodePhase, RoleInfo, Value};
-use rashomon_results::{Ended, Totals};
+use rashomon_results::{Blame, Ended, Totals};
 use serde_json::json;
 
 use super::*;
@@ -81,7 +83,7 @@ fn entry(anomalies: &str, fault: Option<FaultKind>, log: Option<&str>) -> KnownE
 }
 
 /// A run with a failed sync at 10 s, its repair at 14 s, a kill at 20 s and a pause at 30 s.
-/// All hit n1, the `db`. The `api` is n2.
+/// All hit n1, the `db`. The `api` is n2, and is stopped at 50 s.
 fn triage(rows: Vec<Verdict>, history: &History, entry: &KnownEntry, log: &Log<'_>) -> RunVerdict {
     triage_until(true, rows, history, entry, log)
 }
@@ -100,10 +102,16 @@ fn triage_until(
         ready: Some(time(at + 2)),
         ..InjectedFault::new(kind, time(at))
     });
+    let stop = InjectedFault {
+        id: FaultId(50),
+        nodes: vec![NodeId(2)],
+        until: time(51),
+        ..InjectedFault::new(FaultKind::Stop, time(50))
+    };
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(history), Ended::TimeLimit);
     let entries = std::slice::from_ref(entry);
     let start = Some(time(1));
-    let faults = &faults;
+    let faults = &[&faults[..], &[stop]].concat();
     let recovery_checks = &[9, 19, 29, 39].map(time);
     let names = &NodeNames::default();
     let roles = ["db", "api"].map(|name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") });
@@ -112,6 +120,12 @@ fn triage_until(
         entries,
         faults,
         recovery_checks,
+        recoveries: &[Recovery {
+            faults: vec![FaultId(30)],
+            healed: time(31),
+            recovered: Some(time(34)),
+            until: time(40),
+        }],
         history,
         names,
         roles: &Roles::assign(&roles, &NodeId::first(2)).unwrap(),
@@ -133,6 +147,12 @@ fn failure(name: &str, text: &str, details: &Value) -> Verdict {
     let mut anomaly = Failure::new(Class::Crash, name, text).anomaly;
     anomaly.details = details.as_object().unwrap().clone();
     Verdict::invalid(if name == "fatal-log" { "logs" } else { "nodes" }, "", vec![anomaly])
+}
+
+/// The window in seconds, and the suspects. The id of a fault is the second of its start.
+fn blame(blame: Option<Blame>) -> ([u64; 2], Vec<u32>) {
+    let Blame { from, until, suspects, .. } = blame.unwrap();
+    ([from, until].map(|time| time.since(Time::ZERO).as_secs()), suspects.iter().map(|id| id.0).collect())
 }
 
 const STALE: &str = "1 a write 1; 13 a write 2; 13 a read 2; 16 a read 1; 17 a read 1";
@@ -299,14 +319,14 @@ fn one_symptom_is_one_finding_and_names_a_fault_only_if_there_is_one_suspect() {
     let finding = |text: &str| {
         let findings = checked("set", text, &entry("", None, None)).findings;
         assert_eq!(findings.len(), 1, "{findings:?}");
-        (findings[0].signature.clone(), findings[0].fault.map(|id| id.0))
+        (findings[0].signature.clone(), blame(findings[0].blame.clone()).1)
     };
     let kill = "19 s add 1; 25 s read []";
     let pause = "29 s add 2; 35 s read []";
-    assert_eq!(finding(kill), ("lost-element after kill".to_owned(), Some(20)));
-    assert_eq!(finding(&format!("{kill}; {pause}")), ("lost-element".to_owned(), Some(20)));
-    assert_eq!(finding("19 s add 1; 35 s read []"), ("lost-element".to_owned(), None));
-    assert_eq!(finding("2 s add 1; 3 s read []"), ("lost-element".to_owned(), None));
+    assert_eq!(finding(kill), ("lost-element after kill".to_owned(), vec![20]));
+    assert_eq!(finding(&format!("{kill}; {pause}")), ("lost-element".to_owned(), vec![20]));
+    assert_eq!(finding("19 s add 1; 35 s read []"), ("lost-element".to_owned(), vec![20, 30]));
+    assert_eq!(finding("2 s add 1; 3 s read []"), ("lost-element".to_owned(), vec![]));
 }
 
 #[test]
@@ -365,5 +385,69 @@ fn an_entry_names_the_role_that_was_hit_and_the_role_that_failed() {
         assert_eq!(other.status, Status::Invalid);
         let printed = other.findings[0].entry.as_ref().unwrap();
         assert!(printed.contains("fault = \"kill\"\ntarget = \"db\"\nrole = \"api\"\n"), "{printed}");
+    }
+}
+
+#[test]
+fn the_suspects_are_the_faults_between_the_last_correct_and_the_first_wrong_result() {
+    for (text, window, suspects, words) in [
+        ("2 s add 1; 19 s read [1]; 25 s read []", [19, 25], vec![20], "after `kill`"),
+        ("2 s add 1; 3 s read []", [2, 3], vec![], "no fault is needed: "),
+        ("2 s add 1", [2, 40], vec![10, 20, 30], "after `fsync-error` and `kill` and `pause`"),
+        ("15 s add 1; 17 s read []", [15, 17], vec![10], "after `fsync-error`"),
+        ("33 s add 1; 35 s read []", [33, 35], vec![30], "after `pause`"),
+        ("25 s add 1; 26 s read []", [25, 26], vec![20], "guess"),
+        // Elements take 3 s to appear, so the first read without this one is no evidence yet.
+        ("2 t add 2; 5 t read []; 6 t read [2]; 18 s add 1; 19 s read []", [18, 21], vec![20], "`kill`"),
+    ] {
+        let verdict = checked("set", &format!("{text}; 40 s read []"), &entry("", None, None));
+        let finding = &verdict.findings[0];
+        assert_eq!(blame(finding.blame.clone()), (window, suspects), "{text}");
+        assert_eq!(Blame::of(&verdict.checkers[0].anomalies[0]), finding.blame);
+        assert!(finding.sentence.contains(words), "{}", finding.sentence);
+        assert_eq!(finding.sentence.contains("guess"), words == "guess", "{text}");
+    }
+}
+
+#[test]
+fn the_earliest_anomaly_of_each_set_of_suspects_is_kept() {
+    let text = "19 b add 1; 19 c add 2; 23 c read []; 24 b read []; 29 a add 3; 35 a read []";
+    let verdict = checked("set", text, &entry("", None, None));
+    let kept: Vec<_> = verdict.checkers[0].anomalies.iter().map(|one| blame(Blame::of(one))).collect();
+    assert_eq!(kept, [([19, 23], vec![20]), ([29, 35], vec![30])]);
+    assert!(verdict.summary.contains("key c"), "{}", verdict.summary);
+}
+
+#[test]
+fn a_lost_append_comes_before_its_cycle() {
+    let history = history(
+        r#"2 - txn [["append",0,1]]; 19 - txn [["r",0,[1]]]; 23 - txn [["r",0,[]]]; 40 - txn [["r",0,[]]]"#,
+    );
+    let durability = Durability { final_reads: 6..8, isolation: None, lagging_replica: Validity::Valid };
+    let log = Log(&[]);
+    let rows = vec![log.check("list-append", &history), durability.check(&history, &Budget::unlimited())];
+    let verdict = triage(rows, &history, &entry("", None, None), &log);
+    assert_eq!((verdict.findings.len(), &*verdict.findings[0].signature), (2, "lost-write after kill"));
+    assert_eq!(blame(Blame::of(&verdict.checkers[0].anomalies[0])), ([19, 23], vec![20]));
+    assert_eq!(verdict.checkers[0].checker, "durability");
+}
+
+#[test]
+fn an_anomaly_in_the_warm_up_occurs_while_serving() {
+    let entry = KnownEntry { during: Some(NodePhase::Serving), ..entry("lost-element", None, None) };
+    assert_eq!(checked("set", "0 s add 1; 0 s read []", &entry).status, Status::Known);
+}
+
+#[test]
+fn a_cache_does_not_clear_an_earlier_crash_of_the_database() {
+    for (created, server, suspects) in
+        [(19, "n2", vec![20, 30, 50]), (25, "n2", vec![50]), (19, "n1", vec![50])]
+    {
+        let mut ops = history(&format!("{created} r create 1; 45 r fetch 1; 55 r fetch null")).ops().to_vec();
+        ops[1].node = Some(server.to_owned());
+        let lost = serde_json::from_value(json!({"name": "lost-record", "because": "", "events": [0, 2, 4]}));
+        let rows = vec![Verdict::invalid("records", "", vec![lost.unwrap()])];
+        let verdict = triage(rows, &History::new(ops).unwrap(), &entry("", None, None), &Log(&[]));
+        assert_eq!(blame(verdict.findings[0].blame.clone()).1, suspects);
     }
 }

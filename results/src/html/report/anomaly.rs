@@ -10,6 +10,7 @@ use super::data::ANOMALIES;
 use super::order::LongestOrder;
 use super::transactions::{self, Cycle};
 use super::{Parts, logs, swimlanes};
+use crate::Blame;
 use crate::model::anomalies::Group;
 use crate::model::faults::FaultSpan;
 use crate::text::describe::{self, Pair};
@@ -91,6 +92,7 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                     (ruled_out(anomaly))
                 }
             }
+            @if let Some(blame) = Blame::of(anomaly) { (window(&blame, spans)) }
             (logs::link(parts, anomaly, number))
             @if let Some(marked) = &marked { (marked) }
             @if !shown.is_empty() {
@@ -108,6 +110,27 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                 p.empty { "Its events are not in the history that was read." }
             }
             (evidence(anomaly))
+        }
+    }
+}
+
+/// Says when an anomaly arose, and lists its suspects.
+fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
+    let shown = swimlanes::suspects(blame, spans);
+    html! {
+        p.blame {
+            "It arose " (blame.window()) ". "
+            @match blame.suspects.len() {
+                0 => "No fault had taken effect by then",
+                _ if blame.is_guess => "The system had recovered from all faults by then, so this is a guess: ",
+                count if count > shown.len() => { "The " (count) " suspects include " },
+                _ => "Suspected: ",
+            }
+            @for (position, span) in shown.iter().enumerate() {
+                @if position > 0 { ", " }
+                code { (span.title()) } " at " (describe::instant(span.from))
+            }
+            "."
         }
     }
 }

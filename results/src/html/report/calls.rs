@@ -1,9 +1,10 @@
 //! Sequence diagrams of the calls between services, around each fault that began at a specific message.
 
 use maud::{Markup, html};
-use rashomon_core::{CallEvent, FaultCalls, FaultKind, NodeId, ObservedCall, Time};
+use rashomon_core::{CallEvent, FaultCalls, FaultKind, NodeId, ObservedCall};
 
 use super::{Parts, logs};
+use crate::Blame;
 use crate::model::faults::FaultSpan;
 use crate::text::describe;
 
@@ -22,13 +23,9 @@ pub(super) fn all<'a>(parts: &Parts<'a>) -> &'a [FaultCalls] {
 pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
     let with_span = |own: &'_ FaultCalls| spans.iter().find(|span| span.id == own.fault);
     let faults: Vec<_> = all(parts).iter().filter_map(|own| Some((with_span(own)?, &own.calls))).collect();
-    let found = logs::drawn(parts).first().map(|anomaly| {
-        let times = anomaly.events.iter().filter_map(|index| parts.history.op(*index)).map(|op| op.time);
-        times.max().unwrap_or(Time::MAX)
-    });
-    let named = parts.verdict.and_then(|verdict| verdict.story()?.fault);
-    let suspect = (faults.iter().position(|(span, _)| Some(span.id) == named))
-        .or_else(|| faults.iter().rposition(|(span, _)| Some(span.from) <= found));
+    let blame = logs::drawn(parts).first().and_then(|anomaly| Blame::of(anomaly));
+    let suspect =
+        blame.and_then(|blame| faults.iter().rposition(|(span, _)| blame.suspects.contains(&span.id)));
     let end = suspect.map_or(faults.len(), |position| position + 1).max(MAX.0).min(faults.len());
     html! {
         @if !faults.is_empty() { section #calls {
@@ -38,7 +35,7 @@ pub(super) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
                 @if faults.len() > MAX.0 { " These are " (MAX.0) " of the " (faults.len()) " faults in " code { "network.json" } "." }
             }
             @for (position, (span, calls)) in faults.iter().enumerate().take(end).skip(end.saturating_sub(MAX.0)) {
-                details open[faults.len() == 1 || suspect == Some(position) && named.is_none_or(|id| id == span.id)] {
+                details open[faults.len() == 1 || suspect == Some(position)] {
                     summary { (describe::instant(span.from)) ": " (super::page::with_code(&span.title())) }
                     div.wide { (diagram(parts, span, &calls[..calls.len().min(MAX.1)])) }
                 }

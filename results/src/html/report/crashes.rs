@@ -18,7 +18,7 @@ const LEGEND: &str = "A synced operation was durable. The others were kept, torn
                       An interrupted operation never took effect.";
 
 fn suspect(parts: &Parts<'_>, anomaly: &Anomaly) -> Option<usize> {
-    losses::suspect(parts.crashes, anomaly, parts.history)
+    losses::suspect(parts.crashes, anomaly, parts.schedule)
 }
 
 fn title(crash: &Crash) -> String {
@@ -71,7 +71,7 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
             h2 { "Crashes" }
             p.hint {
                 "The last file operations before each crash, oldest first. " (LEGEND)
-                @if suspect.is_some() { " The crash that is closest to the first anomaly is open." }
+                @if suspect.is_some() { " The crash that is suspected of the first anomaly is open." }
                 @if shown.len() <= last {
                     " These are " (shown.len()) " of the " (last + 1) " crashes in " code { "nodes/*/crashes" } "."
                 }
@@ -112,10 +112,11 @@ fn table(crash: &Crash) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::History;
+    use rashomon_core::{FaultId, History, Time};
     use serde_json::{from_value, json};
 
     use super::*;
+    use crate::{Blame, Schedule, ScheduleEntry, ScheduleEvent};
 
     #[test]
     fn an_anomaly_selects_its_crash() {
@@ -125,17 +126,16 @@ mod tests {
                 "omitted": 0, "lost_bytes": lost}))
             .unwrap()
         });
-        let ops = [(10, "invoke", "write"), (20, "ok", "write"), (30, "invoke", "read"), (40, "ok", "read")]
-            .map(|(time, kind, f)| {
-                from_value(json!({"index": 0, "time": time, "type": kind, "process": 0, "f": f})).unwrap()
-            });
-        let history = History::new(ops.into()).unwrap();
-        let parts = Parts { crashes: &crashes, ..Parts::new("", &history) };
-        for (events, time, expected) in
-            [(vec![0, 1, 2, 3], 40, Some(2)), (vec![], 40, Some(3)), (vec![], 1, None)]
-        {
-            let anomaly = json!({"name": "", "because": "", "events": events, "details": {"time": time}});
-            assert_eq!(suspect(&parts, &from_value(anomaly).unwrap()), expected);
+        let history = History::default();
+        let intent = |time: u32| ScheduleEntry::new(Time(time.into()), FaultId(time), ScheduleEvent::Intent);
+        let schedule = Schedule { entries: [5, 25, 30].map(intent).into(), torn: false };
+        let parts = Parts { crashes: &crashes, schedule: &schedule, ..Parts::new("", &history) };
+        for (fault, node, expected) in [(25, None, Some(2)), (25, Some("n1"), Some(3)), (30, None, None)] {
+            let mut anomaly =
+                from_value(json!({"name": "", "because": "", "details": {"node": node}})).unwrap();
+            let suspects = vec![FaultId(fault)];
+            Blame { from: Time(20), until: Time(40), suspects, is_guess: false }.attach(&mut anomaly);
+            assert_eq!(suspect(&parts, &anomaly), expected);
         }
         let page = section(&parts).into_string();
         assert!(page.contains(": 1 torn") && page.contains("&lt;log&gt;"), "{page}");

@@ -13,6 +13,7 @@ use rashomon_core::{Anomaly, Kind, NodeId, Op, Process, Time};
 use super::Parts;
 use super::order::LongestOrder;
 use super::transactions::Cycle;
+use crate::Blame;
 use crate::model::faults::FaultSpan;
 use crate::text::describe::{self, Pair};
 
@@ -132,7 +133,7 @@ pub(crate) fn draw(
 ) -> Markup {
     let cycle = Cycle::of(anomaly);
     let columns = Columns::new(pairs, cycle.as_ref());
-    let faults = active(pairs, spans);
+    let faults = Blame::of(anomaly).map_or_else(|| active(pairs, spans), |blame| suspects(&blame, spans));
     let top = 8.0 + faults.len() as f64 * BAND;
     let (lanes, placed) = place(pairs, &columns, cycle.as_ref(), parts);
     let order = LongestOrder::of(anomaly, impossible);
@@ -229,6 +230,15 @@ fn place<'a>(
         placed.push(Placed { invoke, completion: *completion, lane, left, right, is_open, label });
     }
     (lanes, placed)
+}
+
+/// The suspects of an anomaly. Of too many, these are the first few and the last, as in the headline.
+pub(super) fn suspects<'s>(blame: &Blame, spans: &'s [FaultSpan]) -> Vec<&'s FaultSpan> {
+    let mut suspects: Vec<_> = spans.iter().filter(|span| blame.suspects.contains(&span.id)).collect();
+    if suspects.len() > FAULTS {
+        suspects.drain(FAULTS - 1..suspects.len() - 1);
+    }
+    suspects
 }
 
 /// The faults that were active at some time of the drawing.

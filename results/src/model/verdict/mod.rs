@@ -348,10 +348,12 @@ impl RunVerdict {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
-    /// The command that runs only the first failed trial, if that trial can run alone.
+    /// The command that runs only the trial with all suspects of the headline, if that trial can run alone.
     pub(crate) fn trial_command(&self) -> Option<&str> {
+        let suspects = &self.story()?.blame.as_ref().filter(|blame| !blame.suspects.is_empty())?.suspects;
         let mut own = self.trials.iter().filter(|trial| trial.run.is_none() || trial.run == self.info.run);
-        own.find(|trial| trial.status == TrialStatus::Failed)?.command.as_deref()
+        let failed = own.find(|trial| trial.status == TrialStatus::Failed && trial.has_all(suspects))?;
+        failed.command.as_deref()
     }
 
     /// Warnings about the services and faults that the run did not test, each as a label and a text.

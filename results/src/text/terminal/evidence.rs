@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::page::{Page, Style};
 use super::run::Shown;
 use super::table::{Align, Table};
-use crate::Status;
 use crate::text::describe;
+use crate::{Blame, Status};
 
 /// Maximum number of anomalies of each checker in a verbose verdict.
 const MAX_ANOMALIES: usize = 3;
@@ -77,8 +77,7 @@ impl Page {
         // A reference system may show both the cause, in an invariant, and its effect on clients.
         rows.truncate(if verdict.story().is_some() { 1 } else { 2 });
         for row in rows {
-            let is_named = |anomaly: &&Anomaly| said.contains(&anomaly.because);
-            let mut anomaly = row.anomalies.iter().find(is_named).unwrap_or(&row.anomalies[0]).clone();
+            let mut anomaly = row.anomalies[0].clone();
             if matches!(row.class, Class::Liveness | Class::Crash) {
                 // For a hang, the log lines that first appeared under faults explain more than the end of the
                 // log.
@@ -115,6 +114,9 @@ impl Page {
         self.line(format!("  {}", self.paint.validity(Validity::Invalid, &(name + &key))));
         if let Some(history) = context.history {
             self.events(anomaly, history, context);
+        }
+        if let Some(blame) = Blame::of(anomaly).filter(|_| !anomaly.details.contains_key("time")) {
+            self.bullet("it arose ", &blame.window());
         }
         if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
             self.bullet("promise ", promise);

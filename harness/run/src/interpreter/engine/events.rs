@@ -6,8 +6,8 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
-use rashomon_plan::{ExternalProgram, Nemesis};
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
+use rashomon_plan::{ExternalProgram, Nemesis};
 use rashomon_results::Ended;
 use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
 
