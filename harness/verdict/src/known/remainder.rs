@@ -146,5 +146,18 @@ fn without_results(checker: &str, anomalies: &[Anomaly], history: &History) -> V
             Op { kind, value: call.value.clone(), ..op.clone() }
         }
     };
-    history.ops().iter().map(relax).collect()
+    let second_holders = anomalies.iter().filter(|one| one.name == "two-holders");
+    let acquires = second_holders.filter_map(|one| history.partner_of(impossible(one, history)?));
+    let removed: BTreeSet<u64> = acquires.flat_map(|acquire| holding(acquire, history)).collect();
+    history.ops().iter().filter(|op| !removed.contains(&op.index)).map(relax).collect()
+}
+
+/// The events of an acquire and of its release. An unknown result would not be enough for a lock's second
+/// holder, because its release proves the same anomaly again.
+fn holding(acquire: &Op, history: &History) -> impl Iterator<Item = u64> {
+    let later = history.ops().iter().filter(|op| op.index > acquire.index);
+    let own = later.filter(|op| op.process == acquire.process && op.key == acquire.key);
+    own.take_while(|op| op.kind != Kind::Invoke || op.f != acquire.f)
+        .map(|op| op.index)
+        .chain([acquire.index])
 }

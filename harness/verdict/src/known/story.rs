@@ -152,7 +152,13 @@ impl Triage<'_> {
         // Ignore lines after the last operation, which may be about the shutdown at the end of the run.
         let end = self.history.ops().last().map_or(Time::ZERO, |op| op.time);
         let next = self.faults.iter().find(|next| next.from > last.from);
-        let until = next.map_or(end, |next| next.from).max(found.blame.until);
+        // An outage goes on after it is reported, but later lines do not explain wrong data.
+        let until = if found.anomaly.details.contains_key("time") {
+            next.map_or(end, |next| next.from)
+        } else {
+            end.min(found.blame.until + AFTERMATH)
+        };
+        let until = until.max(found.blame.until);
         let healed = last.ready.unwrap_or(last.until).min(until);
         let rank = |tally: &Tally| {
             Reverse((tally.continues, is_error(&tally.text), tally.counts[1] == 0, tally.counts[2]))

@@ -3,7 +3,7 @@ use std::time::Duration;
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::{Budget, Checker};
 use rashomon_core::FaultKind::{self, FsyncError, Kill, Pause, Restart};
-use rashomon_core::{Class, FaultId, NodePhase, RoleInfo, Value};
+use rashomon_core::{Class, FaultId, NodePhase, Op, Process, RoleInfo, Value};
 use rashomon_results::{Blame, Ended, Totals};
 use serde_json::json;
 
@@ -450,4 +450,16 @@ fn a_cache_does_not_clear_an_earlier_crash_of_the_database() {
         let verdict = triage(rows, &History::new(ops).unwrap(), &entry("", None, None), &Log(&[]));
         assert_eq!(blame(verdict.findings[0].blame.clone()).1, suspects);
     }
+}
+
+#[test]
+fn the_release_of_a_known_second_holder_is_no_new_anomaly() {
+    let status = |more: &str| {
+        let text = format!("2 a acquire 1; 3 a acquire 2; 4 a release 2; 5 a release 1; {more}");
+        let by_owner = |op: &Op| Op { process: Process::Client(op.value.as_u64().unwrap()), ..op.clone() };
+        let history = History::new(history(&text).ops().iter().map(by_owner).collect()).unwrap();
+        let rows = vec![Log(&[]).check("linearizable-mutex", &history)];
+        triage(rows, &history, &entry("two-holders", None, None), &Log(&[])).status
+    };
+    assert_eq!([status(""), status("6 a release 3")], [Status::Known, Status::Invalid]);
 }
