@@ -178,12 +178,14 @@ impl Triage<'_> {
         }
         let names_fault = first.needs_fault || !signature::is_specific(first);
         let fault = if names_fault { self.common_fault(&all) } else { None };
-        let entries: BTreeSet<String> = group.iter().map(|(_, signature)| signature.entry()).collect();
+        // The terminal shows only the first entry, which must be that of the headline.
+        let mut seen = BTreeSet::new();
+        let signatures = group.iter().map(|(_, signature)| *signature).filter(|own| seen.insert(*own));
         RunFinding {
             signature: signature.title(fault.as_deref()),
             symptom: signature.symptom(),
             new_lines: self.new_lines(first, &finding.sentence),
-            entry: Some(entries.into_iter().collect()),
+            entry: Some(signatures.map(Signature::entry).collect()),
             ..finding
         }
     }

@@ -68,9 +68,10 @@ impl Triage<'_> {
     /// The verdict itself has only one anomaly per node, with the first such line and those that follow it.
     fn fatal_anomalies(&self, of_nodes: &[Anomaly]) -> Option<Vec<Anomaly>> {
         let lines = self.evidence.fatal_lines().filter(|lines| !lines.is_empty())?;
-        let excerpt = |line: String| {
-            let own = of_nodes.iter().find(|own| own.evidence.first() == Some(&line));
-            own.map_or(vec![line], |own| own.evidence.clone())
+        let mut excerpts: Vec<_> = of_nodes.iter().map(|own| own.evidence.clone()).collect();
+        let mut excerpt = |line: String| {
+            let own = excerpts.iter_mut().find(|lines| lines.first() == Some(&line));
+            own.map_or(vec![line], std::mem::take)
         };
         let anomalies = lines.into_iter().map(|(node, at, line)| Anomaly {
             because: format!("nodes/{node}/stderr.log matches `fatal-log`"),
