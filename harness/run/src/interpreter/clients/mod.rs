@@ -3,6 +3,7 @@
 
 pub(super) mod pool;
 pub(super) mod router;
+pub(super) mod throttle;
 
 use std::time::Duration;
 

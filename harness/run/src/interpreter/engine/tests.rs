@@ -217,6 +217,44 @@ fn verdict(record: &Record) -> rashomon_results::RunVerdict {
     judge(&CheckedRun::in_memory(facts, rashomon_core::History::default(), &[], Limits::default()), None)
 }
 
+/// Tests a program in the fake world, with these further `fields` of a plan. `answer` gets the time and the
+/// number of faults so far.
+#[cfg(feature = "live")]
+pub(super) fn run_program(
+    workload: &str,
+    fields: &str,
+    mut answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
+) -> rashomon_results::RunVerdict {
+    let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    let text = format!(
+        "name = 'fake'
+        nodes = 1
+        workloads = ['{workload}']
+        recovery-timeout = '20s'
+        settle = '1s'
+        node = {{ command = 'true', ready = {{ log = 'ready' }} }}
+        [client.stdio]"
+    );
+    std::fs::write(&file, text).unwrap();
+    let plan = plan(&format!(
+        r#"{{"version":1,"system":"{}","fabric":"loopback",{fields}}}"#,
+        file.path().display()
+    ));
+    let mut world = FakeWorld::new(|_, _| None);
+    let injected = Rc::clone(&world.injected);
+    world.answer = Box::new(move |now, call| Some(answer(now, injected.get(), call)));
+    world.nodes.truncate(usize::from(plan.nodes));
+    let mut workload = (plan.system.workload(workload).unwrap().make)();
+    workload.track_backlog(true);
+    let sink = &mut Memory::default();
+    let observer = &mut NoObserver;
+    let never = AtomicBool::new(false);
+    let (record, failure) =
+        Interpreter::new(&mut world, workload.as_mut(), &plan, vec![], sink, observer, &never).run();
+    assert!(failure.is_none(), "{failure:?}");
+    verdict(&record)
+}
+
 /// The names of the violations that the interpreter has found itself.
 fn anomalies(record: &Record) -> Vec<String> {
     verdict(record)

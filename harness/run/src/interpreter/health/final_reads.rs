@@ -9,6 +9,7 @@ use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
 use rashomon_verdict::{Failure, Incident};
 
 use super::{after, evidence, of_operation, report_rate_limit};
+use crate::interpreter::clients::throttle::Throttle;
 use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{Completed, Halt, Interpreter, Step, serving};
 
@@ -34,6 +35,8 @@ struct Reader {
     fallback: Fallback,
     /// When the next request is due. `None` while a request is open, and when the reader has finished.
     due: Option<Time>,
+    /// Whether a request is open.
+    is_open: bool,
     /// When a read last succeeded, or when the first began.
     last_ok: Time,
     /// The last completion, if it was not `ok`.
@@ -47,25 +50,31 @@ struct Reader {
 /// many reads succeeded.
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
     let mut readers = readers(run, killed);
+    let max_readers = run.plan().concurrency.max(1);
+    let mut throttles: BTreeMap<NodeId, Throttle> =
+        readers.values().map(|reader| (reader.home, Throttle::new(max_readers))).collect();
     let start = run.calm_from();
     let timeout = run.baseline().recovery_timeout;
     let mut done = 0;
     let mut last_done = start;
     loop {
         let now = run.now();
-        for (thread, reader) in &mut readers {
-            if reader.due.take_if(|due| *due <= now).is_some() && now < last_done + timeout * MAX_TIMEOUTS {
-                let read = Invocation { node: Some(reader.node), ..reader.left[0].clone() };
-                run.invoke(*thread, read, reader.fallback)?;
+        if now >= last_done + timeout * MAX_TIMEOUTS {
+            for reader in readers.values_mut() {
+                reader.due.take_if(|due| *due <= now);
             }
         }
-        let due = readers.values().filter_map(|reader| reader.due).min();
+        let due = send_due_reads(run, &mut readers, &throttles)?;
         let is_over = due.is_none() && run.is_idle() || now >= last_done + timeout * (MAX_TIMEOUTS + 1);
         if is_over || !run.record().crashed.is_empty() {
             break;
         }
         let Some(completed) = run.next_completion(due.unwrap_or(Time::MAX))? else { continue };
         let reader = readers.get_mut(&completed.open.thread).expect("only final reads are open now");
+        reader.is_open = false;
+        if let Some(throttle) = throttles.get_mut(&reader.home) {
+            throttle.observe(run, &completed);
+        }
         let span = completed.open.invoked..completed.op.time;
         let error = completed.error();
         if advance(run, reader, completed) {
@@ -80,6 +89,8 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         reader.timeline.add(&Signal::FinalReads(reader.home), span, result);
         if result.is_error() && (run.has_given_up() || judge(&reader.timeline).outage().is_some()) {
             reader.due = None;
+            // Slowing down has not helped, so do not delay the other readers of this node any longer.
+            throttles.remove(&reader.home);
         }
     }
     run.drain(&mut ())?;
@@ -109,6 +120,39 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     if missing > 0 { Err(Halt::Reported) } else { Ok(done) }
 }
 
+/// Sends the reads that are due, as far as the throttle of each node allows. Returns when the next read is
+/// due, or `None` if no reader waits.
+fn send_due_reads(
+    run: &mut Interpreter<'_>,
+    readers: &mut BTreeMap<usize, Reader>,
+    throttles: &BTreeMap<NodeId, Throttle>,
+) -> Step<Option<Time>> {
+    let now = run.now();
+    let mut open = BTreeMap::<NodeId, usize>::new();
+    for reader in readers.values().filter(|reader| reader.is_open) {
+        *open.entry(reader.home).or_default() += 1;
+    }
+    let mut waiting: Vec<_> = readers.iter_mut().collect();
+    // The readers of a node take turns. Otherwise two errors far apart would look like one long outage.
+    waiting.sort_by_key(|(_, reader)| (reader.home, reader.due));
+    let mut later = Vec::new();
+    for (thread, reader) in waiting {
+        let Some(due) = reader.due else { continue };
+        let open = open.entry(reader.home).or_default();
+        let start = throttles.get(&reader.home).map_or(due, |throttle| throttle.next_start(*open).max(due));
+        if start > now {
+            later.push(start);
+            continue;
+        }
+        *open += 1;
+        reader.is_open = true;
+        reader.due = None;
+        let read = Invocation { node: Some(reader.node), ..reader.left[0].clone() };
+        run.invoke(*thread, read, reader.fallback)?;
+    }
+    Ok(later.into_iter().min())
+}
+
 /// How many final reads the run would need if it ended now.
 pub(crate) fn count_final_reads(run: &Interpreter<'_>) -> usize {
     reads_by_node(run).values().map(Vec::len).sum::<usize>() * run.plan().system.recovery.passes
@@ -125,8 +169,7 @@ fn reads_by_node(run: &Interpreter<'_>) -> BTreeMap<NodeId, Vec<Invocation>> {
     by_node
 }
 
-/// Creates the readers, keyed by thread. A program gets about as many as the plan had clients at most, since
-/// it is known to handle that load.
+/// Creates the readers, keyed by thread. A program gets about as many as the plan had clients at most.
 fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Reader> {
     let plan = run.plan();
     let mut by_node = reads_by_node(run);
@@ -155,6 +198,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
                     node,
                     fallback,
                     due: Some(now),
+                    is_open: false,
                     last_ok: now,
                     failed: None,
                     timeline,

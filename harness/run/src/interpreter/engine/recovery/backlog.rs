@@ -12,6 +12,7 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, NodeId, Time, Value};
 
 use super::{Interpreter, POLL};
+use crate::interpreter::clients::throttle::Throttle;
 use crate::interpreter::{Completed, Fallible};
 
 /// The bounds of the pause between two reads of a key. The pause grows with the length of the wait.
@@ -24,6 +25,7 @@ pub(super) struct BacklogReader {
     /// When the first write after the fault was acknowledged.
     first_write: Option<Time>,
     thread: Option<usize>,
+    throttle: Throttle,
     /// When the last read was sent, and that read.
     last_read: Option<(Time, Invocation)>,
     /// Whether the run has stopped waiting for some work, and leaves it to the checkers.
@@ -163,11 +165,20 @@ impl Interpreter<'_> {
         let pause = if node.is_some() { pause } else { POLL };
         let is_too_soon =
             reader.last_read.as_ref().is_some_and(|(at, last)| *last == read && now < *at + pause);
-        if is_too_soon || self.pool.is_busy(thread) {
+        if is_too_soon || now < reader.throttle.next_start(0) || self.pool.is_busy(thread) {
             return Ok(());
         }
         reader.last_read = Some((now, read.clone()));
         self.call(thread, read, if node.is_some() { Fallback::Never } else { Fallback::Always })
+    }
+
+    /// Slows the reads of the backlog down if this is one of them, and it has timed out.
+    pub(super) fn throttle_backlog_reads(&mut self, completed: &Completed) {
+        if self.recovery.backlog.thread == Some(completed.open.thread) {
+            let mut throttle = std::mem::take(&mut self.recovery.backlog.throttle);
+            throttle.observe(self, completed);
+            self.recovery.backlog.throttle = throttle;
+        }
     }
 
     /// Records a read that has not found the canary at its node.

@@ -13,6 +13,9 @@ mod backlog;
 mod check;
 mod failure;
 
+#[cfg(all(test, feature = "live"))]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -24,6 +24,7 @@ impl Interpreter<'_> {
         }
         // The harness's own reads would change the mix of requests, and so the share of errors.
         if open.thread >= self.pool.concurrency() {
+            self.throttle_backlog_reads(completed);
             self.sample_canary(completed);
             return;
         }

@@ -1,0 +1,80 @@
+//! Keeps the harness's own requests from overloading a program.
+//!
+//! Checks read as fast as a program answers, since the plan's rate would make them as long as the run. A
+//! program that has carried the workload may be too slow for that. Its queue then fills with requests whose
+//! clients have given up, and immediate retries would keep it full forever.
+
+use std::time::Duration;
+
+use rashomon_core::{ReasonKind, Time};
+
+use crate::interpreter::{Completed, Interpreter};
+
+/// The longest pause is the recovery timeout divided by this number, which leaves time for several attempts.
+const PAUSES_PER_TIMEOUT: u32 = 8;
+
+/// The pace of a check. A timeout or status 429 halves the number of open requests, and begins a pause. Fast
+/// answers raise the number again.
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    max_open: usize,
+    /// The number of fast answers since `max_open` last changed.
+    fast_answers: usize,
+    /// The length of the latest pause. Zero after an answer.
+    pause: Duration,
+    paused_at: Time,
+    paused_until: Time,
+}
+
+impl Default for Throttle {
+    /// A throttle for a single client.
+    fn default() -> Throttle {
+        Throttle::new(1)
+    }
+}
+
+impl Throttle {
+    /// A throttle that lets this many clients begin at once.
+    pub(crate) fn new(clients: usize) -> Throttle {
+        Throttle {
+            max_open: clients,
+            fast_answers: 0,
+            pause: Duration::ZERO,
+            paused_at: Time::ZERO,
+            paused_until: Time::ZERO,
+        }
+    }
+
+    /// When another request may begin beside `open` others. [`Time::MAX`] if one of those must end first.
+    pub(crate) fn next_start(&self, open: usize) -> Time {
+        if open < self.max_open { self.paused_until } else { Time::MAX }
+    }
+
+    /// Adapts the pace to the result of a request. Other systems than programs have only one reader per node,
+    /// and are not throttled.
+    pub(crate) fn observe(&mut self, run: &Interpreter<'_>, completed: &Completed) {
+        if !run.plan().system.kind.is_program() {
+            return;
+        }
+        let timeout = run.world().call_limit();
+        let is_fast = completed.op.time.since(completed.open.invoked) < timeout / 2;
+        if completed.answered.is_some() {
+            self.pause = Duration::ZERO;
+            self.fast_answers += usize::from(is_fast);
+            if self.fast_answers >= self.max_open && self.max_open < run.plan().concurrency {
+                self.max_open += 1;
+                self.fast_answers = 0;
+            }
+        } else if !is_fast || completed.failure == Some(ReasonKind::Throttled) {
+            self.max_open = self.max_open.div_ceil(2);
+            self.fast_answers = 0;
+            // Requests that were open together lengthen the pause only once.
+            if completed.open.invoked >= self.paused_at {
+                let max_pause = run.baseline().recovery_timeout / PAUSES_PER_TIMEOUT;
+                self.pause = (self.pause * 2).max(timeout).min(max_pause);
+                self.paused_at = completed.op.time;
+                self.paused_until = self.paused_at + self.pause;
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The checks of programs, against servers that are functions in a fake world.
+
+use std::time::Duration;
+
+use rashomon_core::{Call, Outcome, Time, Value};
+use rashomon_results::{RunVerdict, Status};
+use serde_json::json;
+
+use crate::interpreter::engine::tests::run_program;
+
+const MS: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+fn reply(call: &Call, field: &str, value: Value) -> Outcome {
+    let kind = json!(format!("{}_ok", call.body["type"].as_str().unwrap()));
+    Outcome::Ok(call.nodes[0], [("type".to_owned(), kind), (field.to_owned(), value)].into_iter().collect())
+}
+
+/// The reply of a correct server to the workload `records`. The id of a record is its value.
+fn serve_record(call: &Call) -> Outcome {
+    match call.body.get("id") {
+        Some(id) => reply(call, "value", id.clone()),
+        None => reply(call, "id", call.body["value"].clone()),
+    }
+}
+
+#[track_caller]
+fn assert_verdict(verdict: &RunVerdict, status: Status, text: &str) {
+    let details = format!("{:?} {:?} {:?}", verdict.checkers, verdict.problems, verdict.notes);
+    assert_eq!(verdict.status, status, "{details}");
+    assert!(details.contains(text), "{details}");
+}
+
+#[test]
+fn final_reads_do_not_overload_a_server_with_one_worker() {
+    for cost in [MS * 200, MS * 600] {
+        let plan = r#""time-limit":"400s","rate":1,"concurrency":10,"nemesis":{"kinds":[]}"#;
+        let mut idle_at = Time::ZERO;
+        let verdict = run_program("records", plan, move |now, _, call| {
+            // The worker also serves the requests whose clients have given up.
+            idle_at = idle_at.max(now) + if call.read_only { cost } else { MS };
+            let wait = idle_at.since(now);
+            if wait < TIMEOUT {
+                (wait, serve_record(call))
+            } else {
+                (TIMEOUT, Outcome::Fail("timed out".into()))
+            }
+        });
+        assert_verdict(&verdict, Status::Valid, "final reads succeeded");
+    }
+}
+
+#[test]
+fn throttled_final_reads_still_report_a_record_that_hangs() {
+    let plan = r#""time-limit":"10s","rate":20,"nemesis":{"kinds":[]}"#;
+    let verdict = run_program("records", plan, |now, _, call| {
+        let hangs = now > Time::ZERO + MS * 10_000 && call.body.get("id") == Some(&json!(1005));
+        if hangs { (TIMEOUT, Outcome::Fail("timed out".into())) } else { (MS, serve_record(call)) }
+    });
+    assert_verdict(&verdict, Status::Invalid, "unreadable");
+}
