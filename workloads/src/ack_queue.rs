@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Value};
+use rashomon_core::{Kind, Op, Phase, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
@@ -124,6 +124,11 @@ impl Workload for AckQueue {
             },
             _ => Err("`value` is not an integer or null".to_owned()),
         }
+    }
+
+    fn write_again(&mut self, write: &Invocation, _rng: &mut Rng) -> Option<Invocation> {
+        self.last_enqueued += 1;
+        Some(Invocation::new("enqueue", write.key.clone()?, self.last_enqueued))
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

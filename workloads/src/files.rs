@@ -108,6 +108,8 @@ impl Files {
 }
 
 impl KeyedWorkload for Files {
+    const OVERWRITES: bool = true;
+
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let thread = context.thread();
         let key = keys.draw(context.rng);

@@ -1,16 +1,20 @@
 //! What workloads with independent keys have in common.
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
-use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Value};
+use rashomon_core::rpc::{Body};
+use rashomon_core::{Kind, Op, Phase, Value, Rng, Time};
 
 use crate::{Backlog, Request, Workload};
+
+/// Maximum number of operations that are generated to find one with a given name.
+const MAX_DRAWS: usize = 64;
 
 /// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the
 /// methods.
 pub(crate) trait KeyedWorkload: Default + Send + 'static {
     /// Whether each key is a set of unique integers, which may become visible late.
     const IS_SET: bool = false;
+    const OVERWRITES: bool = false;
 
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation>;
 
@@ -94,6 +98,20 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn backlog(&mut self) -> Option<&mut Backlog> {
         self.backlog.as_mut()
+    }
+
+    fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
+        // Draw from other keys, so that the discarded operations retire no key of the run.
+        let mut keys = Keys::new(MAX_DRAWS);
+        let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng };
+        (0..MAX_DRAWS).find_map(|_| match self.inner.next(&mut keys, &mut context) {
+            Next::Do(_, drawn) if drawn.f == write.f => Some(Invocation { key: write.key.clone(), ..drawn }),
+            Next::Do(..) | Next::Wait(_) | Next::Done => None,
+        })
+    }
+
+    fn overwrites(&self) -> bool {
+        W::OVERWRITES
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

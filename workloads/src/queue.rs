@@ -3,7 +3,7 @@
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
@@ -134,6 +134,11 @@ impl Workload for Queue {
             Some(element) if element.is_i64() || element.is_null() => Ok(element.clone()),
             _ => Err("`value` is not an integer or null".to_owned()),
         }
+    }
+
+    fn write_again(&mut self, write: &Invocation, _rng: &mut Rng) -> Option<Invocation> {
+        self.last_enqueued += 1;
+        Some(Invocation::new("enqueue", write.key.clone()?, self.last_enqueued))
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

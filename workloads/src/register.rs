@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
 use crate::numbers::Numbers;
@@ -237,6 +237,14 @@ impl Workload for Register {
         if let Some(guard) = &mut self.guard {
             guard.observe_crash();
         }
+    }
+
+    fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
+        Some(Invocation::new("write", write.key.clone()?, self.numbers.draw(rng)))
+    }
+
+    fn overwrites(&self) -> bool {
+        true
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Phase, Value};
+use rashomon_core::{Kind, Op, Phase, Rng, Value};
 
 use crate::Field;
 use crate::Set;
@@ -114,6 +114,11 @@ impl Workload for RemovalSet {
             return self.set.response(invocation, reply);
         }
         expect_type(reply, "remove_ok").map(|()| invocation.value.clone())
+    }
+
+    fn write_again(&mut self, write: &Invocation, _rng: &mut Rng) -> Option<Invocation> {
+        self.last_added += 1;
+        Some(Invocation::new("add", write.key.clone()?, self.last_added))
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

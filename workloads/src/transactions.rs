@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, Op, Value};
+use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::numbers::Numbers;
@@ -217,6 +217,17 @@ impl Workload for Transactions {
         if let Some(guard) = &mut self.guard {
             guard.observe_crash();
         }
+    }
+
+    fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
+        let writes = micro_ops(&write.value).iter().filter(|micro_op| micro_op[0] != "r");
+        Some(transaction(
+            writes.map(|micro_op| json!([self.write, micro_op[1], self.numbers.draw(rng)])).collect(),
+        ))
+    }
+
+    fn overwrites(&self) -> bool {
+        self.write == "w"
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, Invocation, Keys};
 use rashomon_core::rpc::Body;
 pub use rashomon_core::rpc::RequestExample;
-use rashomon_core::{Kind, NodeId, Op, ParseError, Value};
+use rashomon_core::{Kind, NodeId, Op, ParseError, Rng, Value};
 
 use crate::{
     AckQueue, AppendOnly, Backlog, Bank, Batch, Cluster, Consensus, ConsumerGroup, Counter, Echo, Effects,
@@ -64,6 +64,17 @@ pub trait Workload: Generator<Invocation> {
     /// time.
     fn read_back(&self, _write: &Invocation) -> Option<Invocation> {
         None
+    }
+
+    /// A write of a new value to the keys of an earlier `write`, even if they have retired. `None` unless any
+    /// client may send such a write at any time.
+    fn write_again(&mut self, _write: &Invocation, _rng: &mut Rng) -> Option<Invocation> {
+        None
+    }
+
+    /// Whether [`write_again`](Self::write_again) replaces earlier values, and so could hide their loss.
+    fn overwrites(&self) -> bool {
+        false
     }
 
     /// Called before the first operation if the system is a program with its own storage. A workload that

@@ -42,6 +42,8 @@ pub enum Signal {
     Backlog,
     /// A write that is visible at another node has also become visible at this node.
     BacklogAt(NodeId),
+    /// The keys of the writes that a fault has interrupted accept writes again.
+    InterruptedKeys,
     /// The user's own test command, `verify` in the system file, passes.
     Verify,
 }
@@ -71,6 +73,7 @@ impl fmt::Display for Signal {
             Signal::Scenario => f.write_str("requests of the scenario"),
             Signal::Backlog => f.write_str("acknowledged work"),
             Signal::BacklogAt(node) => write!(f, "acknowledged work at {node}"),
+            Signal::InterruptedKeys => f.write_str("writes to interrupted keys"),
             Signal::Verify => f.write_str("`verify`"),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
+use rashomon_core::generator::Invocation;
 use rashomon_results::{Note, NoteKind};
 
 use super::{Interpreter, POLL, Stage};
@@ -20,6 +21,8 @@ const MAX_TIME: Duration = Duration::from_secs(15);
 /// If at most one in this many requests of an operation failed or was redirected in the baseline, every node
 /// must execute that operation itself after a fault.
 const MAX_PASSED_ON: u64 = 10;
+/// The largest share of errors in the baseline with which an operation counts as reliable.
+const RELIABLE_SHARE: f64 = 0.1;
 
 #[derive(Debug, Default)]
 pub(super) struct SignalBaseline(BTreeMap<Signal, Tally>);
@@ -36,6 +39,12 @@ impl SignalBaseline {
 
     pub(super) fn has_enough_requests(&self) -> bool {
         self.of(&Signal::Requests).total >= REQUESTS
+    }
+
+    /// Whether operations with the name of this one have nearly always been answered.
+    pub(super) fn is_reliable(&self, operation: &Invocation) -> bool {
+        let results = self.of(&Signal::Operation(operation.f.clone()));
+        has_worked(results) && results.share() <= RELIABLE_SHARE
     }
 
     fn of(&self, signal: &Signal) -> Tally {

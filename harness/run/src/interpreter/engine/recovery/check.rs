@@ -179,7 +179,8 @@ impl Interpreter<'_> {
         result
     }
 
-    /// Clients run until the nodes serve as before. Then they stop, the backlog drains, and `verify` runs.
+    /// Clients run until the nodes serve as before. Then they stop, interrupted keys are written, the backlog
+    /// drains, and `verify` runs.
     fn gather_samples(&mut self, verify: Verify) -> Step {
         let mut needs_verify = verify == Verify::Run && self.plan.test_command(TestCommand::Verify).is_some();
         let mut served_since = None;
@@ -209,6 +210,9 @@ impl Interpreter<'_> {
                 // samples look too good.
             } else if !is_stopped && self.meter.is_none() {
                 self.recovery.backlog.clients = ClientState::Stopped;
+                if has_requests && self.has_interrupted_keys() {
+                    self.sample_interrupted_keys()?;
+                }
                 self.choose_canary();
                 self.sample_backlog()?;
                 self.restart_wait();

@@ -109,6 +109,9 @@ impl Interpreter<'_> {
             Signal::Verify => format!("`verify` kept failing for {seconds} (`recovery-timeout`)"),
             Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),
             Signal::OperationAt(name, node) => format!("{node} executed no `{name}` for {seconds}"),
+            Signal::InterruptedKeys => {
+                format!("a fault interrupted a write, and its key accepted no write for {seconds}")
+            }
             Signal::Writes => format!("no write succeeded for {seconds}"),
             Signal::Requests | Signal::FinalReads(_) | Signal::Scenario => {
                 format!("no request succeeded for {seconds}")

@@ -10,6 +10,7 @@
 mod baseline;
 mod samples;
 mod backlog;
+mod interrupted;
 mod check;
 mod failure;
 
@@ -29,6 +30,7 @@ use super::Interpreter;
 use crate::interpreter::Fallible;
 use backlog::{BacklogReader, ClientState};
 use baseline::SignalBaseline;
+use interrupted::InterruptedWrites;
 
 /// The shortest time between two judgements.
 const POLL: Duration = Duration::from_millis(20);
@@ -49,6 +51,9 @@ pub(super) struct RecoveryState {
     /// The latest error of each signal, as evidence for a report.
     last_errors: BTreeMap<Signal, LastError>,
     backlog: BacklogReader,
+    interrupted: InterruptedWrites,
+    /// The client for the requests that a check sends itself.
+    thread: Option<usize>,
     /// Whether a check is waiting for the judgement.
     is_checking: bool,
     pub(super) status: Status,
@@ -126,6 +131,7 @@ impl Interpreter<'_> {
             self.open_timeline(Requests::Window)?;
         }
         self.recovery.timeline.as_mut().expect("a timeline is open").faults.push(id);
+        self.recovery.interrupted.of_latest_fault = 0;
         self.recovery.status = Status::Unchecked;
         Ok(())
     }

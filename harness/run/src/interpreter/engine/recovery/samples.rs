@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
-use rashomon_checkers::recovery::{Limits, SampleResult, Signal};
-use rashomon_core::{NodeId, Reason, ReasonKind, Time};
+use rashomon_checkers::recovery::{Limits, SampleResult, Signal, Tally};
+use rashomon_core::generator::Invocation;
+use rashomon_core::{Fallback, NodeId, Reason, ReasonKind, Time};
 
 use super::{Interpreter, LastError, Stage, Status};
-use crate::interpreter::Completed;
 use crate::interpreter::clients::mean_interval;
+use crate::interpreter::{Completed, Step};
 
 impl Interpreter<'_> {
     pub(crate) fn sample_request(&mut self, completed: &Completed) {
@@ -28,6 +29,7 @@ impl Interpreter<'_> {
             self.sample_canary(completed);
             return;
         }
+        self.track_interrupted_write(completed);
         let is_passed_on = answered.is_some_and(|node| node != open.first);
         let mut samples =
             vec![(Signal::Requests, without_retries), (Signal::Operation(open.invocation.f.clone()), result)];
@@ -76,7 +78,7 @@ impl Interpreter<'_> {
     }
 
     /// Whether a healthy system may end a request in this way.
-    fn is_answer(&self, completed: &Completed) -> bool {
+    pub(super) fn is_answer(&self, completed: &Completed) -> bool {
         match completed.failure {
             None => completed.answered.is_some(),
             Some(ReasonKind::Declined) => true,
@@ -88,6 +90,37 @@ impl Interpreter<'_> {
             }
             Some(ReasonKind::Unavailable | ReasonKind::Throttled | ReasonKind::Rejected) => false,
         }
+    }
+
+    /// Sends one request of a recovery check, and waits for its completion.
+    pub(super) fn send_and_wait(&mut self, invocation: Invocation, fallback: Fallback) -> Step<Completed> {
+        let thread = *self.recovery.thread.get_or_insert_with(|| self.pool.add_thread(self.nodes[0]));
+        self.call(thread, invocation, fallback)?;
+        loop {
+            if let Some(completed) = self.next_completion(Time::MAX)?
+                && completed.open.thread == thread
+            {
+                return Ok(completed);
+            }
+        }
+    }
+
+    /// Requires `signal`, adds a request of a recovery check as its sample, and judges the timeline again.
+    pub(super) fn sample_own_request(
+        &mut self,
+        signal: Signal,
+        completed: &Completed,
+        result: SampleResult,
+    ) -> Step {
+        let Some(timeline) = &mut self.recovery.timeline else { return Ok(()) };
+        let Completed { open, op, .. } = completed;
+        timeline.require(signal.clone(), Tally::default());
+        timeline.add(&signal, open.invoked..op.time, result);
+        if result.is_error() {
+            let request = Box::new((open.invocation.clone(), op.clone()));
+            self.recovery.last_errors.insert(signal, LastError::Request(request));
+        }
+        Ok(self.judge_recovery()?)
     }
 
     pub(crate) fn sample_health(&mut self, node: NodeId, started: Time, result: Result<(), Reason>) {

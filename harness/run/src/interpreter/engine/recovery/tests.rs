@@ -1,5 +1,6 @@
 //! The checks of programs, against servers that are functions in a fake world.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::{Call, Outcome, Time, Value};
@@ -10,6 +11,8 @@ use crate::interpreter::engine::tests::run_program;
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
+const ONE_KILL: &str = r#""time-limit":"8s","rate":50,
+    "nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
 
 fn reply(call: &Call, field: &str, value: Value) -> Outcome {
     let kind = json!(format!("{}_ok", call.body["type"].as_str().unwrap()));
@@ -58,4 +61,32 @@ fn throttled_final_reads_still_report_a_record_that_hangs() {
         if hangs { (TIMEOUT, Outcome::Fail("timed out".into())) } else { (MS, serve_record(call)) }
     });
     assert_verdict(&verdict, Status::Invalid, "unreadable");
+}
+
+/// Tests a store in which the fault interrupts a write, whose key then stays locked for the time `lease`.
+fn run_with_locked_key(workload: &str, lease: Duration) -> RunVerdict {
+    let mut locked = None;
+    let mut sets = BTreeMap::<String, Vec<Value>>::new();
+    run_program(workload, ONE_KILL, move |now, faults, call| {
+        let key = call.body["key"].to_string();
+        if faults > 0 && !call.read_only {
+            let (locked_key, until) = locked.get_or_insert((key.clone(), now + lease));
+            if *locked_key == key && now < *until {
+                return (MS, Outcome::Info("locked".into()));
+            }
+        }
+        let set = sets.entry(key).or_default();
+        set.extend(call.body.get("element").cloned());
+        let value = if call.body["type"] == "read_set" { json!(set) } else { Value::Null };
+        (MS, reply(call, "value", value))
+    })
+}
+
+#[test]
+fn an_interrupted_key_must_accept_writes_again_although_it_has_retired() {
+    for workload in ["set", "register"] {
+        assert_verdict(&run_with_locked_key(workload, MS * 18_000), Status::Valid, "a new write");
+        let verdict = run_with_locked_key(workload, Duration::from_hours(1));
+        assert_verdict(&verdict, Status::Invalid, "its key accepted no write");
+    }
 }
