@@ -22,6 +22,9 @@ pub struct Backlog {
     forgotten: i64,
     canary: Option<Canary>,
     wait: Option<Range<Time>>,
+    /// For each key, the number of the latest write that a read has shown, and when it was acknowledged.
+    shown: BTreeMap<Option<String>, (i64, Time)>,
+    missed: Option<Time>,
 }
 
 /// One write that every node must show. Other writes leave the backlog when any node shows them, so a
@@ -100,6 +103,12 @@ impl Backlog {
         self.wait.take()
     }
 
+    /// If the latest read lacked a write that an earlier read had shown, returns when that write was
+    /// acknowledged.
+    pub fn missed(&self) -> Option<Time> {
+        self.missed
+    }
+
     /// Chooses the key to read next: the least recently read key with invisible writes. Returns the time of
     /// its last read, and the key.
     pub fn next_read(&self) -> Option<(Time, Option<&String>)> {
@@ -117,7 +126,10 @@ impl Backlog {
     pub fn observe_set(&mut self, op: &Op) {
         match &op.value {
             _ if op.kind != Kind::Ok => {}
-            Value::Array(_) if !self.keys.contains_key(&op.key) && self.canary().is_none() => {}
+            // At most one element is looked up, so an index would cost more than it saves.
+            Value::Array(elements) if !self.keys.contains_key(&op.key) && self.canary().is_none() => {
+                self.read(op, |element| elements.contains(&element.into()));
+            }
             Value::Array(elements) => {
                 let shown: BTreeSet<i64> = elements.iter().filter_map(Value::as_i64).collect();
                 self.read(op, |element| shown.contains(&element));
@@ -145,6 +157,10 @@ impl Backlog {
     }
 
     pub(crate) fn insert(&mut self, key: Option<String>, number: i64, acknowledged: Time) {
+        // A write that returns to the backlog may be missing for a while.
+        if self.shown.get(&key).is_some_and(|(shown, _)| *shown == number) {
+            self.shown.remove(&key);
+        }
         self.keys.entry(key).or_default().writes.insert(number, acknowledged);
     }
 
@@ -155,6 +171,7 @@ impl Backlog {
     }
 
     pub(crate) fn read(&mut self, op: &Op, is_shown: impl Fn(i64) -> bool) {
+        self.missed = self.shown.get(&op.key).filter(|(number, _)| !is_shown(*number)).map(|(_, at)| *at);
         if let Some(canary) = &mut self.canary
             && canary.key == op.key
             && is_shown(canary.number)
@@ -164,7 +181,8 @@ impl Backlog {
         }
         let Some(waiting) = self.keys.get_mut(&op.key) else { return };
         waiting.last_read = op.time;
-        if waiting.writes.extract_if(.., |number, _| is_shown(*number)).count() > 0 {
+        if let Some(latest) = waiting.writes.extract_if(.., |number, _| is_shown(*number)).last() {
+            self.shown.insert(op.key.clone(), latest);
             self.progress = op.time;
         }
         self.wait = waiting.writes.values().next().map(|acknowledged| *acknowledged..op.time);

@@ -8,6 +8,7 @@
 //! - Each signal works again, and keeps working (`streaks`).
 //! - Errors of requests, of health checks and of `verify` are no more frequent than before (`error_share`).
 //! - Acknowledged work becomes visible (`backlog`).
+//! - Answers no longer lack old writes (`fresh_reads`).
 //!
 //! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
 //! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
@@ -28,6 +29,7 @@
 mod streaks;
 mod error_share;
 mod backlog;
+mod fresh_reads;
 
 #[cfg(test)]
 mod tests;
@@ -82,6 +84,7 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
             Signal::Requests | Signal::Health(_) | Signal::Verify => {
                 vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
             }
+            Signal::FreshReads => vec![fresh_reads::judge(timeline, series)],
             _ => vec![streaks::judge(timeline, series)],
         };
         for state in states {

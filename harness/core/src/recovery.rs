@@ -44,6 +44,8 @@ pub enum Signal {
     BacklogAt(NodeId),
     /// The keys of the writes that a fault has interrupted accept writes again.
     InterruptedKeys,
+    /// A node that has shown an old write shows it in every answer.
+    FreshReads,
     /// The user's own test command, `verify` in the system file, passes.
     Verify,
 }
@@ -74,6 +76,7 @@ impl fmt::Display for Signal {
             Signal::Backlog => f.write_str("acknowledged work"),
             Signal::BacklogAt(node) => write!(f, "acknowledged work at {node}"),
             Signal::InterruptedKeys => f.write_str("writes to interrupted keys"),
+            Signal::FreshReads => f.write_str("reads of old writes"),
             Signal::Verify => f.write_str("`verify`"),
         }
     }

@@ -180,7 +180,7 @@ impl Interpreter<'_> {
     }
 
     /// Clients run until the nodes serve as before. Then they stop, interrupted keys are written, the backlog
-    /// drains, and `verify` runs.
+    /// drains, stale reads are repeated, and `verify` runs.
     fn gather_samples(&mut self, verify: Verify) -> Step {
         let mut needs_verify = verify == Verify::Run && self.plan.test_command(TestCommand::Verify).is_some();
         let mut served_since = None;
@@ -217,6 +217,11 @@ impl Interpreter<'_> {
                 self.sample_backlog()?;
                 self.restart_wait();
                 self.judge_recovery()?;
+                continue;
+            } else if pending == Some(Signal::FreshReads)
+                || pending.is_none() && is_stopped && self.has_unchecked_stale_reads()
+            {
+                self.sample_stale_read()?;
                 continue;
             } else if pending == Some(Signal::Verify) || pending.is_none() && needs_verify {
                 if needs_verify {

@@ -92,6 +92,10 @@ impl Interpreter<'_> {
                     "for {seconds} (`settle` plus `recovery-timeout`), {node} did not show a write that other nodes showed"
                 )
             }
+            Signal::FreshReads => format!(
+                "for {seconds} (`settle` plus `recovery-timeout`), {} of {} reads lacked a write that the same node had shown before",
+                results.errors, results.total
+            ),
             _ if results.errors < results.total => {
                 let what = match signal {
                     Signal::Verify => "runs of `verify`".to_owned(),
@@ -131,6 +135,13 @@ impl Interpreter<'_> {
                 return;
             }
             (Signal::Backlog | Signal::BacklogAt(_), _) => Failure::liveness("no-progress", waited, symptom),
+            (Signal::FreshReads, Some(LastError::Request(request))) => {
+                let (invocation, op) = &**request;
+                let text = format!("{symptom}{}", evidence(self, invocation, op));
+                let mut failure = Failure::liveness("stale-answers", waited, &text);
+                failure.anomaly.details.insert("seen_at".to_owned(), op.node.clone().into());
+                failure
+            }
             (Signal::Ready(node), _) => {
                 let text = format!("{late}{}", self.last_output(*node));
                 Failure::late("not-ready", Deadline::Start(timeout), waited, &text)

@@ -11,6 +11,7 @@ mod baseline;
 mod samples;
 mod backlog;
 mod interrupted;
+mod stale;
 mod check;
 mod failure;
 
@@ -31,6 +32,7 @@ use crate::interpreter::Fallible;
 use backlog::{BacklogReader, ClientState};
 use baseline::SignalBaseline;
 use interrupted::InterruptedWrites;
+use stale::StaleReads;
 
 /// The shortest time between two judgements.
 const POLL: Duration = Duration::from_millis(20);
@@ -52,6 +54,7 @@ pub(super) struct RecoveryState {
     last_errors: BTreeMap<Signal, LastError>,
     backlog: BacklogReader,
     interrupted: InterruptedWrites,
+    stale: StaleReads,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,
     /// Whether a check is waiting for the judgement.
@@ -122,6 +125,7 @@ impl Interpreter<'_> {
 
     /// Begins the timeline of a fault that is about to be injected, unless another fault is still active.
     pub(super) fn observe_injection(&mut self, id: FaultId) -> Fallible {
+        self.recovery.stale = StaleReads::default();
         if self.recovery.stage == Stage::Off {
             return Ok(());
         }

@@ -19,6 +19,7 @@ impl Interpreter<'_> {
         if without_retries.is_error() && self.record().totals.ok > 0 {
             self.require_full_window();
         }
+        self.track_stale_read(completed);
         let is_learning = self.recovery.stage == Stage::Baseline && self.record().totals.ok > 0;
         if !is_learning && self.recovery.timeline.is_none() {
             return;

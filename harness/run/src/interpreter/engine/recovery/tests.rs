@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Call, Outcome, Time, Value};
+use rand::RngExt;
+use rashomon_core::{Call, Outcome, Seed, Time, Value};
 use rashomon_results::{RunVerdict, Status};
 use serde_json::json;
 
@@ -11,6 +12,7 @@ use crate::interpreter::engine::tests::run_program;
 
 const MS: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
+const NO_FAULTS: &str = r#""time-limit":"8s","rate":50,"nemesis":{"kinds":[]}"#;
 const ONE_KILL: &str = r#""time-limit":"8s","rate":50,
     "nemesis":{"script":[{"at":"1s","for":"1s","do":{"fault":"kill"}}]}"#;
 
@@ -89,4 +91,37 @@ fn an_interrupted_key_must_accept_writes_again_although_it_has_retired() {
         let verdict = run_with_locked_key(workload, Duration::from_hours(1));
         assert_verdict(&verdict, Status::Invalid, "its key accepted no write");
     }
+}
+
+/// Tests a server that sends half of its fetches to a replica, which gets each record after `lag`.
+fn run_with_replica(plan: &str, lag: Duration) -> RunVerdict {
+    let mut rng = Seed(1).rng();
+    let mut replicated = BTreeMap::new();
+    run_program("records", plan, move |now, _, call| {
+        if !call.read_only {
+            replicated.insert(call.body["value"].as_i64(), now + lag);
+        } else if rng.random_bool(0.5) && now < replicated[&call.body["id"].as_i64()] {
+            return (MS, reply(call, "value", Value::Null));
+        }
+        (MS, serve_record(call))
+    })
+}
+
+#[test]
+fn a_replica_may_lag_but_retries_do_not_hide_one_that_never_follows() {
+    for plan in [NO_FAULTS, ONE_KILL] {
+        for lag in [MS * 500, MS * 15_000] {
+            assert_verdict(&run_with_replica(plan, lag), Status::Valid, "a new write");
+        }
+        assert_verdict(&run_with_replica(plan, Duration::from_hours(1)), Status::Invalid, "stale-answers");
+    }
+}
+
+#[test]
+fn a_lost_record_is_left_to_the_checker() {
+    let verdict = run_program("records", ONE_KILL, |_, faults, call| {
+        let is_lost = faults > 0 && call.read_only && call.body["id"].as_i64() < Some(1020);
+        (MS, if is_lost { reply(call, "value", Value::Null) } else { serve_record(call) })
+    });
+    assert_verdict(&verdict, Status::Valid, "a new write");
 }

@@ -1,0 +1,37 @@
+//! The recovery rule that stale answers must end. The samples are repeated reads of a few fixed writes, so a
+//! replica that only lags catches up with them. One that has stopped following never does.
+
+use super::{Series, State, Timeline, new_outage};
+
+/// The number of fresh answers in a row that end the check. Each stale answer requires as many more, so that
+/// a system does not pass by luck.
+const FRESH_ANSWERS: u64 = 20;
+/// The number of fresh answers that is enough once they span the [sampling time](super::Limits::sampling_time).
+const FEW_ANSWERS: u64 = 10;
+
+pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
+    let Some(first) = series.samples.first() else { return State::Working(timeline.healed) };
+    let limits = timeline.limits;
+    let mut outage = new_outage(series, first.start);
+    let mut last_stale = None;
+    let mut fresh = 0;
+    let mut fresh_until = first.start;
+    for sample in &series.samples {
+        outage.results.add(sample.result, sample.count);
+        if !sample.result.is_error() {
+            fresh += u64::from(sample.count);
+            fresh_until = sample.end;
+        } else if sample.start.since(first.start) >= limits.timeout.saturating_add(limits.settle) {
+            return State::Missed(outage);
+        } else {
+            last_stale = Some(sample.end);
+            fresh = 0;
+        }
+    }
+    let has_lasted = fresh_until.since(last_stale.unwrap_or(first.start)) >= limits.sampling_time;
+    if fresh / FRESH_ANSWERS > outage.results.errors || has_lasted && fresh >= FEW_ANSWERS {
+        State::Working(last_stale.unwrap_or(timeline.healed))
+    } else {
+        State::Open(outage)
+    }
+}
