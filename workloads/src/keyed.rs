@@ -1,8 +1,8 @@
 //! What workloads with independent keys have in common.
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
-use rashomon_core::rpc::{Body};
-use rashomon_core::{Kind, Op, Phase, Value, Rng, Time};
+use rashomon_core::rpc::Body;
+use rashomon_core::{Kind, Op, Phase, Rng, Time, Value};
 
 use crate::{Backlog, Request, Workload};
 

@@ -148,7 +148,7 @@ impl Window {
 /// Whether the error rates before and after the fault differ by more than chance, according to a
 /// likelihood-ratio test. This is needed because a program that always fails 3% of its requests may happen to
 /// have no errors before the fault.
-fn differs_beyond_chance(before: Tally, after: Tally) -> bool {
+pub(super) fn differs_beyond_chance(before: Tally, after: Tally) -> bool {
     let together = Tally {
         total: before.total.saturating_add(after.total),
         errors: before.errors.saturating_add(after.errors),

@@ -26,6 +26,7 @@
 //! assert_eq!(judge(&timeline), Judgement::At(time(60)));
 //! ```
 
+mod baseline;
 mod streaks;
 mod error_share;
 mod backlog;
@@ -34,6 +35,7 @@ mod fresh_reads;
 #[cfg(test)]
 mod tests;
 
+pub use baseline::{has_start_errors, has_too_many_errors};
 use rashomon_core::Time;
 pub use rashomon_core::recovery::{
     Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,

@@ -1,6 +1,7 @@
 //! Finds the ways in which a run has tested too little to be valid. Such a run is *vacuous*, and its verdict
 //! is unknown.
 
+use rashomon_checkers::recovery::{Tally, has_too_many_errors};
 use rashomon_core::{Cause, FaultKind, Problem, Validity, Verdict};
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
@@ -20,6 +21,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
     if record.ended == Ended::Shell {
         return Vec::from_iter(report_shell(record));
     }
+    report_baseline(record);
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
@@ -48,6 +50,20 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
 
 fn vacuous(reason: &str) -> Problem {
     Problem::new(Cause::Vacuous, format!("vacuous: {reason}"))
+}
+
+/// Shows the errors of the baseline, since a recovery check excuses as many. With too many, the run is not
+/// just vacuous: searches ignore such runs, and these errors may be a bug.
+fn report_baseline(record: &mut Record) {
+    let Tally { total, errors } = record.baseline;
+    let failed = format!("{errors} of {total} requests failed without any fault");
+    if has_too_many_errors(record.baseline) {
+        let text = format!("inconclusive: {failed}. If the program is overloaded, lower the --rate");
+        record.problems.push(Problem::new(Cause::Inconclusive, text));
+    } else if errors > 0 {
+        let text = format!("{failed}, so recovery checks allow a similar share of errors");
+        record.notes.push(Note::new(NoteKind::Scope, text));
+    }
 }
 
 /// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_core::recovery::Tally;
 use rashomon_core::{Anomaly, Assertion, Class, FaultKind, Kind, Link, NodeId, Op, Process, Time, Verdict};
 use rashomon_plan::Learned;
 use rashomon_results::measurement::{Measurement, Recovery};
@@ -106,6 +107,8 @@ pub struct Record {
     pub operations: Work,
     /// The writes among those operations.
     pub writes: Work,
+    /// The first attempts of the requests in a program's baseline, and their errors.
+    pub baseline: Tally,
     /// The number of messages between nodes, if it is known.
     pub messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.

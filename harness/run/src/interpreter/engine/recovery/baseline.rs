@@ -16,7 +16,7 @@ use crate::interpreter::{Report, Step, until};
 const REQUESTS: u64 = 100;
 /// The bounds of the time spent on the baseline. Within them, it gets as long as the run's time limit. A slow
 /// system may therefore have fewer than [`REQUESTS`] samples.
-const MIN_TIME: Duration = Duration::from_secs(5);
+pub(super) const MIN_TIME: Duration = Duration::from_secs(5);
 const MAX_TIME: Duration = Duration::from_secs(15);
 /// If at most one in this many requests of an operation failed or was redirected in the baseline, every node
 /// must execute that operation itself after a fault.
@@ -37,8 +37,17 @@ impl SignalBaseline {
         self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
     }
 
-    pub(super) fn has_enough_requests(&self) -> bool {
-        self.of(&Signal::Requests).total >= REQUESTS
+    fn requests(&self) -> u64 {
+        self.of(&Signal::Requests).total
+    }
+
+    /// Whether the baseline has just got another [`REQUESTS`] requests.
+    pub(super) fn is_due_for_review(&self) -> bool {
+        self.requests() > 0 && self.requests().is_multiple_of(REQUESTS)
+    }
+
+    pub(super) fn forget_requests(&mut self) {
+        self.0.retain(|signal, _| !signal.is_of_requests());
     }
 
     /// Whether operations with the name of this one have nearly always been answered.
@@ -72,7 +81,7 @@ impl SignalBaseline {
     }
 }
 
-fn has_worked(results: Tally) -> bool {
+pub(super) fn has_worked(results: Tally) -> bool {
     results.errors < results.total
 }
 
@@ -87,16 +96,43 @@ impl Interpreter<'_> {
         if !self.enforces_recovery() {
             return Ok(());
         }
+        self.recovery.attempts.began = self.now();
+        self.recovery.attempts.is_provisional = self.plan.system.kind.is_program();
         // A workload with a user's `input` has a fixed amount of work, which the baseline must not use up
         // before the first fault.
         if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
-            let is_enough = &mut until(|run| run.recovery.baseline.has_enough_requests());
             self.workload.set_mean(mean_interval(self.plan));
             let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
-            self.run_clients(time.clamp(MIN_TIME, MAX_TIME), is_enough)?;
+            self.gather_requests(time.clamp(MIN_TIME, MAX_TIME))?;
             self.drain(&mut ())?;
         }
         self.gather_health_checks()
+    }
+
+    /// Runs the clients until the baseline is complete, or for `time` since it last began.
+    fn gather_requests(&mut self, time: Duration) -> Step {
+        loop {
+            let restarts = self.recovery.attempts.restarts;
+            let has_restarted = |run: &Interpreter<'_>| run.recovery.attempts.restarts != restarts;
+            self.run_clients(time, &mut until(|run| run.has_complete_baseline() || has_restarted(run)))?;
+            if !has_restarted(self) {
+                self.review_baseline();
+            }
+            if !has_restarted(self) && !self.recovery.attempts.is_provisional {
+                return Ok(());
+            }
+        }
+    }
+
+    fn has_complete_baseline(&self) -> bool {
+        self.recovery.baseline.requests() >= REQUESTS && !self.recovery.attempts.is_provisional
+    }
+
+    /// Whether samples go into the baseline. In a run without faults, that ends once it has enough requests.
+    /// Otherwise it would include later errors, and a system that degrades would pass.
+    pub(super) fn is_in_baseline(&self) -> bool {
+        self.recovery.stage == Stage::Baseline
+            && !(self.has_complete_baseline() && self.plan.kinds().is_empty())
     }
 
     /// Waits until each health check has passed once more since its node got ready.

@@ -8,6 +8,7 @@
 //! checker's judgement, however little time the run has left.
 
 mod baseline;
+mod start_errors;
 mod samples;
 mod backlog;
 mod interrupted;
@@ -33,6 +34,7 @@ use backlog::{BacklogReader, ClientState};
 use baseline::SignalBaseline;
 use interrupted::InterruptedWrites;
 use stale::StaleReads;
+use start_errors::BaselineAttempts;
 
 /// The shortest time between two judgements.
 const POLL: Duration = Duration::from_millis(20);
@@ -46,6 +48,7 @@ const LONG_RECOVERY: Duration = Duration::from_secs(10);
 pub(super) struct RecoveryState {
     stage: Stage,
     baseline: SignalBaseline,
+    attempts: BaselineAttempts,
     timeline: Option<Timeline>,
     /// The latest judgement of `timeline`.
     judgement: Option<Judgement>,

@@ -49,6 +49,9 @@ impl Interpreter<'_> {
             let is_declined = result == SampleResult::Ok && !is_executed;
             samples.push((Signal::Writes, if is_declined { SampleResult::Declined } else { result }));
         }
+        if self.is_in_baseline() && self.plan.system.kind.is_program() {
+            self.count_baseline_attempt(completed, without_retries);
+        }
         for (signal, result) in samples {
             if result != SampleResult::Ok && self.enforces_recovery() {
                 let mut op = op.clone();
@@ -61,6 +64,9 @@ impl Interpreter<'_> {
                 self.recovery.last_errors.insert(signal.clone(), LastError::Request(request));
             }
             self.sample(signal, open.invoked..op.time, result);
+        }
+        if self.is_in_baseline() && self.recovery.baseline.is_due_for_review() {
+            self.review_baseline();
         }
     }
 
@@ -163,11 +169,7 @@ impl Interpreter<'_> {
         if let Some(timeline) = &mut self.recovery.timeline {
             timeline.add(&signal, span, result);
         }
-        // In a run without faults, the baseline ends once it has enough requests. Otherwise it would include
-        // later errors, and a system that degrades would pass.
-        if self.recovery.stage == Stage::Baseline
-            && !(self.recovery.baseline.has_enough_requests() && self.plan.kinds().is_empty())
-        {
+        if self.is_in_baseline() {
             self.recovery.baseline.add(signal, result);
         }
     }

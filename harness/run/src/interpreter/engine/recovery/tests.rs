@@ -125,3 +125,46 @@ fn a_lost_record_is_left_to_the_checker() {
     });
     assert_verdict(&verdict, Status::Valid, "a new write");
 }
+
+/// Tests a server that fails a request if `fails` selects its number, given the number of faults so far.
+fn run_with_errors(plan: &str, fails: impl Fn(u32, u32, &Call) -> bool + 'static) -> RunVerdict {
+    let mut count = 0;
+    run_program("records", plan, move |_, faults, call| {
+        count += 1;
+        (MS, if fails(count, faults, call) { Outcome::Fail("status 500".into()) } else { serve_record(call) })
+    })
+}
+
+#[test]
+fn the_verdict_shows_the_errors_of_the_baseline_and_is_unknown_if_they_are_many() {
+    for plan in [NO_FAULTS, ONE_KILL] {
+        for (one_in, status) in [(30, Status::Valid), (5, Status::Valid), (3, Status::Unknown)] {
+            let verdict = run_with_errors(plan, move |count, _, _| count % one_in == 0);
+            assert_verdict(&verdict, status, "requests failed without any fault");
+        }
+    }
+}
+
+#[test]
+fn errors_of_the_start_neither_count_nor_excuse_later_errors() {
+    for length in [40, 80, 250] {
+        let is_cold = move |count: u32| count < length && count.is_multiple_of(2);
+        for plan in [NO_FAULTS, ONE_KILL] {
+            assert_verdict(
+                &run_with_errors(plan, move |count, _, _| is_cold(count)),
+                Status::Valid,
+                "a new write",
+            );
+        }
+        let verdict =
+            run_with_errors(ONE_KILL, move |count, faults, _| is_cold(count) || faults > 0 && count % 4 == 0);
+        assert_verdict(&verdict, Status::Invalid, "slow-recovery");
+    }
+}
+
+#[test]
+fn followers_may_refuse_writes_in_the_baseline() {
+    let plan = format!(r#""nodes":3,{ONE_KILL}"#);
+    let verdict = run_with_errors(&plan, |_, _, call| !call.read_only && call.nodes[0].0 != 1);
+    assert_verdict(&verdict, Status::Valid, "a new write");
+}
