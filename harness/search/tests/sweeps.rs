@@ -77,7 +77,7 @@ fn most_vacuous_seeds_become_valid_with_backoff() {
     let is_vacuous_without = |plan: &Plan| {
         let mut plan = plan.clone();
         plan.simulation.backoff_at = None;
-        is_vacuous(&check(&plan))
+        check(&plan).is_vacuous()
     };
     let plans: Vec<Plan> =
         (0..30).map(|seed| plan_of(seed, &flags).unwrap()).filter(is_vacuous_without).collect();

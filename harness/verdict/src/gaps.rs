@@ -21,7 +21,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
     if record.ended == Ended::Shell {
         return Vec::from_iter(report_shell(record));
     }
-    report_baseline(record);
+    let baseline = report_baseline(record);
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
@@ -45,6 +45,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
         .chain(unobserved_faults(record))
         .chain(too_little_work(record))
         .map(|gap| vacuous(&gap))
+        .chain(baseline)
         .collect()
 }
 
@@ -54,16 +55,18 @@ fn vacuous(reason: &str) -> Problem {
 
 /// Shows the errors of the baseline, since a recovery check excuses as many. With too many, the run is not
 /// just vacuous: searches ignore such runs, and these errors may be a bug.
-fn report_baseline(record: &mut Record) {
+fn report_baseline(record: &mut Record) -> Option<Problem> {
     let Tally { total, errors } = record.baseline;
     let failed = format!("{errors} of {total} requests failed without any fault");
     if has_too_many_errors(record.baseline) {
         let text = format!("inconclusive: {failed}. If the program is overloaded, lower the --rate");
-        record.problems.push(Problem::new(Cause::Inconclusive, text));
-    } else if errors > 0 {
+        return Some(Problem::new(Cause::Inconclusive, text));
+    }
+    if errors > 0 {
         let text = format!("{failed}, so recovery checks allow a similar share of errors");
         record.notes.push(Note::new(NoteKind::Scope, text));
     }
+    None
 }
 
 /// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault
