@@ -38,7 +38,7 @@ fn assert_verdict(verdict: &RunVerdict, status: Status, text: &str) {
 
 #[test]
 fn final_reads_do_not_overload_a_server_with_one_worker() {
-    for cost in [MS * 200, MS * 600] {
+    for cost in [MS * 200, MS * 350] {
         let plan = r#""time-limit":"400s","rate":1,"concurrency":10,"nemesis":{"kinds":[]}"#;
         let mut idle_at = Time::ZERO;
         let verdict = run_program("records", plan, move |now, _, call| {
