@@ -7,7 +7,7 @@ use rashomon_core::{Kind, Op, Phase, Rng, Time, Value};
 use crate::{Backlog, Request, Workload};
 
 /// Maximum number of operations that are generated to find one with a given name.
-const MAX_DRAWS: usize = 64;
+const MAX_DRAWS: usize = 1000;
 
 /// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the
 /// methods.
@@ -102,7 +102,7 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
 
     fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
         // Draw from other keys, so that the discarded operations retire no key of the run.
-        let mut keys = Keys::new(MAX_DRAWS);
+        let mut keys = Keys::new(1);
         let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng };
         (0..MAX_DRAWS).find_map(|_| match self.inner.next(&mut keys, &mut context) {
             Next::Do(_, drawn) if drawn.f == write.f => Some(Invocation { key: write.key.clone(), ..drawn }),
