@@ -15,6 +15,7 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
     /// Whether each key is a set of unique integers, which may become visible late.
     const IS_SET: bool = false;
     const OVERWRITES: bool = false;
+    const HAS_CONDITIONAL_WRITES: bool = false;
 
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation>;
 
@@ -108,6 +109,10 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
             Next::Do(_, drawn) if drawn.f == write.f => Some(Invocation { key: write.key.clone(), ..drawn }),
             Next::Do(..) | Next::Wait(_) | Next::Done => None,
         })
+    }
+
+    fn has_conditional_writes(&self) -> bool {
+        W::HAS_CONDITIONAL_WRITES
     }
 
     fn overwrites(&self) -> bool {

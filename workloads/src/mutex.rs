@@ -181,6 +181,10 @@ impl Workload for Mutex {
         Some(&mut self.keys)
     }
 
+    fn may_block(&self, invocation: &Invocation) -> bool {
+        invocation.f == "acquire"
+    }
+
     fn is_write(&self, invocation: &Invocation) -> bool {
         invocation.f == "acquire"
     }

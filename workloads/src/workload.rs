@@ -60,6 +60,17 @@ pub trait Workload: Generator<Invocation> {
         !self.request(invocation).read_only
     }
 
+    /// Whether a healthy system may refuse this operation with any error, or let it wait, as for a lock that is
+    /// taken.
+    fn may_block(&self, _invocation: &Invocation) -> bool {
+        false
+    }
+
+    /// Whether the data may rule out [`write_again`](Self::write_again) for good, as an empty account does.
+    fn has_conditional_writes(&self) -> bool {
+        false
+    }
+
     /// A read that should show the effect of this write. `None` unless any client may send such a read at any
     /// time.
     fn read_back(&self, _write: &Invocation) -> Option<Invocation> {

@@ -42,14 +42,21 @@ pub struct ProcessExit {
     pub is_outside_policy: bool,
 }
 
+impl ProcessExit {
+    /// Whether a worker has made way for a fresh process, as many do after a number of jobs.
+    pub fn is_planned(&self) -> bool {
+        self.restarts && self.is_success && self.jobs != JobsDone::No && self.stop_request.is_none()
+    }
+}
+
 /// The evidence that the process of a worker has done jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobsDone {
-    /// The node is no worker, or no job was finished while the process ran.
+    /// The node is no worker, the process was never ready, or the system has finished no job yet.
     No,
-    /// Jobs were finished, but perhaps by other workers while this one was still starting.
+    /// Jobs were finished, but perhaps by other processes.
     Possibly,
-    /// Jobs were finished, and the process was the only worker or had passed its readiness check.
+    /// Jobs were finished while the process was ready, and no other role could have done them.
     Yes,
 }

@@ -30,7 +30,7 @@ pub use context::{NodeAddresses, NodeContext};
 pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use exit::{describe, fatal_signal};
 pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
-pub use file::known::KnownEntry;
+pub use file::known::{KnownEntry, stored_pattern};
 pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};
 pub use file::roles::Role;
 pub use file::schema::{schema, tables};

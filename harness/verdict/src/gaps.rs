@@ -22,6 +22,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
         return Vec::from_iter(report_shell(record));
     }
     let baseline = report_baseline(record);
+    let stale_answers = report_stale_answers(record);
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
@@ -46,6 +47,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
         .chain(too_little_work(record))
         .map(|gap| vacuous(&gap))
         .chain(baseline)
+        .chain(stale_answers)
         .collect()
 }
 
@@ -64,6 +66,23 @@ fn report_baseline(record: &mut Record) -> Option<Problem> {
     }
     if errors > 0 {
         let text = format!("{failed}, so recovery checks allow a similar share of errors");
+        record.notes.push(Note::new(NoteKind::Scope, text));
+    }
+    None
+}
+
+/// Shows the stale answers before the first fault. A recovery check repeats such reads, but its connection may
+/// always lead to a healthy replica. So its success does not outweigh many stale answers.
+fn report_stale_answers(record: &mut Record) -> Option<Problem> {
+    let Tally { total, errors } = record.stale_answers;
+    let text = format!(
+        "without any fault, {errors} of {total} reads lacked a write that was older than `settle` and had been visible"
+    );
+    if has_too_many_errors(record.stale_answers) {
+        let text = format!("inconclusive: {text}. If replicas may lag for longer, raise `settle`");
+        return Some(Problem::new(Cause::Inconclusive, text));
+    }
+    if errors > 0 {
         record.notes.push(Note::new(NoteKind::Scope, text));
     }
     None

@@ -99,7 +99,6 @@ impl fmt::Display for Incident {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Incident::HarnessFailed { error } => write!(f, "the harness could not go on: {error}"),
-            Incident::NotHealed { error } => write!(f, "{error}"),
             Incident::LostControl { node } => write!(
                 f,
                 "the harness lost control of the clock or disk of {node}, and ended it; see its log"
@@ -164,7 +163,7 @@ impl fmt::Display for Incident {
             Incident::FailoverWithoutReads => {
                 write!(f, "vacuous: a failover needs final reads, and the workload has none")
             }
-            Incident::ScriptFailed { error } => write!(f, "{error}"),
+            Incident::NotHealed { error } | Incident::ScriptFailed { error } => write!(f, "{error}"),
         }
     }
 }

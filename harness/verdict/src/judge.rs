@@ -90,7 +90,7 @@ pub(crate) fn decide(
             }
             Some(used) => {
                 let Some((finding, needed)) =
-                    control_run.and_then(|control_run| settle(&used, &symptom, control_run))
+                    control_run.and_then(|control_run| settle(&used, &symptom, &anomaly, control_run))
                 else {
                     problems.push(inconclusive(&used, &symptom, &anomaly));
                     record
@@ -178,11 +178,13 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
 fn settle(
     used: &ToleratedFailure,
     symptom: &Symptom,
+    anomaly: &Anomaly,
     control_run: &RunVerdict,
 ) -> Option<(String, Option<FaultKind>)> {
-    let fails_again =
-        control_run.checkers.iter().any(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let passes = control_run.status <= Status::Known;
+    let similar = (control_run.checkers.iter())
+        .filter(|row| row.valid == Validity::Invalid && row.class == symptom.class());
+    let fails_again = similar.clone().flat_map(|row| &row.anomalies).any(|other| other.name == anomaly.name);
+    let passes = control_run.status <= Status::Known && similar.count() == 0;
     let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),

@@ -109,6 +109,9 @@ pub struct Record {
     pub writes: Work,
     /// The first attempts of the requests in a program's baseline, and their errors.
     pub baseline: Tally,
+    /// The reads before the first fault. Errors are answers that lacked a visible write older than `settle`.
+    #[serde(default)]
+    pub stale_answers: Tally,
     /// The number of messages between nodes, if it is known.
     pub messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.

@@ -13,12 +13,12 @@ use crate::{Record, Rules};
 
 /// Fills the table from the faults that hit one service while no other outage was active. Other faults are
 /// included only if a finding names them.
-pub fn table(record: &Record, rules: &Rules, roles: &Roles, findings: &[RunFinding]) -> ServiceTable {
-    let name = |node| roles.of(node).map_or_else(|| node.to_string(), |role| role.name.clone());
+pub fn table(record: &Record, rules: &Rules, services: &Roles, findings: &[RunFinding]) -> ServiceTable {
+    let name = |node| services.of(node).map_or_else(|| node.to_string(), |role| role.name.clone());
     let connection =
         |(link, port): &(Link, u16)| Connection { from: name(link.from), to: name(link.to), port: *port };
     let mut table = ServiceTable {
-        services: roles.iter().map(|(role, _)| role.name.clone()).collect(),
+        services: services.iter().map(|(role, _)| role.name.clone()).collect(),
         faults: rules.kinds.iter().copied().filter(|kind| kind.is_outage()).collect(),
         cells: Vec::new(),
         observed: record.observed.clone(),
@@ -30,7 +30,9 @@ pub fn table(record: &Record, rules: &Rules, roles: &Roles, findings: &[RunFindi
         let next = faults.get(position + 1).map_or(Time::MAX, |next| next.from);
         let is_alone = busy_until <= fault.from && fault.until <= next;
         busy_until = busy_until.max(fault.until);
-        let own = findings.iter().filter(|finding| finding.names(fault.id));
+        let own = findings
+            .iter()
+            .filter(|finding| finding.names(fault.id) || finding.repeated_by.contains(&fault.id));
         let status = own.map(RunFinding::status).max().unwrap_or_default();
         let is_in_first_start = fault.from < record.totals.start;
         if (!is_alone || is_in_first_start) && status == Status::Valid {

@@ -1,10 +1,12 @@
 //! Judges the folder of a run again, with its control runs and the other clusters of its test.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use rashomon_checkers::isolation::Level;
-use rashomon_core::History;
-use rashomon_results::{RunFolder, RunInfo, RunVerdict, StoreError};
+use rashomon_core::{Cause, History, Problem};
+use rashomon_results::trials::TrialStatus;
+use rashomon_results::{RunFolder, RunInfo, RunVerdict, Status, StoreError};
 use rashomon_system_file::KnownEntry;
 
 use crate::check::Limits;
@@ -63,8 +65,44 @@ pub fn judge_folder(folder: &RunFolder, options: Options<'_>) -> Result<JudgedRu
     }
     let own = names.iter().position(Option::is_none).unwrap_or(0);
     runs.insert(own, judge_one(folder, options, MAX_CONTROL_RUNS)?);
-    let (position, verdict) = clusters::combine(runs.iter().map(|run| run.verdict.clone()).collect());
+    let (position, mut verdict) = clusters::combine(runs.iter().map(|run| run.verdict.clone()).collect());
+    verdict.info.command.clone_from(&runs[own].verdict.info.command);
+    if options.known.is_some() && verdict.status == Status::Known {
+        verdict.problems.extend(unread_trials(&runs, options)?);
+        verdict = verdict.concluded();
+    }
     Ok(JudgedRun { verdict, ..runs.swap_remove(position) })
+}
+
+/// Reports the trials that no final reads have covered, because a failure that is known only now has ended their
+/// cluster. With that entry, the test would have repeated them.
+fn unread_trials(runs: &[JudgedRun], options: Options<'_>) -> Result<Vec<Problem>, StoreError> {
+    let passed = |run: &JudgedRun| -> BTreeSet<String> {
+        let trials = run.verdict.trials.iter().filter(|trial| trial.status == TrialStatus::Passed);
+        trials.map(|trial| trial.name.clone()).collect()
+    };
+    let (cut_short, complete): (Vec<_>, Vec<_>) = runs.iter().partition(|run| run.verdict.is_cut_short);
+    let read: BTreeSet<String> = complete.into_iter().flat_map(passed).collect();
+    let mut problems = Vec::new();
+    for run in cut_short {
+        let original = judge_one(&run.folder, Options { known: None, ..options }, MAX_CONTROL_RUNS)?;
+        if !original.verdict.is_cut_short {
+            problems.extend(passed(run).difference(&read).map(|name| {
+                let text =
+                    format!("inconclusive: no final reads followed the trial `{name}`; a new run repeats it");
+                Problem::new(Cause::Inconclusive, text)
+            }));
+        }
+    }
+    Ok(problems)
+}
+
+/// Leaves out each run whose verdict is part of that of another in the list.
+pub fn main_runs(mut runs: Vec<RunFolder>) -> Vec<RunFolder> {
+    let others = runs.iter().filter(|run| !run.is_continued()).flat_map(other_clusters);
+    let included: BTreeSet<String> = others.map(|run| run.id()).collect();
+    runs.retain(|run| !run.is_continued() || !included.contains(&run.id()));
+    runs
 }
 
 /// The folders beside this one that its verdict depends on, as far as they can be found.

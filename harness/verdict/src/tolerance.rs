@@ -41,10 +41,8 @@ pub fn tolerate(
     let general = match symptom {
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
-            // Many workers exit after a number of jobs, so that their supervisor starts a fresh process.
-            let is_planned = exit.is_success && exit.jobs != JobsDone::No;
             let is_covered =
-                exit.restarts && (is_planned || has_outside_cause(exit, guarantees, start, faults));
+                exit.is_planned() || exit.restarts && has_outside_cause(exit, guarantees, start, faults);
             is_covered
                 .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
         }

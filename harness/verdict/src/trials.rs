@@ -121,6 +121,13 @@ pub(crate) fn conclude(
                 Status::Known => TrialStatus::Known,
                 Status::Valid | Status::Unknown => TrialStatus::Skipped,
             };
+        } else if findings
+            .iter()
+            .flat_map(|finding| &finding.repeated_by)
+            .any(|id| result.faults.contains(id))
+        {
+            result.status = TrialStatus::Skipped;
+            "an earlier failure occurred again".clone_into(&mut result.summary);
         }
         if result.status == TrialStatus::Failed {
             result.command = trial_commands.get(&span.name).cloned();

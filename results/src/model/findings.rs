@@ -88,6 +88,9 @@ pub struct RunFinding {
     /// The window and the suspects of the first failure, if a program had it in this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blame: Option<Blame>,
+    /// The faults that are the only suspect of a later failure. They are not serialized.
+    #[serde(skip)]
+    pub repeated_by: BTreeSet<FaultId>,
     /// The log lines that appeared only during or after faults, each with its node and count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub new_lines: Vec<String>,

@@ -49,10 +49,11 @@ fn an_unknown_run() {
     checkers[0].unknown.push("key k3: 41 of 112 operations placed; not settled: write 7 (op 812)".into());
     let mut coverage = sample.verdict.coverage.clone();
     coverage.push(Coverage::new(FaultKind::Restart));
-    let problems = vec![Problem::new(
-        Cause::Harness,
-        "n3 crashed: exit status 101; its last line: thread 'main' panicked",
-    )];
+    let problems = vec![
+        Problem::new(Cause::Harness, "n3 crashed: exit status 101; its last line: thread 'main' panicked"),
+        Problem::new(Cause::Vacuous, "vacuous: restart was requested and never injected"),
+        Problem::new(Cause::Interrupted, "interrupted before its end"),
+    ];
     let verdict = RunVerdict::new(checkers, coverage, problems, sample.verdict.totals, Ended::Interrupted);
     insta::assert_snapshot!(shown(&sample, &verdict));
 }

@@ -329,12 +329,14 @@ mod tests {
     }
 
     #[test]
-    fn the_words_in_a_url_are_secrets_only_by_the_name_of_its_variable() {
-        hide("SEARCH", "http://elasticsearch:9200/api/v2/orders?sslmode=disable");
-        let ordinary = "elasticsearch /api/v2/orders sslmode=disable";
+    fn the_words_in_a_url_are_secrets_by_their_length_or_the_name_of_its_variable() {
+        hide("SEARCH", "http://elasticsearch:9200/api/v2/doc?pretty=true");
+        let ordinary = "elasticsearch /api/v2/doc pretty=true";
         assert_eq!(redact(ordinary), ordinary);
-        hide("SECRET_TOPIC", "https://example.test/purple-wombat");
-        assert_eq!(redact("/purple-wombat"), "{env.SECRET_TOPIC.path}");
+        hide("TOPIC", "https://example.test/correct-horse");
+        assert_eq!(redact("/correct-horse"), "{env.TOPIC.path}");
+        hide("SECRET_TOPIC", "https://example.test/red-wombat");
+        assert_eq!(redact("/red-wombat"), "{env.SECRET_TOPIC.path}");
     }
 
     #[test]

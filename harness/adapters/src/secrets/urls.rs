@@ -12,10 +12,12 @@ use super::detection::is_ordinary;
 
 /// Minimum length of a piece that is hidden by itself. Shorter ones, such as `utf8mb4`, also occur elsewhere.
 const MIN_PIECE: usize = 8;
+/// From this length on, a path or a query may be a key even if it looks like words.
+const MIN_PHRASE: usize = 12;
 
 /// The parts of all URLs in a text, each with a different name.
 ///
-/// A path or a query of ordinary words, such as `/postgres`, is a part only if `hides_words` is set.
+/// A short path or query of ordinary words, such as `/postgres`, is a part only if `hides_words` is set.
 pub(super) fn parts(text: &str, hides_words: bool) -> Vec<(String, &str)> {
     static URL: LazyLock<Regex> = LazyLock::new(|| {
         let pattern = r#"(?x) :// (?<authority>[^\s"/?\#]*) (?<path>/[^\s"?\#]*)?
@@ -29,7 +31,7 @@ pub(super) fn parts(text: &str, hides_words: bool) -> Vec<(String, &str)> {
         let suffix = if index == 0 { String::new() } else { (index + 1).to_string() };
         for name in ["path", "query", "fragment"] {
             let part = group(name);
-            if !has_only_words(part) || hides_words && part.len() >= MIN_PIECE {
+            if !has_only_words(part) || part.len() >= if hides_words { MIN_PIECE } else { MIN_PHRASE } {
                 parts.push((format!("{name}{suffix}"), part));
             }
             pieces.extend(values(part, if name == "path" { &['/', ';', ','] } else { &['&', ';', ','] }));

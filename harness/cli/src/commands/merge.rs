@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_results::{Case, RunFolder, RunInfo, StoreError, Suite, index, junit, markdown};
-use rashomon_verdict::stored::{Options, judge_folder, other_clusters};
+use rashomon_verdict::Facts;
+use rashomon_verdict::stored::{Options, judge_folder, main_runs, other_clusters};
 
 use crate::exit::{Exit, fail};
 use crate::output::flags::FileArguments;
@@ -97,15 +98,18 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     }
     let mut suites = Suite::read_all(path)?;
     let mut listed = BTreeSet::new();
-    for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
-        // The folder was copied from elsewhere, so the stored run paths are stale.
-        let run = case.info.run.as_ref().and_then(|run| Some(path.join(Path::new(run).file_name()?)));
-        listed.extend(run.clone());
-        case.info.run = run.filter(|run| run.is_dir()).map(|run| run.display().to_string());
+    for Suite { cases, errors, .. } in &mut suites {
+        for case in cases {
+            // The folder was copied from elsewhere, so the stored run paths are stale.
+            let run = case.info.run.as_ref().and_then(|run| Some(path.join(Path::new(run).file_name()?)));
+            let run = run.filter(|run| run.is_dir());
+            errors.extend(run.as_deref().and_then(damage));
+            case.info.run = run.as_ref().map(|run| run.display().to_string());
+            listed.extend(run);
+        }
     }
     // Runs of single commands, and of a command that was killed, are in no suite.
-    for run in RunFolder::all(path)?.iter().filter(|run| !listed.contains(run.path()) && !run.is_continued())
-    {
+    for run in main_runs(RunFolder::all(path)?).iter().filter(|run| !listed.contains(run.path())) {
         suites.push(suite_of(run)?);
     }
     if suites.is_empty() {
@@ -113,6 +117,15 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
         return Err(StoreError::NotARun { path: path.to_owned(), reason });
     }
     Ok(suites)
+}
+
+/// Says why a run no longer has the files from which its verdict was computed. `None` if it has them.
+fn damage(run: &Path) -> Option<String> {
+    match RunFolder::open(run).and_then(|folder| folder.facts::<Facts>()) {
+        Ok(Some(_)) => None,
+        Ok(None) => Some(format!("{}: facts.json is missing", run.display())),
+        Err(error) => Some(error.to_string()),
+    }
 }
 
 /// The suite of a single run. A run that was killed before its verdict counts as not run.
@@ -154,6 +167,7 @@ fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
     Ok(target)
 }
 
+/// Copies files and folders. A link is left out, since a node may have pointed it at a file of this machine.
 fn copy_content(from: &Path, to: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -161,7 +175,7 @@ fn copy_content(from: &Path, to: &Path) -> std::io::Result<()> {
         if entry.file_type()?.is_dir() {
             fs::create_dir(&target)?;
             copy_content(&entry.path(), &target)?;
-        } else {
+        } else if entry.file_type()?.is_file() {
             fs::copy(entry.path(), &target)?;
         }
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checkers::formats::{self, TestOptions, Unsupported};
 use rashomon_results::RunFolder;
+use rashomon_verdict::stored::main_runs;
 
 use super::history::{InputFailure, Source};
 
@@ -81,10 +82,10 @@ fn list(folder: &Path) -> Result<(Vec<PathBuf>, Vec<PathBuf>), InputFailure> {
 
 fn histories_of_runs(folders: &[PathBuf], depth: usize) -> Result<Vec<Source>, InputFailure> {
     let mut histories = Vec::new();
+    let main = main_runs(folders.iter().flat_map(|folder| RunFolder::open(folder)).collect());
     for folder in folders {
         if RunFolder::is_run(folder) {
-            // The verdict of another run includes that of a continued one.
-            if !RunFolder::open(folder).is_ok_and(|run| run.is_continued()) {
+            if !RunFolder::open(folder).is_ok_and(|run| main.iter().all(|other| other.path() != run.path())) {
                 histories.push(Source::Run(folder.clone()));
             }
             continue;

@@ -20,7 +20,18 @@ const HEADINGS: [(&str, &[&str]); 4] = [
     ("Repeating a run", &["plan", "replay"]),
     (
         "How much to run",
-        &["budget", "seeds", "times", "keep-going", "full-length", "no-known", "no-shrink", "jobs", "shard"],
+        &[
+            "budget",
+            "seeds",
+            "times",
+            "until-failure",
+            "keep-going",
+            "full-length",
+            "no-known",
+            "no-shrink",
+            "jobs",
+            "shard",
+        ],
     ),
     ("Output", &["out", "json", "junit", "summary", "pcap", "keep-data", "system-version"]),
 ];

@@ -34,7 +34,7 @@ fn a_workload_that_cannot_allow_losses_is_refused() {
 /// Tests a node whose locks are in memory. It is correct at first, and has this behaviour after a restart.
 fn test_locks(behaviour: &str) -> Ended {
     let plan = r#"{"version": 1, "system": "store.toml", "time-limit": "3s", "rate": 200, "nemesis": {"script": [
-        {"on": {"probe": "ack"}, "after": "500ms", "do": {"fault": "kill", "target": "all"}, "for": "50ms"}]}}"#;
+        {"on": {"probe": "ack"}, "after": "500ms", "do": {"fault": "kill", "target": "all"}, "for": "600ms"}]}}"#;
     let overrides = format!(
         r#"workloads = ["mutex"]
         locks-end-with-node = true

@@ -158,7 +158,8 @@ fn other_nodes_do_not_hide_one_that_is_broken() {
 
 #[test]
 fn errors_that_were_as_frequent_before_the_fault_are_no_violation() {
-    store("broken-pool").run().exits(0);
+    // A third of all requests fail, which is too many for a valid verdict.
+    store("broken-pool").run().exits(2);
 }
 
 #[test]

@@ -154,3 +154,23 @@ fn facts_of_another_version_are_refused() {
     edit(&folder, "run/facts.json", |text| text.replacen(r#""version":1"#, r#""version":2"#, 1));
     run(&folder, "check run").exits(254).logs("version 2 of the facts format");
 }
+
+#[test]
+fn a_cluster_counts_if_no_other_run_includes_it() {
+    let folder = stored("in-memory");
+    RunFolder::open(&folder.path().join("run")).unwrap().mark_continued().unwrap();
+    copy(&path("correct"), &folder.path().join("runs/correct"));
+    fs::rename(folder.path().join("run"), folder.path().join("runs/lost")).unwrap();
+    run(&folder, "check runs").exits(1);
+    run(&folder, "merge runs").exits(1);
+}
+
+#[test]
+fn merge_follows_no_link_and_notices_damage_behind_a_suite() {
+    let folder = stored("correct");
+    std::os::unix::fs::symlink("../store.toml", folder.path().join("run/link")).unwrap();
+    run(&folder, "merge run").exits(0);
+    assert!(!folder.path().join("merged/run/link").exists());
+    edit(&folder, "merged/run/history.jsonl", |_| String::new());
+    run(&folder, "merge merged --out again").exits(2);
+}

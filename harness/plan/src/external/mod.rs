@@ -45,6 +45,9 @@ pub trait ExternalProgram {
     /// The names of the roles that keep running, as opposed to those that run once and exit.
     fn services(&self) -> Vec<&str>;
 
+    /// Whether the client waits for jobs to finish, with `eventually`.
+    fn has_jobs(&self) -> bool;
+
     /// The services that may do queued work, each with whether it has a readiness check. A worker gets no requests
     /// from clients, and no other role waits for it.
     fn workers(&self) -> BTreeMap<&str, bool>;

@@ -53,6 +53,10 @@ impl ExternalProgram for Program {
         lasting.map(|role| role.name.as_str()).collect()
     }
 
+    fn has_jobs(&self) -> bool {
+        Self::has_jobs(self)
+    }
+
     fn workers(&self) -> BTreeMap<&str, bool> {
         if !self.has_jobs() && self.settle.is_zero() {
             return BTreeMap::new();

@@ -335,7 +335,7 @@ fn perform(
         folder: folder.path().to_owned(),
     })?;
     folder.write_names(names)?;
-    let roles =
+    let node_roles =
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     sink.state = state_recorder(&plan, world.nodes());
     let mut clients = source.workload(clients);
@@ -396,7 +396,7 @@ fn perform(
     if let Some(program) = plan.system.kind.external() {
         record.notes.extend(program.unused_keys(&plan.workload));
     }
-    record_end(finished, &roles, folder, &mut record)?;
+    record_end(finished, &node_roles, folder, &mut record)?;
     notes::little_tested(&plan, &mut record);
     let info = RunInfo {
         command: Some(command),

@@ -62,6 +62,10 @@ impl Triage<'_> {
     }
 
     fn window(&self, checker: &str, anomaly: &Anomaly, witnesses: &Witnesses<'_>) -> (Time, Time) {
+        // The write that a fault has interrupted is the first that failed on its key.
+        if let Some((invoked, completed)) = detail(anomaly, "interrupted") {
+            return (Time(invoked), Time(completed));
+        }
         if let Some(at) = detail(anomaly, "time").map(Time) {
             return (self.last_success(anomaly, at).unwrap_or_else(|| self.last_healthy(checker, at)), at);
         }

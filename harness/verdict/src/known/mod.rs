@@ -90,7 +90,12 @@ impl Triage<'_> {
         for finding in control_run.iter().flat_map(|control_run| &control_run.findings) {
             add(
                 &mut verdict.findings,
-                RunFinding { checkers: [CONTROL_RUN.into()].into(), blame: None, ..finding.clone() },
+                RunFinding {
+                    checkers: [CONTROL_RUN.into()].into(),
+                    blame: None,
+                    repeated_by: BTreeSet::new(),
+                    ..finding.clone()
+                },
             );
         }
         verdict.findings.sort_by_key(|finding| finding.known.is_some());
@@ -162,6 +167,10 @@ impl Triage<'_> {
             sentence: self.sentence(first, &effect) + &self.silence(first).unwrap_or_default(),
             effect,
             blame: Some(first.blame.clone()),
+            repeated_by: (all[1..].iter())
+                .filter(|found| found.blame.suspects.len() == 1 && !found.blame.is_guess)
+                .flat_map(|found| found.blame.suspects.clone())
+                .collect(),
             checkers: all.iter().map(|found| found.checker.clone()).collect(),
             events: self
                 .history

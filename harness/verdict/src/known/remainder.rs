@@ -32,7 +32,7 @@ impl Triage<'_> {
             return Ok(());
         }
         if is_cut_short && !self.accepts_all("fatal-log") {
-            return Err("too many lines match `fatal-log`".to_owned());
+            return Err("too many lines match `fatal-log`, or a log is missing".to_owned());
         }
         let Some(counts) = row.stats.get("anomalies").and_then(Value::as_object) else {
             let reads_history = find(checker).is_some() || checker == rashomon_checkers::custom::MODEL;

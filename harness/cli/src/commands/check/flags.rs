@@ -57,6 +57,9 @@ pub(crate) struct CheckArguments {
     /// For a run: execute the `check` and `model` commands of --system, instead of using their stored results.
     #[arg(long, requires = "system")]
     pub(crate) run_commands: bool,
+    /// With --run-commands: repeat a setting of the run, which may then change those commands.
+    #[arg(long, value_name = "NAME=VALUE", requires = "run_commands")]
+    pub(crate) set: Vec<String>,
     /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default:
     /// the one that fits the operations].
     #[arg(long, short = 'm', value_name = "CHECKER", value_parser = checker)]

@@ -1,6 +1,6 @@
 //! `rashomon check RUN`: judges the folder of a run again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -58,8 +58,8 @@ pub(super) fn check(path: &Path, arguments: &CheckArguments) -> Result<Checked, 
     })
 }
 
-/// Reads the file of `--system`. The settings of the run can change commands, so they apply only with
-/// `--run-commands`.
+/// Reads the file of `--system`. The settings of the run can change commands, so they apply only if the user
+/// repeats them.
 fn system(folder: &RunFolder, arguments: &CheckArguments) -> Result<Option<System>, InputFailure> {
     let Some(file) = &arguments.system else { return Ok(None) };
     if !is_program(file) {
@@ -70,6 +70,12 @@ fn system(folder: &RunFolder, arguments: &CheckArguments) -> Result<Option<Syste
     let mut settings = BTreeMap::new();
     if arguments.run_commands {
         settings = rashomon_plan::read(&folder.plan_file()).map_err(InputFailure::input)?.0.settings;
+    }
+    let expected: BTreeSet<String> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    if expected != arguments.set.iter().cloned().collect() {
+        return Err(InputFailure::input(format!(
+            "--run-commands: settings can change commands, so repeat exactly those of the run with --set: {expected:?}"
+        )));
     }
     read_program(file, &settings).map(Some).map_err(InputFailure::input)
 }

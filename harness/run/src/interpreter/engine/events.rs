@@ -7,7 +7,7 @@ use rashomon_core::{
     AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, Time,
 };
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
-use rashomon_plan::{ExternalProgram, Nemesis};
+use rashomon_plan::Nemesis;
 use rashomon_results::Ended;
 use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
 
@@ -263,22 +263,24 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Whether clients saw jobs finish while the process of a worker was ready.
+    /// What clients have seen of the jobs of a process that has ended.
     fn jobs_done(&mut self, exit: &ProcessExit) -> JobsDone {
-        let workers = self.plan.system.kind.external().map(ExternalProgram::workers).unwrap_or_default();
+        let Some(program) = self.plan.system.kind.external() else { return JobsDone::No };
+        let workers = program.workers();
         let roles = &self.faults.roles;
-        let has_readiness_check = roles.of(exit.node).and_then(|role| workers.get(role.name.as_str()));
-        let is_alone = workers.keys().flat_map(|role| roles.nodes(role)).count() == 1;
-        let has_progress = !exit.ready_for.is_zero()
-            && self
-                .workload
-                .inner_mut()
-                .backlog()
-                .is_some_and(|backlog| backlog.progress() > exit.at - exit.ready_for);
-        match has_readiness_check {
-            Some(has_check) if has_progress && (*has_check || is_alone) => JobsDone::Yes,
-            Some(_) if has_progress => JobsDone::Possibly,
-            Some(_) | None => JobsDone::No,
+        let role = roles.of(exit.node).map_or("", |role| role.name.as_str());
+        let Some(has_readiness_check) = workers.get(role) else { return JobsDone::No };
+        let progress = self.workload.inner_mut().backlog().map_or(Time::ZERO, |backlog| backlog.progress());
+        if exit.ready_for.is_zero() || progress == Time::ZERO {
+            return JobsDone::No;
+        }
+        // With only `settle`, or beside another such role, this one may have nothing to do with the workload.
+        let is_needed = program.has_jobs() && workers.len() == 1;
+        let has_started = *has_readiness_check || roles.nodes(role).len() == 1;
+        if is_needed && has_started && progress > exit.at - exit.ready_for {
+            JobsDone::Yes
+        } else {
+            JobsDone::Possibly
         }
     }
 
@@ -293,7 +295,13 @@ impl Interpreter<'_> {
             exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;
         anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
         anomaly.details.insert("node".to_owned(), node.to_string().into());
-        let symptom = Symptom::Exit(ProcessExit { jobs: self.jobs_done(exit), ..exit.clone() });
+        let exit = ProcessExit { jobs: self.jobs_done(exit), ..exit.clone() };
+        if exit.is_planned() {
+            self.recovery.recycling.insert(node);
+        } else {
+            self.recovery.recycling.remove(&node);
+        }
+        let symptom = Symptom::Exit(exit.clone());
         if !self.reporter.observe(self.world, "nodes", symptom, anomaly.clone()) {
             self.reporter.record.crashed.insert(node);
         } else if self.world.supervision()?.revive(node) {

@@ -28,6 +28,7 @@ fn flags(bug: &str) -> PlanFile {
 
 /// The first seed that fails, and the run.
 static FAILING: LazyLock<(Plan, SimulatedRun)> = LazyLock::new(|| {
+    crate::register_systems();
     let seeds = (0..300).map(|seed| plan_of(seed, &flags("retry-not-deduplicated")).unwrap());
     let run = |plan: Plan| {
         let run =

@@ -164,6 +164,10 @@ impl Interpreter<'_> {
         if let Signal::Ready(node) | Signal::Health(node) | Signal::BacklogAt(node) = outage.signal {
             failure.anomaly.details.insert("seen_at".to_owned(), node.to_string().into());
         }
+        if outage.signal == Signal::InterruptedKeys {
+            let write = &self.recovery.interrupted.last_checked;
+            failure.anomaly.details.insert("interrupted".to_owned(), [write.start.0, write.end.0].into());
+        }
         self.fail(RECOVERY_CHECK, failure);
     }
 

@@ -4,10 +4,11 @@
 //! unknown outcomes, so its own requests soon succeed again. The final reads cover these keys like all others.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use rashomon_checkers::recovery::{SampleResult, Signal};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind};
+use rashomon_core::{Fallback, Kind, Time};
 
 use super::{Interpreter, POLL};
 use crate::interpreter::{Completed, Step, serving};
@@ -20,8 +21,11 @@ const PAUSES_PER_TIMEOUT: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct InterruptedWrites {
-    /// The writes whose keys have not been written since the fault, the oldest first.
-    writes: VecDeque<Invocation>,
+    /// The writes whose keys have not been written since the fault, the oldest first. Each has the time for which it
+    /// was open.
+    writes: VecDeque<(Invocation, Range<Time>)>,
+    /// When the write was open whose key a check has tried last.
+    pub(super) last_checked: Range<Time>,
     /// How many writes the latest fault has added.
     pub(super) of_latest_fault: usize,
 }
@@ -34,8 +38,8 @@ impl Interpreter<'_> {
             return;
         }
         let write = &completed.open.invocation;
-        let has_same_key = |other: &Invocation| other.key.is_some() && other.key == write.key;
-        let InterruptedWrites { writes, of_latest_fault } = &mut self.recovery.interrupted;
+        let has_same_key = |(other, _): &(Invocation, _)| other.key.is_some() && other.key == write.key;
+        let InterruptedWrites { writes, of_latest_fault, .. } = &mut self.recovery.interrupted;
         if completed.is_write && completed.is_success && completed.open.invoked >= timeline.healed {
             writes.retain(|other| !has_same_key(other));
         } else if completed.op.kind == Kind::Info
@@ -47,7 +51,7 @@ impl Interpreter<'_> {
             if writes.len() == MAX_WRITES {
                 writes.pop_front();
             }
-            writes.push_back(write.clone());
+            writes.push_back((write.clone(), completed.open.invoked..completed.op.time));
         }
     }
 
@@ -60,7 +64,8 @@ impl Interpreter<'_> {
 
     /// Writes to each interrupted key until the system answers, or the recovery has failed.
     pub(super) fn sample_interrupted_keys(&mut self) -> Step {
-        for write in std::mem::take(&mut self.recovery.interrupted.writes) {
+        for (write, span) in std::mem::take(&mut self.recovery.interrupted.writes) {
+            self.recovery.interrupted.last_checked = span;
             self.sample_interrupted_key(&write)?;
         }
         Ok(())
@@ -76,8 +81,10 @@ impl Interpreter<'_> {
             let write = self.workload.inner_mut().write_again(interrupted, &mut self.rng);
             // If this operation often fails without a fault, the key may never have accepted it.
             let Some(write) = write.filter(|write| self.recovery.baseline.is_reliable(write)) else { break };
+            let may_decline = self.workload().has_conditional_writes()
+                || self.recovery.attempts.declined.contains(&write.f);
             let completed = self.send_and_wait(Invocation { node: Some(node), ..write }, Fallback::Always)?;
-            if self.is_answer(&completed) {
+            if self.is_answer(&completed) && (may_decline || completed.failure.is_none()) {
                 return self.sample_own_request(Signal::InterruptedKeys, &completed, SampleResult::Ok);
             }
             self.sample_own_request(Signal::InterruptedKeys, &completed, completed.error())?;

@@ -19,12 +19,12 @@ mod failure;
 #[cfg(all(test, feature = "live"))]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, Limits, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{FaultId, Op, Time};
+use rashomon_core::{FaultId, NodeId, Op, Time};
 use rashomon_results::JudgedTimeline;
 use rashomon_results::measurement::Recovery;
 
@@ -58,6 +58,9 @@ pub(super) struct RecoveryState {
     backlog: BacklogReader,
     interrupted: InterruptedWrites,
     stale: StaleReads,
+    /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has a
+    /// deadline of its own.
+    pub(super) recycling: BTreeSet<NodeId>,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,
     /// Whether a check is waiting for the judgement.
@@ -129,6 +132,7 @@ impl Interpreter<'_> {
     /// Begins the timeline of a fault that is about to be injected, unless another fault is still active.
     pub(super) fn observe_injection(&mut self, id: FaultId) -> Fallible {
         self.recovery.stale = StaleReads::default();
+        self.recovery.recycling.clear();
         if self.recovery.stage == Stage::Off {
             return Ok(());
         }

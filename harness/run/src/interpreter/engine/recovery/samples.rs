@@ -153,7 +153,8 @@ impl Interpreter<'_> {
         for &node in &self.nodes {
             // A measured run also waits until a node that was hit serves again.
             let is_back = self.meter.as_ref().is_none_or(|meter| !meter.returns.is_pending(node));
-            let result = SampleResult::of(is_back && ready.contains(&node));
+            let is_ready = ready.contains(&node) || self.recovery.recycling.contains(&node);
+            let result = SampleResult::of(is_back && is_ready);
             let last = timeline.series(&Signal::Ready(node)).and_then(|series| series.samples.last());
             let is_known = last.is_some_and(|last| {
                 last.result == result

@@ -11,7 +11,7 @@ use rashomon_checkers::recovery::{SampleResult, Signal};
 use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, Value};
 
-use super::{Interpreter, POLL};
+use super::{Interpreter, POLL, Stage};
 use crate::interpreter::clients::mean_interval;
 use crate::interpreter::clients::throttle::Throttle;
 use crate::interpreter::{Completed, Step};
@@ -47,6 +47,9 @@ impl Interpreter<'_> {
             return;
         }
         let is_stale = self.is_stale(completed);
+        if self.recovery.stage == Stage::Baseline || self.record().faults.is_empty() {
+            self.reporter.record.stale_answers.add(SampleResult::of(!is_stale), 1);
+        }
         // The reads stay the same during a check, so that a replica that lags can catch up with them.
         let is_fixed = self.recovery.is_checking && self.has_repeated_stale_reads();
         let read = Invocation { node: *answered, value: Value::Null, ..open.invocation.clone() };

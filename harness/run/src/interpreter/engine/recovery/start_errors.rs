@@ -4,11 +4,11 @@
 //! many errors goes on for a while. If they become rarer, it begins again.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_checkers::recovery::{SampleResult, Tally, has_start_errors, has_too_many_errors};
-use rashomon_core::{NodeId, ReasonKind, Time};
+use rashomon_core::{Kind, NodeId, ReasonKind, Time};
 
 use super::Interpreter;
 use super::baseline::{MIN_TIME, has_worked};
@@ -27,17 +27,28 @@ pub(super) struct BaselineAttempts {
     /// How often the baseline has begun again.
     pub(super) restarts: u32,
     results: Vec<SampleResult>,
-    by_operation: BTreeMap<Cow<'static, str>, BTreeMap<NodeId, Tally>>,
+    by_operation: BTreeMap<Cow<'static, str>, BTreeMap<NodeId, NodeAttempts>>,
+    /// The operations that the program has declined, as after a conflict.
+    pub(super) declined: BTreeSet<Cow<'static, str>>,
+}
+
+/// The attempts of one operation at one node.
+#[derive(Debug, Default)]
+struct NodeAttempts {
+    all: Tally,
+    /// Those with an unknown outcome, such as status 500. They are not refusals.
+    indeterminate: Tally,
 }
 
 impl BaselineAttempts {
-    /// Counts the attempts. Leaves out the nodes that never execute an operation which other nodes do, as
-    /// followers refuse writes.
+    /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other nodes
+    /// do, as followers refuse writes.
     fn tally(&self) -> Tally {
         let mut sum = Tally::default();
         for by_node in self.by_operation.values() {
-            let has_server = by_node.values().copied().any(has_worked);
-            for results in by_node.values().filter(|results| has_worked(**results) || !has_server) {
+            let has_server = by_node.values().any(|node| has_worked(node.all));
+            for node in by_node.values() {
+                let results = if has_server && !has_worked(node.all) { node.indeterminate } else { node.all };
                 sum.total += results.total;
                 sum.errors += results.errors;
             }
@@ -50,8 +61,12 @@ impl Interpreter<'_> {
     /// Counts a request of a program's baseline. `result` is an error even if a retry has succeeded.
     pub(super) fn count_baseline_attempt(&mut self, completed: &Completed, result: SampleResult) {
         let Completed { open, op, failure, .. } = completed;
+        if matches!(failure, Some(ReasonKind::Declined | ReasonKind::Aborted)) {
+            self.recovery.attempts.declined.insert(open.invocation.f.clone());
+        }
         // A healthy program may throttle the test, abort a write, and refuse to read a key that it never stored.
         let is_expected = result == SampleResult::Throttled
+            || self.workload().may_block(&open.invocation)
             || !open.is_read && *failure == Some(ReasonKind::Aborted)
             || open.is_read && op.key.is_some() && self.baseline.writes.is_unwritten(op.key.as_ref());
         if is_expected {
@@ -59,7 +74,11 @@ impl Interpreter<'_> {
         }
         let attempts = &mut self.recovery.attempts;
         let by_node = attempts.by_operation.entry(open.invocation.f.clone()).or_default();
-        by_node.entry(open.first).or_default().add(result, 1);
+        let node = by_node.entry(open.first).or_default();
+        node.all.add(result, 1);
+        if op.kind == Kind::Info {
+            node.indeterminate.add(result, 1);
+        }
         self.reporter.record.baseline = attempts.tally();
         if attempts.is_provisional {
             attempts.results.push(result);

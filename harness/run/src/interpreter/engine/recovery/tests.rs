@@ -168,3 +168,34 @@ fn followers_may_refuse_writes_in_the_baseline() {
     let verdict = run_with_errors(&plan, |_, _, call| !call.read_only && call.nodes[0].0 != 1);
     assert_verdict(&verdict, Status::Valid, "a new write");
 }
+
+#[test]
+fn a_node_that_fails_every_write_is_no_follower() {
+    let verdict = run_program("records", &format!(r#""nodes":2,{NO_FAULTS}"#), |_, _, call| {
+        let fails = !call.read_only && call.nodes[0].0 == 2;
+        (MS, if fails { Outcome::Info("status 500".into()) } else { serve_record(call) })
+    });
+    assert!(format!("{:?} {:?}", verdict.problems, verdict.notes).contains("failed without any fault"));
+}
+
+#[test]
+fn a_lock_that_is_taken_is_no_error_of_the_baseline() {
+    let mut rng = Seed(1).rng();
+    let verdict = run_program("mutex", NO_FAULTS, move |_, _, call| {
+        let is_taken = call.body["type"] == "acquire" && rng.random_bool(0.6);
+        (MS, if is_taken { Outcome::Fail("taken".into()) } else { reply(call, "value", Value::Null) })
+    });
+    assert_verdict(&verdict, Status::Valid, "a new write");
+}
+
+#[test]
+fn final_reads_slow_down_for_a_server_that_sheds_load() {
+    let plan = r#""time-limit":"60s","rate":30,"concurrency":16,"nemesis":{"kinds":[]}"#;
+    let mut recent = Vec::new();
+    let verdict = run_program("records", plan, move |now, _, call| {
+        recent.retain(|time| now.since(*time) < MS * 1000);
+        recent.push(now);
+        (MS, if recent.len() > 50 { Outcome::Fail("status 503".into()) } else { serve_record(call) })
+    });
+    assert_verdict(&verdict, Status::Valid, "final reads succeeded");
+}
