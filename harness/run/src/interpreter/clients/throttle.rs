@@ -14,8 +14,8 @@ use crate::interpreter::{Completed, Interpreter};
 /// The longest pause is the recovery timeout divided by this number, which leaves time for several attempts.
 const PAUSES_PER_TIMEOUT: u32 = 8;
 
-/// The pace of a check. An error halves the number of open requests, and begins a pause, which grows after a
-/// timeout or status 429. Fast answers raise the number again.
+/// The pace of a check. An error halves the number of open requests, and begins a pause, which grows with each
+/// error in a row. Fast answers raise the number again.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     max_open: usize,
@@ -70,16 +70,18 @@ impl Throttle {
         }
         self.max_open = self.max_open.div_ceil(2);
         self.fast_answers = 0;
-        let max_pause = run.baseline().recovery_timeout / PAUSES_PER_TIMEOUT;
-        if is_fast && completed.failure != Some(ReasonKind::Throttled) {
-            // A program may shed load with quick errors. Retry no faster than the workload sent requests.
-            let pause = mean_interval(run.plan()).min(max_pause);
-            self.paused_until = self.paused_until.max(completed.op.time + pause);
-        } else if completed.open.invoked >= self.paused_at {
-            // Requests that were open together lengthen the pause only once.
-            self.pause = (self.pause * 2).max(timeout).min(max_pause);
-            self.paused_at = completed.op.time;
-            self.paused_until = self.paused_at + self.pause;
+        // Requests that were open together lengthen the pause only once.
+        if completed.open.invoked < self.paused_at {
+            return;
         }
+        let pause = if is_fast && completed.failure != Some(ReasonKind::Throttled) {
+            // The program may be shedding load, but has no queue that must drain.
+            (self.pause * 2).max(mean_interval(run.plan())).min(timeout / 2)
+        } else {
+            (self.pause * 2).max(timeout)
+        };
+        self.pause = pause.min(run.baseline().recovery_timeout / PAUSES_PER_TIMEOUT);
+        self.paused_at = completed.op.time;
+        self.paused_until = self.paused_at + self.pause;
     }
 }

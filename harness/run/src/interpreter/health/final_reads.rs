@@ -15,6 +15,9 @@ use crate::interpreter::{Completed, Halt, Interpreter, Step, serving};
 
 /// The pause before a read that failed is repeated.
 const RETRY: Duration = Duration::from_millis(100);
+/// A program gets no request of the workload for this long after a final read has failed. The reads may have
+/// filled its queue or used up its rate limit, and clients that retry would keep it overloaded.
+const REST: Duration = Duration::from_secs(3);
 /// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
 /// finishing, for example if a queue never becomes empty.
 const MAX_TIMEOUTS: u32 = 10;
@@ -57,6 +60,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let timeout = run.baseline().recovery_timeout;
     let mut done = 0;
     let mut last_done = start;
+    let mut rested = Time::ZERO;
     loop {
         let now = run.now();
         if now >= last_done + timeout * MAX_TIMEOUTS {
@@ -77,6 +81,9 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         }
         let span = completed.open.invoked..completed.op.time;
         let error = completed.error();
+        if completed.answered.is_none() || completed.open.hidden_error.is_some() {
+            rested = span.end + REST;
+        }
         if advance(run, reader, completed) {
             done += 1;
             last_done = last_done.max(run.now());
@@ -117,7 +124,13 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     if missing > 0 && run.record().crashed.is_empty() {
         run.incident(Incident::FinalReadsTimedOut { missing, total: done + missing });
     }
-    if missing > 0 { Err(Halt::Reported) } else { Ok(done) }
+    if missing > 0 {
+        return Err(Halt::Reported);
+    }
+    if run.plan().system.kind.is_program() && rested > run.now() {
+        run.wait(rested.since(run.now()))?;
+    }
+    Ok(done)
 }
 
 /// Sends the reads that are due, as far as the throttle of each node allows. Returns when the next read is

@@ -13,8 +13,6 @@ use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
 
-/// The mean time between two requests of a check that needs only one success of each operation.
-const BRIEF_INTERVAL: Duration = Duration::from_millis(20);
 /// After a check has emptied the backlog, the next fault waits until the backlog has this many writes again,
 /// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
 const REFILL: usize = 3;
@@ -139,8 +137,7 @@ impl Interpreter<'_> {
             has_written = health::await_write(self, load)?;
         }
         if requests != Requests::None || self.plan.system.kind.is_program() {
-            let interval = (requests == Requests::OneOfEach).then_some(BRIEF_INTERVAL);
-            self.with_load(Load { interval, is_unrecorded: true, ..Load::default() }, |run| {
+            self.with_load(Load { is_unrecorded: true, ..Load::default() }, |run| {
                 run.open_timeline(requests)?;
                 run.while_checking(|run| run.await_judgement(Verify::Run))?;
                 run.drain(&mut ())?;
