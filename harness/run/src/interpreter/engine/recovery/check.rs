@@ -10,6 +10,7 @@ use rashomon_verdict::{RECOVERY_CHECK, Symptom};
 
 use super::backlog::ClientState;
 use super::{Interpreter, LONG_RECOVERY, POLL, Requests, Stage, Status};
+use crate::interpreter::clients::mean_interval;
 use crate::interpreter::engine::suite::WARM_UP_PASSES;
 use crate::interpreter::{Halt, Load, Report, Step, health};
 
@@ -137,7 +138,9 @@ impl Interpreter<'_> {
             has_written = health::await_write(self, load)?;
         }
         if requests != Requests::None || self.plan.system.kind.is_program() {
-            self.with_load(Load { is_unrecorded: true, ..Load::default() }, |run| {
+            // Set the pace again. Otherwise the requests that became due during the final reads begin all at once.
+            let interval = Some(mean_interval(self.plan));
+            self.with_load(Load { interval, is_unrecorded: true, ..Load::default() }, |run| {
                 run.open_timeline(requests)?;
                 run.while_checking(|run| run.await_judgement(Verify::Run))?;
                 run.drain(&mut ())?;
