@@ -60,8 +60,8 @@ pub trait Workload: Generator<Invocation> {
         !self.request(invocation).read_only
     }
 
-    /// Whether a healthy system may refuse this operation with any error, or let it wait, as for a lock that is
-    /// taken.
+    /// Whether a healthy system may refuse this operation with any error, or let it wait, as for a lock that
+    /// is taken.
     fn may_block(&self, _invocation: &Invocation) -> bool {
         false
     }

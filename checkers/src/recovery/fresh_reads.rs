@@ -6,7 +6,8 @@ use super::{Series, State, Timeline, new_outage};
 /// The number of fresh answers in a row that end the check. Each stale answer requires as many more, so that
 /// a system does not pass by luck.
 const FRESH_ANSWERS: u64 = 20;
-/// The number of fresh answers that is enough once they span the [sampling time](super::Limits::sampling_time).
+/// The number of fresh answers that is enough once they span the [sampling
+/// time](super::Limits::sampling_time).
 const FEW_ANSWERS: u64 = 10;
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {

@@ -110,7 +110,7 @@ impl CrashSearch {
     ///
     /// A wait usually begins between two requests. If a request passes the same point several times, a crash
     /// reaches the later occurrences only by skipping the earlier ones. To avoid timeouts, a crash skips at
-    /// most the average number of occurrences in [`SHORT_WAIT`], and never skips a point that occurs only
+    /// most the average number of occurrences in a short wait, and never skips a point that occurs only
     /// once per start.
     pub fn observe(&mut self, counts: Vec<(Point, u64)>, elapsed: Duration, faults: usize) {
         let waits = elapsed.as_millis().div_ceil(SHORT_WAIT.as_millis()) as u64;

@@ -38,7 +38,8 @@ pub enum Observation<'a> {
     Search(&'a Learned),
     /// The budget has this much time left for trials. The flag says that no further run fits into it.
     TimeLeft(Duration, bool),
-    /// Too few operations succeed. Random faults on a timer heal these active faults, and pause for this long.
+    /// Too few operations succeed. Random faults on a timer heal these active faults, and pause for this
+    /// long.
     Backoff(&'a [FaultId], Duration),
     /// The run has no use or no time for further trials.
     TrialsCancelled,

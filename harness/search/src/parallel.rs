@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Does `work` for each item, `jobs` at a time, in order of the items. `collect` gets one result at a time.
 ///
-/// No item begins after `interrupted` is set, or after `collect` breaks. Items in progress are still collected.
+/// No item begins after `interrupted` is set, or after `collect` breaks. Items in progress are still
+/// collected.
 pub fn side_by_side<T, R>(
     items: impl Iterator<Item = T> + Send,
     jobs: usize,

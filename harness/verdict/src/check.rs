@@ -52,7 +52,8 @@ pub trait Commands {
     fn model_verdict(&self, history: &History, limits: Limits) -> Option<Verdict>;
 }
 
-/// The input of [`judge`](crate::judge()): the facts and the history of a run, and what the checkers have found.
+/// The input of [`judge`](crate::judge()): the facts and the history of a run, and what the checkers have
+/// found.
 pub struct CheckedRun {
     /// The facts.
     pub facts: Facts,
@@ -88,7 +89,8 @@ impl CheckedRun {
         commands: Option<Box<dyn Commands>>,
         mut limits: Limits,
     ) -> Result<CheckedRun, StoreError> {
-        // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]` entry.
+        // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]`
+        // entry.
         if facts.rules.is_program {
             limits.described = MAX_MATCHED;
         }
@@ -311,7 +313,8 @@ mod tests {
     use crate::Record;
 
     /// Checks a set with a `settle` of 5 s. The element 1 is added at the start. Each read is a time in
-    /// seconds and a result, and is final from second 100 on. Returns the cause of any doubt, and the anomalies.
+    /// seconds and a result, and is final from second 100 on. Returns the cause of any doubt, and the
+    /// anomalies.
     fn check_lagging_set(reads: &[(u64, &[u64])], record: Record) -> (Option<Cause>, String) {
         let reads = reads.iter().map(|(second, result)| (*second, "read", Value::from(*result)));
         let mut ops = Vec::new();

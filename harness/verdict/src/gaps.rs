@@ -6,7 +6,7 @@ use rashomon_core::{Cause, FaultKind, Problem, Validity, Verdict};
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
 
-use super::{Guarantees, Work};
+use super::{InjectedFault, Rules, Work};
 use crate::Record;
 
 /// A run is vacuous if nodes executed fewer than one in this many operations, or writes.
@@ -16,8 +16,10 @@ const MIN_EXECUTED: u64 = 20;
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
 
-/// Marks the faults that could have no effect, and returns a problem for each way in which too little happened.
-pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem> {
+/// Marks the faults that could have no effect, and returns a problem for each way in which too little
+/// happened.
+pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
+    let guarantees = rules.guarantees;
     if record.ended == Ended::Shell {
         return Vec::from_iter(report_shell(record));
     }
@@ -43,7 +45,7 @@ pub(super) fn report(record: &mut Record, guarantees: Guarantees) -> Vec<Problem
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
     all_idle
         .into_iter()
-        .chain(unobserved_faults(record))
+        .chain(unobserved_faults(record, rules))
         .chain(too_little_work(record))
         .map(|gap| vacuous(&gap))
         .chain(baseline)
@@ -71,8 +73,8 @@ fn report_baseline(record: &mut Record) -> Option<Problem> {
     None
 }
 
-/// Shows the stale answers before the first fault. A recovery check repeats such reads, but its connection may
-/// always lead to a healthy replica. So its success does not outweigh many stale answers.
+/// Shows the stale answers before the first fault. A recovery check repeats such reads, but its connection
+/// may always lead to a healthy replica. So its success does not outweigh many stale answers.
 fn report_stale_answers(record: &mut Record) -> Option<Problem> {
     let Tally { total, errors } = record.stale_answers;
     let text = format!(
@@ -96,13 +98,28 @@ fn report_shell(record: &mut Record) -> Option<Problem> {
 }
 
 /// Reports a run whose faults all hit services that no request, health check or test depends on.
-fn unobserved_faults(record: &Record) -> Option<String> {
+fn unobserved_faults(record: &Record, rules: &Rules) -> Option<String> {
     // A slow disk only prepares a power failure.
     let mut faults = record.faults.iter().filter(|fault| fault.kind != FaultKind::SlowDisk).peekable();
     let is_unobserved = |service| record.observed.get(service) == Some(&Observed::No);
     (faults.peek().is_some()
-        && faults.all(|fault| fault.kind.is_outage() && fault.services.iter().any(is_unobserved)))
+        && faults
+            .all(|fault| fault.services.iter().any(is_unobserved) && should_be_noticed(fault, record, rules)))
     .then(|| "no request, health check or test noticed any of the faults".to_owned())
+}
+
+/// Whether a service that is in use cannot hide this fault. It may well hide a rolling restart, a custom
+/// fault such as a compaction, or the loss of some of its replicas.
+fn should_be_noticed(fault: &InjectedFault, record: &Record, rules: &Rules) -> bool {
+    let spares_replica = fault.services.len() == 1
+        && rules.program_roles().is_some_and(|roles| {
+            let replicas = fault.services.iter().flat_map(|service| roles.nodes(service));
+            replicas
+                .filter(|node| !fault.nodes.contains(node))
+                .any(|node| record.connections.iter().any(|(link, _)| link.to == *node))
+        });
+    let is_maintenance = fault.kind.is_rolling() || matches!(fault.kind, FaultKind::Custom(_));
+    fault.kind.is_outage() && !is_maintenance && !spares_replica
 }
 
 fn too_little_work(record: &Record) -> Option<String> {

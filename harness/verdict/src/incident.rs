@@ -1,4 +1,5 @@
-//! Events that keep a test from checking what it should. A run records them, and the judge says what they mean.
+//! Events that keep a test from checking what it should. A run records them, and the judge says what they
+//! mean.
 
 use std::fmt;
 

@@ -121,7 +121,7 @@ pub(crate) fn decide(
         problems.push(Problem::new(Cause::Inconclusive, text));
     }
     record.notes.extend(allowed_exits(&tolerated_failures));
-    problems.extend(gaps::report(&mut record, guarantees));
+    problems.extend(gaps::report(&mut record, rules));
     checkers.extend(rows::of_checks(record.checks, if rules.is_program { MAX_MATCHED } else { MAX_KEPT }));
     if checkers.iter().any(|row| row.valid == Validity::Invalid) {
         record.notes.retain(|note| note.kind != NoteKind::LittleTested);

@@ -50,7 +50,8 @@ pub use tolerance::tolerate;
 
 /// Maximum number of anomalies, per checker and name, that are matched individually with `[[known]]` entries.
 const MAX_MATCHED: usize = 10_000;
-/// The name of the subfolder with a control run, and of the check for violations that only that run has shown.
+/// The name of the subfolder with a control run, and of the check for violations that only that run has
+/// shown.
 pub const CONTROL_RUN: &str = "control-run";
 /// Maximum number of control runs after an inconclusive run. A failure may have two suspected causes, and
 /// each control run removes one.

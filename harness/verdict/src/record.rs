@@ -31,7 +31,8 @@ pub struct Facts {
     /// The results of the user's own checkers: commands, and checkers in a Rust test. A later check cannot
     /// run those by itself.
     pub own_results: Vec<Verdict>,
-    /// The results of the user's model on the history without its known anomalies, by checksum of that history.
+    /// The results of the user's model on the history without its known anomalies, by checksum of that
+    /// history.
     pub model_results: BTreeMap<u32, Verdict>,
     /// The name of the control run in the subfolder `control-run`, if there was one.
     pub control_run: Option<String>,

@@ -18,7 +18,8 @@ const UNFINISHED: &str =
 /// Finds the commands for the run in a folder, given the name of its workload.
 pub type FindCommands<'a> = dyn Fn(&RunFolder, &str) -> Option<Box<dyn Commands>> + 'a;
 
-/// How a stored run is judged. The default gives the verdict that the run itself had, and executes no command.
+/// How a stored run is judged. The default gives the verdict that the run itself had, and executes no
+/// command.
 #[derive(Clone, Copy, Default)]
 pub struct Options<'a> {
     /// The limits of the checkers.
@@ -74,8 +75,8 @@ pub fn judge_folder(folder: &RunFolder, options: Options<'_>) -> Result<JudgedRu
     Ok(JudgedRun { verdict, ..runs.swap_remove(position) })
 }
 
-/// Reports the trials that no final reads have covered, because a failure that is known only now has ended their
-/// cluster. With that entry, the test would have repeated them.
+/// Reports the trials that no final reads have covered, because a failure that is known only now has ended
+/// their cluster. With that entry, the test would have repeated them.
 fn unread_trials(runs: &[JudgedRun], options: Options<'_>) -> Result<Vec<Problem>, StoreError> {
     let passed = |run: &JudgedRun| -> BTreeSet<String> {
         let trials = run.verdict.trials.iter().filter(|trial| trial.status == TrialStatus::Passed);

@@ -46,8 +46,8 @@ impl Set {
     }
 
     /// A checker for a system whose reads may lag. A missing element may then be on its way through a queue,
-    /// or to a replica. It is lost only if a read that was invoked with [`Phase::Final`] lacks it, or if it was
-    /// visible and has been gone for longer than `lag` allows. Otherwise the verdict is *unknown*.
+    /// or to a replica. It is lost only if a read that was invoked with [`Phase::Final`] lacks it, or if it
+    /// was visible and has been gone for longer than `lag` allows. Otherwise the verdict is *unknown*.
     pub fn with_lag(lag: Option<&Lag>) -> Set {
         Set { linearizable: false, lag: lag.filter(|lag| !lag.settle.is_zero()).cloned() }
     }

@@ -1,7 +1,7 @@
 //! Compiles rules to the BPF program of a filter.
 //!
-//! The crate `seccompiler` has neither notifications nor several actions in one filter, and `libseccomp` needs
-//! a C library.
+//! The crate `seccompiler` has neither notifications nor several actions in one filter, and `libseccomp`
+//! needs a C library.
 
 use std::io;
 use std::mem::offset_of;

@@ -48,8 +48,8 @@ pub trait ExternalProgram {
     /// Whether the client waits for jobs to finish, with `eventually`.
     fn has_jobs(&self) -> bool;
 
-    /// The services that may do queued work, each with whether it has a readiness check. A worker gets no requests
-    /// from clients, and no other role waits for it.
+    /// The services that may do queued work, each with whether it has a readiness check. A worker gets no
+    /// requests from clients, and no other role waits for it.
     fn workers(&self) -> BTreeMap<&str, bool>;
 
     /// The start order, as pairs of a role and a role that must start before it.

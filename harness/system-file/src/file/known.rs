@@ -116,8 +116,8 @@ fn serialize_log<S: Serializer>(pattern: &Option<Regex>, serializer: S) -> Resul
     pattern.as_ref().map(Regex::as_str).serialize(serializer)
 }
 
-/// Compiles a pattern from the files of a run. There, as in its logs, a secret has become a placeholder such as
-/// `{env.TOKEN}`, whose brace must be escaped. Fails if the pattern has another syntax error.
+/// Compiles a pattern from the files of a run. There, as in its logs, a secret has become a placeholder such
+/// as `{env.TOKEN}`, whose brace must be escaped. Fails if the pattern has another syntax error.
 pub fn stored_pattern(pattern: &str) -> Result<Regex, regex_lite::Error> {
     Regex::new(pattern).or_else(|_| Regex::new(&pattern.replace("{env.", r"\{env.")))
 }

@@ -115,8 +115,8 @@ impl Triage<'_> {
         RunVerdict { is_cut_short: true, problems, ..verdict }.concluded()
     }
 
-    /// Adds the findings to a verdict. The anomaly of the first finding becomes the first of the verdict, since
-    /// reports and `shrink` begin with that one.
+    /// Adds the findings to a verdict. The anomaly of the first finding becomes the first of the verdict,
+    /// since reports and `shrink` begin with that one.
     fn with_findings(&self, mut verdict: RunVerdict, mut all: Vec<Occurrence>) -> RunVerdict {
         all.sort_by_cached_key(|found| self.rank(found));
         let Some(first) = all.first() else { return verdict };

@@ -64,8 +64,8 @@ impl RunFolder {
         Ok(self.report_file())
     }
 
-    /// The page of this run with the given verdict. `history` may be an excerpt of a history that is too long to
-    /// draw. Without one, the page shows what can be read from the folder.
+    /// The page of this run with the given verdict. `history` may be an excerpt of a history that is too long
+    /// to draw. Without one, the page shows what can be read from the folder.
     pub fn render_report(&self, verdict: &RunVerdict, history: Option<&History>) -> String {
         let loaded = Loaded::read(self, history.is_none());
         let mut parts = Parts { verdict: Some(verdict), ..loaded.parts() };

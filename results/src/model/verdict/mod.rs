@@ -268,8 +268,8 @@ impl std::fmt::Display for Ended {
 impl RunVerdict {
     /// Combines the verdicts of the checkers with the problems of the run itself.
     ///
-    /// `coverage` lists every kind of fault that was *requested*, also those never injected. Any problem makes
-    /// the verdict `unknown` at best.
+    /// `coverage` lists every kind of fault that was *requested*, also those never injected. Any problem
+    /// makes the verdict `unknown` at best.
     pub fn new(
         checkers: Vec<Verdict>,
         coverage: Vec<Coverage>,

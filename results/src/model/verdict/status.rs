@@ -9,7 +9,8 @@ use crate::text::headline::of_checker;
 impl RunVerdict {
     /// Derives `valid`, `status`, `class` and `summary` from the other fields. No other code sets them.
     ///
-    /// A violation that no `[[known]]` entry accepts always wins. Without one, any doubt makes the run unknown.
+    /// A violation that no `[[known]]` entry accepts always wins. Without one, any doubt makes the run
+    /// unknown.
     pub fn concluded(mut self) -> RunVerdict {
         let problem = self.problems.first().map(|_| Validity::Unknown);
         self.valid = self.checkers.iter().map(|row| row.valid).chain(problem).max().unwrap_or_default();

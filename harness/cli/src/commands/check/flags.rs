@@ -31,8 +31,8 @@ pub(crate) enum EventOrder {
 
 /// Check runs again, or histories that Jepsen or another tool has recorded.
 ///
-/// The folder of a run gets the whole verdict, with its crashes, recoveries and known findings. Nothing in the
-/// folder is changed or executed.
+/// The folder of a run gets the whole verdict, with its crashes, recoveries and known findings. Nothing in
+/// the folder is changed or executed.
 ///
 /// With several files, each gets one line of output, and the worst result decides the exit code. An
 /// unreadable file is the worst result, followed by invalid and unknown.
@@ -47,14 +47,15 @@ Examples:
   zcat history.edn.gz | rashomon check - --json")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct CheckArguments {
-    /// The folders of runs, or history files; `-` is standard input. For any other folder, every file in it and
-    /// every run below it is checked.
+    /// The folders of runs, or history files; `-` is standard input. For any other folder, every file in it
+    /// and every run below it is checked.
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// For a run: apply the `[[known]]` entries of this system file, instead of those that the run had.
     #[arg(long, value_name = "FILE")]
     pub(crate) system: Option<String>,
-    /// For a run: execute the `check` and `model` commands of --system, instead of using their stored results.
+    /// For a run: execute the `check` and `model` commands of --system, instead of using their stored
+    /// results.
     #[arg(long, requires = "system")]
     pub(crate) run_commands: bool,
     /// With --run-commands: repeat a setting of the run, which may then change those commands.

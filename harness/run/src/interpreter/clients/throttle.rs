@@ -14,8 +14,8 @@ use crate::interpreter::{Completed, Interpreter};
 /// The longest pause is the recovery timeout divided by this number, which leaves time for several attempts.
 const PAUSES_PER_TIMEOUT: u32 = 8;
 
-/// The pace of a check. An error halves the number of open requests, and begins a pause, which grows with each
-/// error in a row. Fast answers raise the number again.
+/// The pace of a check. An error halves the number of open requests, and begins a pause, which grows with
+/// each error in a row. Fast answers raise the number again.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     max_open: usize,

@@ -115,8 +115,8 @@ impl Interpreter<'_> {
         } else {
             self.workload.update(open.thread, &op);
         }
-        // In virtual time, a task may apply an acknowledged write later within the same instant. Only a request that
-        // follows at once can show that.
+        // In virtual time, a task may apply an acknowledged write later within the same instant. Only a
+        // request that follows at once can show that.
         if op.kind == Kind::Ok && !open.is_read && matches!(self.plan.system.kind, SystemKind::Service) {
             self.workload.hurry();
         }

@@ -318,8 +318,8 @@ impl Faults {
         }
     }
 
-    /// Adds the paused nodes to a crash of all nodes, or of a whole role. Other targets choose only among the nodes
-    /// that run. `resolved` is `None` if no target runs.
+    /// Adds the paused nodes to a crash of all nodes, or of a whole role. Other targets choose only among the
+    /// nodes that run. `resolved` is `None` if no target runs.
     pub(super) fn with_paused(&self, fault: &Fault, resolved: Option<Disruption>) -> Option<Disruption> {
         let (Fault::Kill { target } | Fault::PowerOff { target }) = fault else { return resolved };
         let mut nodes = match target {

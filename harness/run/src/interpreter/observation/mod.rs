@@ -1,8 +1,8 @@
 //! Black-box observation of a system, and the clients that support it.
 //!
 //! Clients that follow a leader all end up on one side of a partition, or blocked at a paused node. So with
-//! [`both_sides`](rashomon_plan::Plan::both_sides), half of them stay on the side of their own node. And each node
-//! has a *reader*, which reads back from that node the writes that another node has just acknowledged.
+//! [`both_sides`](rashomon_plan::Plan::both_sides), half of them stay on the side of their own node. And each
+//! node has a *reader*, which reads back from that node the writes that another node has just acknowledged.
 
 pub(super) mod events;
 pub(super) mod invariants;

@@ -31,8 +31,8 @@ impl PanicWatch {
         watch
     }
 
-    /// Adds the panics to the facts of the run. A worker thread may belong to another test, so its panic is no
-    /// proof.
+    /// Adds the panics to the facts of the run. A worker thread may belong to another test, so its panic is
+    /// no proof.
     pub(super) fn report(&self, record: &mut Record) {
         let panics = std::mem::take(&mut *self.panics.lock().unwrap_or_else(PoisonError::into_inner));
         for (thread, message) in panics {

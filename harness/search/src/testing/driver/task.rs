@@ -14,8 +14,8 @@ use super::world::{Command, Turns};
 use super::{RequestError, Service};
 
 /// The pause after an attempt that took no time. Without it, endless retries could keep a virtual clock from
-/// advancing. The first such attempt of an instant has no pause, so that the next request can follow it before
-/// the system's tasks run.
+/// advancing. The first such attempt of an instant has no pause, so that the next request can follow it
+/// before the system's tasks run.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 
 /// Carries out the commands of the interpreter until it has no more.

@@ -138,7 +138,8 @@ impl Interpreter<'_> {
             has_written = health::await_write(self, load)?;
         }
         if requests != Requests::None || self.plan.system.kind.is_program() {
-            // Set the pace again. Otherwise the requests that became due during the final reads begin all at once.
+            // Set the pace again. Otherwise the requests that became due during the final reads begin all at
+            // once.
             let interval = Some(mean_interval(self.plan));
             self.with_load(Load { interval, is_unrecorded: true, ..Load::default() }, |run| {
                 run.open_timeline(requests)?;

@@ -1,7 +1,8 @@
 //! Writes again to the keys on which a fault has interrupted a write.
 //!
-//! Damage, such as a lock that is never released, is likeliest there. But a workload retires a key after a few
-//! unknown outcomes, so its own requests soon succeed again. The final reads cover these keys like all others.
+//! Damage, such as a lock that is never released, is likeliest there. But a workload retires a key after a
+//! few unknown outcomes, so its own requests soon succeed again. The final reads cover these keys like all
+//! others.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -21,8 +22,8 @@ const PAUSES_PER_TIMEOUT: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct InterruptedWrites {
-    /// The writes whose keys have not been written since the fault, the oldest first. Each has the time for which it
-    /// was open.
+    /// The writes whose keys have not been written since the fault, the oldest first. Each has the time for
+    /// which it was open.
     writes: VecDeque<(Invocation, Range<Time>)>,
     /// When the write was open whose key a check has tried last.
     pub(super) last_checked: Range<Time>,

@@ -58,8 +58,8 @@ pub(super) struct RecoveryState {
     backlog: BacklogReader,
     interrupted: InterruptedWrites,
     stale: StaleReads,
-    /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has a
-    /// deadline of its own.
+    /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has
+    /// a deadline of its own.
     pub(super) recycling: BTreeSet<NodeId>,
     /// The client for the requests that a check sends itself.
     thread: Option<usize>,

@@ -1,9 +1,9 @@
-//! Follows up on *stale* answers: those that lack a write older than `settle`, although no fault is active and
-//! an earlier read has shown the write.
+//! Follows up on *stale* answers: those that lack a write older than `settle`, although no fault is active
+//! and an earlier read has shown the write.
 //!
-//! Reads of the backlog and final reads are repeated until they find their write. That would hide a replica or
-//! a worker that has stopped following, behind a node that uses several. So the recovery check reads the keys
-//! of stale answers again, and every answer is a sample.
+//! Reads of the backlog and final reads are repeated until they find their write. That would hide a replica
+//! or a worker that has stopped following, behind a node that uses several. So the recovery check reads the
+//! keys of stale answers again, and every answer is a sample.
 
 use std::collections::VecDeque;
 
@@ -36,7 +36,8 @@ struct StaleRead {
 }
 
 impl Interpreter<'_> {
-    /// Remembers a read if its answer is stale. It may be a read of the workload, of the backlog, or a final one.
+    /// Remembers a read if its answer is stale. It may be a read of the workload, of the backlog, or a final
+    /// one.
     pub(super) fn track_stale_read(&mut self, completed: &Completed) {
         let Completed { open, op, answered, .. } = completed;
         if op.kind != Kind::Ok

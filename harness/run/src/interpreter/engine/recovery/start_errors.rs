@@ -41,8 +41,8 @@ struct NodeAttempts {
 }
 
 impl BaselineAttempts {
-    /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other nodes
-    /// do, as followers refuse writes.
+    /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other
+    /// nodes do, as followers refuse writes.
     fn tally(&self) -> Tally {
         let mut sum = Tally::default();
         for by_node in self.by_operation.values() {
@@ -64,7 +64,8 @@ impl Interpreter<'_> {
         if matches!(failure, Some(ReasonKind::Declined | ReasonKind::Aborted)) {
             self.recovery.attempts.declined.insert(open.invocation.f.clone());
         }
-        // A healthy program may throttle the test, abort a write, and refuse to read a key that it never stored.
+        // A healthy program may throttle the test, abort a write, and refuse to read a key that it never
+        // stored.
         let is_expected = result == SampleResult::Throttled
             || self.workload().may_block(&open.invocation)
             || !open.is_read && *failure == Some(ReasonKind::Aborted)
