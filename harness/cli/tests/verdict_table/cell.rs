@@ -117,8 +117,8 @@ impl Cell {
         let mut plan =
             json!({"version": 1, "workload": self.workload, "concurrency": 6, "disk": self.disk()});
         if self.column == Column::Default {
-            // Some seeds would choose a much longer run.
-            plan["time-limit"] = json!("30s");
+            // Some seeds would choose a much longer run. A search needs time for a dozen kinds of fault.
+            plan["time-limit"] = json!(if self.command == "explore" { "40s" } else { "30s" });
             return plan;
         }
         let kinds: Vec<FaultKind> = self.faults().collect();
