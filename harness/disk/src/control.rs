@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::{Message, Reply, Request, send, send_descriptor};
 use crate::{Class, Crash, Pattern, Phase, Rules, Snapshot};
 
+/// Identifies one of the programs that share a disk. The only program of any other disk is 0.
+pub type UserId = u16;
+
 /// Something that a disk reports about its program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
@@ -45,7 +48,7 @@ impl Server {
     pub fn start(
         mut command: Command,
         rules: Rules,
-        on_event: impl Fn(Event) + Send + 'static,
+        on_event: impl Fn(UserId, Event) + Send + 'static,
     ) -> io::Result<Server> {
         let ((socket, stdin), (descriptors, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
         // Ctrl-C at the terminal must reach only the harness.
@@ -58,7 +61,8 @@ impl Server {
                 let _ = sender.send(Err(error.to_string()));
             }
         })?;
-        let control = Control(Arc::new(Connection { socket, descriptors, replies: Mutex::new(replies) }));
+        let connection = Arc::new(Connection { socket, descriptors, replies: Mutex::new(replies) });
+        let control = Control { connection, user: 0 };
         let server = Server { control, parent: Some(parent) };
         server.control.check().map(|()| server)
     }
@@ -73,7 +77,7 @@ fn run(
     mut command: Command,
     messages: UnixStream,
     replies: &Sender<Reply>,
-    on_event: impl Fn(Event),
+    on_event: impl Fn(UserId, Event),
 ) -> io::Result<()> {
     let mut process = command.spawn()?;
     // `command` still holds the server's ends of the sockets. They must be closed, or the loop below would
@@ -82,7 +86,7 @@ fn run(
     for message in BufReader::new(messages).lines().map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
         match message {
             Message::Reply(reply) => drop(replies.send(reply)),
-            Message::Event(event) => on_event(event),
+            Message::Event(user, event) => on_event(user, event),
         }
     }
     process.kill()?;
@@ -92,7 +96,7 @@ fn run(
 impl Drop for Server {
     fn drop(&mut self) {
         // Both calls fail only if the server has already ended.
-        let _ = self.control.0.socket.shutdown(Shutdown::Both);
+        let _ = self.control.connection.socket.shutdown(Shutdown::Both);
         let _ = self.parent.take().map(JoinHandle::join);
     }
 }
@@ -100,7 +104,10 @@ impl Drop for Server {
 /// A handle for sending commands to a disk's server. It works from any thread, even while the disk holds an
 /// operation at a crash point.
 #[derive(Clone, Debug)]
-pub struct Control(Arc<Connection>);
+pub struct Control {
+    connection: Arc<Connection>,
+    user: UserId,
+}
 
 #[derive(Debug)]
 struct Connection {
@@ -110,9 +117,30 @@ struct Connection {
 }
 
 impl Control {
+    /// The handle for one of several programs that share the disk. Phases, crash points, faults of syncs and
+    /// interruptions then concern only that program.
+    #[must_use]
+    pub fn for_user(&self, user: UserId) -> Control {
+        Control { user, ..self.clone() }
+    }
+
+    /// On a shared disk, declares that the program consists of this process and its descendants.
+    pub fn set_root(&self, process: u32) -> io::Result<()> {
+        self.ask(&Request::SetRoot(process))
+    }
+
+    /// Lets a held operation of any program continue, and holds no other while `act` runs.
+    pub fn without_points<T>(&self, act: impl FnOnce() -> T) -> T {
+        // If the server has failed, it holds nothing either. `check` reports that.
+        let _ = self.ask::<()>(&Request::SuspendPoints(true));
+        let result = act();
+        let _ = self.ask::<()>(&Request::SuspendPoints(false));
+        result
+    }
+
     /// Mounts the disk in the namespace of the calling thread.
     pub fn mount(&self, folder: &Path) -> io::Result<()> {
-        send_descriptor(&self.0.descriptors, crate::mount(folder)?)?;
+        send_descriptor(&self.connection.descriptors, crate::mount(folder)?)?;
         self.ask(&Request::Mount)
     }
 
@@ -159,7 +187,7 @@ impl Control {
         self.ask(&Request::Arm(patterns))
     }
 
-    /// Undoes [`Control::arm`], and lets a held request continue.
+    /// Undoes [`Control::arm`] for all programs, and lets a held request continue.
     pub fn disarm(&self) -> io::Result<()> {
         self.ask(&Request::Disarm)
     }
@@ -185,7 +213,7 @@ impl Control {
     /// The files as they are now. An error if their sizes add up to more than `max_bytes`.
     pub fn snapshot(&self, max_bytes: u64) -> io::Result<Snapshot> {
         let (reader, writer) = UnixStream::pair()?;
-        send_descriptor(&self.0.descriptors, writer)?;
+        send_descriptor(&self.connection.descriptors, writer)?;
         self.ask(&Request::Snapshot(max_bytes)).map(|()| Snapshot(reader))
     }
 
@@ -206,11 +234,11 @@ impl Control {
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
-        let replies = self.0.replies.lock().unwrap_or_else(PoisonError::into_inner);
-        if send(&self.0.socket, request).is_err() {
+        let replies = self.connection.replies.lock().unwrap_or_else(PoisonError::into_inner);
+        if send(&self.connection.socket, &(self.user, request)).is_err() {
             // Closing the socket ends the thread that reads replies. That thread may report a more precise
             // error.
-            let _ = self.0.socket.shutdown(Shutdown::Both);
+            let _ = self.connection.socket.shutdown(Shutdown::Both);
         }
         let reply =
             replies.recv().map_err(|_| io::Error::other("the process of the file system has ended"))?;

@@ -24,6 +24,15 @@ pub struct Crash {
     pub lost_bytes: u64,
 }
 
+impl Crash {
+    /// Adds the effect of the same crash on another disk.
+    pub fn add(&mut self, other: Crash) {
+        self.operations.extend(other.operations);
+        self.omitted += other.omitted;
+        self.lost_bytes += other.lost_bytes;
+    }
+}
+
 /// An operation that changes or syncs files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {

@@ -25,7 +25,7 @@ mod server;
 mod control;
 mod mount;
 
-pub use control::{Control, Event, Server};
+pub use control::{Control, Event, Server, UserId};
 pub use evidence::{Crash, Fate, Operation};
 pub use model::{LAYERS, Rules};
 pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate, sync};

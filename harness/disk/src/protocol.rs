@@ -16,18 +16,19 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, Pattern, Phase};
+use crate::{Event, Pattern, Phase, UserId};
 
 /// `ioctl` requests without an argument, for processes that have the mount but no `Control`.
 pub(crate) const IOCTL_START: u32 = 0xd7_01;
 pub(crate) const IOCTL_SYNC: u32 = 0xd7_02;
 pub(crate) const IOCTL_UNSUPPORTED_FALLOCATE: u32 = 0xd7_03;
 
-/// A command for the server. The corresponding method of `Control` documents each variant.
+/// A command for the server, which is sent with a [`UserId`]. The methods of `Control` document the variants.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     Mount,
     ExpectStart(Phase),
+    SetRoot(u32),
     MarkReady,
     MarkDown,
     DelaySyncs(Option<(Duration, Duration)>, u64),
@@ -36,6 +37,7 @@ pub(crate) enum Request {
     Classes,
     Arm(Vec<Pattern>),
     Disarm,
+    SuspendPoints(bool),
     Interrupt,
     Crash(Option<u64>),
     Snapshot(u64),
@@ -47,7 +49,7 @@ pub(crate) enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Message {
     Reply(Reply),
-    Event(Event),
+    Event(UserId, Event),
 }
 
 pub(crate) type Reply = Result<serde_json::Value, String>;

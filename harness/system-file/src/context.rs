@@ -14,7 +14,7 @@ use super::file::Folder;
 use super::file::commands::{NodeCondition, Pattern};
 use super::file::launch::ProcessSpec;
 use super::file::roles::Role;
-use super::image::container::{Container, DIR};
+use super::image::container::{Container, DIR, SHARED};
 
 /// The address of every node.
 pub type NodeAddresses = BTreeMap<NodeId, Ipv4Addr>;
@@ -26,6 +26,11 @@ impl Program {
     /// The working directory of the program's commands, given the run's folder.
     pub fn folder_in(&self, run: &Path) -> PathBuf {
         if let Folder::Embedded(_) = self.folder { run.join(UNPACKED) } else { self.folder.path() }
+    }
+
+    /// The folder `{shared}` of a run. Its parent is a disk, so all paths on that disk begin with `shared/`.
+    pub fn shared_folder(run: &Path) -> PathBuf {
+        run.join("nodes/all/shared")
     }
 
     /// Writes embedded files into the folder of a run.
@@ -218,6 +223,8 @@ impl<'a> NodeContext<'a> {
                 .unwrap_or_else(|| self.addresses[&self.node].to_string()),
             "dir" if self.container().is_some() => DIR.to_owned(),
             "dir" => self.disk().to_string_lossy().into_owned(),
+            "shared" if self.container().is_some() => SHARED.to_owned(),
+            "shared" => Program::shared_folder(self.run).to_string_lossy().into_owned(),
             "role" => role.name.clone(),
             "role-index" => (index + 1).to_string(),
             _ => {

@@ -89,6 +89,11 @@ impl Program {
         }
     }
 
+    /// Whether the file names `{shared}`, if only for clients and tests.
+    pub fn has_shared_folder(&self) -> bool {
+        self.roles.iter().any(|role| role.uses_shared) || super::sources::names_shared(&self.strings)
+    }
+
     /// Whether a role has the key `after`.
     pub fn has_start_order(&self) -> bool {
         self.roles.iter().any(|role| !role.after.is_empty() || !role.after_start.is_empty())
@@ -154,6 +159,9 @@ impl Program {
             }
             Some(_) if role.mounts().iter().any(|mount| self.shares(mount, nodes)) => {
                 Some("a volume that nodes share cannot be emptied for another first start")
+            }
+            Some(_) if role.uses_shared && (self.has_start_order() || !role.first_start_faults) => {
+                Some("a power failure of `{shared}` would also hit nodes that may not crash yet")
             }
             Some(_) => None,
         })

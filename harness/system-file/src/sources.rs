@@ -60,6 +60,10 @@ pub(super) fn strings(field: &Field) -> Vec<Template> {
     }
 }
 
+pub(super) fn names_shared(strings: &[Template]) -> bool {
+    strings.iter().flat_map(Template::placeholders).any(|name| name == "shared")
+}
+
 impl Program {
     /// The files that a run with this many nodes uses. `None` for a built-in program.
     pub fn sources(&self, nodes: u16) -> Option<Sources> {

@@ -37,7 +37,7 @@ pub struct FileTemplate {
 impl FileTemplate {
     pub(super) fn read(field: &Field, folder: &Folder) -> Result<FileTemplate, ProgramError> {
         let path = field.parse_template(&field.name, &[])?;
-        let example = path.expand(|name| if name == "dir" { "/" } else { "x" });
+        let example = path.expand(|name| if ["dir", "shared"].contains(&name) { "/" } else { "x" });
         if example.is_empty()
             || !Path::new(&example).components().all(|part| matches!(part, Component::Normal(_)))
         {
@@ -95,12 +95,16 @@ pub fn example_addresses(nodes: u16) -> NodeAddresses {
     (1..=nodes).map(|node| (NodeId(node), Ipv4Addr::new(10, 77, 0, node as u8))).collect()
 }
 
-/// Renders every file, so that a mistake shows before anything runs.
-pub(super) fn try_out(program: &Program) -> Result<(), ProgramError> {
+/// Renders every file, so that a mistake shows before anything runs. Marks the roles whose files name
+/// `{shared}`.
+pub(super) fn try_out(program: &mut Program) -> Result<(), ProgramError> {
     let addresses = example_addresses(program.nodes);
     for node in NodeId::first(program.nodes) {
         let context = NodeContext { program, addresses: &addresses, run: Path::new("/"), node };
-        context.role().files().iter().try_for_each(|file| file.render(context).map(drop))?;
+        let files = context.role().files().iter().map(|file| file.render(context));
+        let files = files.collect::<Result<Vec<_>, _>>()?;
+        let (role, shared) = (context.position().0, context.value("shared"));
+        program.roles[role].uses_shared |= files.iter().any(|file| file.text.contains(&shared));
     }
     Ok(())
 }
@@ -144,7 +148,8 @@ fn variables(context: NodeContext<'_>) -> Value {
     let named = |name: &str, value: Value| (name.replace('-', "_"), value);
     let object = |variables: Variables| variables.into_iter().collect::<Value>();
     let of_node = |context: NodeContext<'_>| -> Variables {
-        let texts = ["node", "ip", "dir", "role"].map(|name| named(name, context.value(name).into()));
+        let texts =
+            ["node", "ip", "dir", "shared", "role"].map(|name| named(name, context.value(name).into()));
         let others = [
             named("index", context.node.0.into()),
             named("role-index", (context.position().1 + 1).into()),

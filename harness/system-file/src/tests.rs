@@ -128,6 +128,9 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
         ("init =", "serves = ['buy']\ninit =", "kv.toml:4: `db`: it has both `serves` and"),
         ("count =", "serves = []\ncount =", "kv.toml:4: `db`: no role serves the request `buy`"),
         ("ready =", "faults = false\nready =", "kv.toml:4: `db`: `faults = false` leaves no node"),
+        ("clients = false", "base = 'no-such'", "kv.toml:5: `base`: `no-such` is not a built-in program"),
+        ("clients = false", "base = 'base:no'", "kv.toml:5: `base`: unknown variant `no`"),
+        ("clients = false", "base = 'kv'", "kv.toml:5: `base`: that program has several roles"),
         ("endfor", "end", "kv.toml:8: `conf`: syntax error"),
         ("db://", "{url}", "kv.toml:14: `command`: the setting `url` contains itself"),
         ("{node}", "{env.NO_SUCH}", "kv.toml:23: `Via`: the variable NO_SUCH is not set"),
@@ -142,4 +145,29 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
     }
     let error = parse("base = 'base.toml'\nnode.peer = false").unwrap_err().to_string();
     assert!(error.starts_with("base.toml:6: `command`"), "{error}");
+}
+
+#[test]
+fn a_role_inherits_the_keys_and_scripts_of_a_built_in_program() {
+    let folder = tempfile::tempdir().unwrap();
+    let text =
+        format!("{SHOP}[roles.cache]\nbase = 'kv'\nclients = false\npeer = false\ncommand = 'sh kv.sh'");
+    let program = testing::read_from_disk(folder.path(), &[("own.toml", &text)]);
+    let cache = &program.roles[2];
+    assert_eq!((cache.name.as_str(), cache.count), ("cache", 1));
+    assert!(matches!(cache.ready, Some(NodeCondition::Http(..))) && cache.peer.is_none());
+    assert_eq!(program.words_in(Path::new("/run"), vec!["kv.sh".into()]), ["/run/program/kv.sh"]);
+}
+
+#[test]
+fn a_role_uses_the_shared_folder_if_a_key_a_setting_or_a_template_names_it() {
+    for (from, to, expected) in [
+        ("sh init", "sh init {{shared", [false, false]),
+        ("sh init", "sh init {shared}", [true, false]),
+        ("db://", "{shared}/", [false, true]),
+        ("{{ sync }}", "{{ shared }}", [true, false]),
+    ] {
+        let roles = parse(&SHOP.replace(from, to)).unwrap().roles;
+        assert_eq!([roles[0].uses_shared, roles[1].uses_shared], expected, "{to}");
+    }
 }

@@ -105,6 +105,17 @@ impl Table {
         Table { fields: base.fields, name: base.name, keys: self.keys.or(base.keys), ..self }
     }
 
+    /// A table in the same place, with other fields.
+    #[must_use]
+    pub fn with_fields(&self, fields: impl IntoIterator<Item = Field>) -> Table {
+        Table { fields: fields.into_iter().collect(), ..self.clone() }
+    }
+
+    /// Turns the table into the new value of a field.
+    pub fn into_value_of(self, field: Field) -> Field {
+        Field { content: Content::Table(self.fields), ..field }
+    }
+
     /// Whether the table has this field.
     pub fn has(&self, key: &str) -> bool {
         self.fields.iter().any(|field| field.name == key)

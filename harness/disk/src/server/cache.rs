@@ -9,13 +9,17 @@
 //!
 //! Each `open` also empties the cache of its file. That covers writes that the server never sees, because
 //! their process was killed while the request was still in the kernel's queue.
+//!
+//! A shared disk keeps its cache instead. If one process emptied it while another wrote, a read could
+//! overtake the write and cache the old data. So the harness stops a user before it kills that user, which
+//! lets all its requests reach the server.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use fuser::{Errno, INodeNo};
+use fuser::{Errno, FopenFlags, INodeNo};
 
 use super::session::Session;
 use crate::model::{InodeId, PAGE};
@@ -43,6 +47,16 @@ impl Cache {
 }
 
 impl Session {
+    pub(super) fn open_flags(&self) -> FopenFlags {
+        if self.shared.lock().users.is_shared { FopenFlags::FOPEN_KEEP_CACHE } else { FopenFlags::empty() }
+    }
+
+    /// Whether other users may see a write to this file in the cache, even if the server refuses it.
+    pub(super) fn may_be_seen(&self, id: InodeId) -> Result<bool, Errno> {
+        let state = self.state()?;
+        Ok(state.users.is_shared && state.model.inode(id)?.contents.size() > 0)
+    }
+
     /// How many bytes of a write fit on the disk. Returns an error if no byte fits.
     ///
     /// Even a full disk accepts a write if the refused part could not be evicted from the page cache. That

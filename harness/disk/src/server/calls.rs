@@ -110,11 +110,9 @@ impl Session {
     ) -> Result<u32, Errno> {
         let length = bytes.len() as u64;
         // The program has already changed a mapped page, so it is too late to report a full disk.
-        let (subject, length) = if is_mapped {
-            (Subject::Mapping(id), length)
-        } else {
-            (Subject::Inode(id), self.room(id, offset..offset + length)?)
-        };
+        let length = if is_mapped { length } else { self.room(id, offset..offset + length)? };
+        let subject =
+            if is_mapped || self.may_be_seen(id)? { Subject::Cached(id) } else { Subject::Inode(id) };
         let detail = extent(&(offset..offset + length));
         self.change("write", subject, detail, |model| model.write(id, offset, &bytes[..length as usize]))?;
         Ok(length as u32)
@@ -175,7 +173,7 @@ impl Session {
     pub(super) fn control(&self, request: u32) -> Result<(), Errno> {
         let refuse = |what| self.with(|_| Err(unsupported(what)));
         match request & 0xffff {
-            IOCTL_START => self.state().map(|mut state| state.points.start()),
+            IOCTL_START => self.state().map(|mut state| state.users.get(self.user).points.start()),
             // Errors are not returned. The caller is not the program, and must go on if the program is killed
             // at this sync. `Control::check` reports any other error.
             IOCTL_SYNC => {

@@ -40,8 +40,14 @@ fn entry(reply: ReplyEntry, result: Result<FileAttr, Errno>) {
     answer!(reply, result, |file| reply.entry(&TTL, &file, Generation(0)));
 }
 
-fn created(reply: ReplyCreate, handle: FileHandle, result: Result<FileAttr, Errno>) {
-    answer!(reply, result, |file| reply.created(&TTL, &file, Generation(0), handle, FopenFlags::empty()));
+fn created(reply: ReplyCreate, session: &Session, result: Result<FileAttr, Errno>) {
+    answer!(reply, result, |file| reply.created(
+        &TTL,
+        &file,
+        Generation(0),
+        session.new_handle(),
+        session.open_flags()
+    ));
 }
 
 fn caller(request: &Request, handle: FileHandle) -> Caller {
@@ -82,7 +88,7 @@ impl Filesystem for Session {
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         id: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -99,7 +105,7 @@ impl Filesystem for Session {
         _: bool,
         reply: ReplyAttr,
     ) {
-        if let Some(Err(error)) = size.map(|size| self.truncate(id.0, size)) {
+        if let Some(Err(error)) = size.map(|size| self.of(request).truncate(id.0, size)) {
             return reply.error(error);
         }
         let result = self.with(|model| {
@@ -122,7 +128,7 @@ impl Filesystem for Session {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         folder: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -134,8 +140,8 @@ impl Filesystem for Session {
     ) {
         created(
             reply,
-            self.new_handle(),
-            self.make("create", &(folder.0, name.into()), attributes(mode, owner)),
+            self,
+            self.of(request).make("create", &(folder.0, name.into()), attributes(mode, owner)),
         );
     }
 
@@ -152,12 +158,12 @@ impl Filesystem for Session {
     ) {
         let file =
             self.with(|model| model.create(None, attributes(mode, owner)).and_then(|id| refer(model, id)));
-        created(reply, self.new_handle(), file);
+        created(reply, self, file);
     }
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         folder: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -171,12 +177,12 @@ impl Filesystem for Session {
         if device != 0 || mode & libc::S_IFMT == libc::S_IFBLK {
             return entry(reply, self.with(|_| Err(unsupported("`mknod` of a device"))));
         }
-        entry(reply, self.make("create", &(folder.0, name.into()), attributes(mode, owner)));
+        entry(reply, self.of(request).make("create", &(folder.0, name.into()), attributes(mode, owner)));
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         folder: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -184,12 +190,15 @@ impl Filesystem for Session {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        entry(reply, self.make("mkdir", &(folder.0, name.into()), attributes(mode | libc::S_IFDIR, owner)));
+        entry(
+            reply,
+            self.of(request).make("mkdir", &(folder.0, name.into()), attributes(mode | libc::S_IFDIR, owner)),
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         folder: INodeNo,
         name: &OsStr,
         to: &Path,
@@ -197,29 +206,29 @@ impl Filesystem for Session {
         reply: ReplyEntry,
     ) {
         let link = Attributes { target: to.into(), ..attributes(libc::S_IFLNK | 0o777, owner) };
-        entry(reply, self.make("symlink", &(folder.0, name.into()), link));
+        entry(reply, self.of(request).make("symlink", &(folder.0, name.into()), link));
     }
 
-    fn link(&self, _: &Request, id: INodeNo, folder: INodeNo, name: &OsStr, reply: ReplyEntry) {
+    fn link(&self, request: &Request, id: INodeNo, folder: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = (folder.0, name.into());
-        let result = self.change("link", Subject::Name(&name), String::new(), |model| {
+        let result = self.of(request).change("link", Subject::Name(&name), String::new(), |model| {
             model.link(id.0, name.clone())?;
             refer(model, id.0)
         });
         entry(reply, result);
     }
 
-    fn unlink(&self, _: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.remove("unlink", &(folder.0, name.into())));
+    fn unlink(&self, request: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        answer!(reply, self.of(request).remove("unlink", &(folder.0, name.into())));
     }
 
-    fn rmdir(&self, _: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer!(reply, self.remove("rmdir", &(folder.0, name.into())));
+    fn rmdir(&self, request: &Request, folder: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        answer!(reply, self.of(request).remove("rmdir", &(folder.0, name.into())));
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         from: INodeNo,
         old: &OsStr,
         to: INodeNo,
@@ -228,12 +237,11 @@ impl Filesystem for Session {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        answer!(reply, self.move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
+        answer!(reply, self.of(request).move_name(&(from.0, old.into()), (to.0, new.into()), flags.bits()));
     }
 
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        // Without `FOPEN_KEEP_CACHE`, the kernel drops any cached data that the model lacks.
-        reply.opened(self.new_handle(), FopenFlags::empty());
+        reply.opened(self.new_handle(), self.open_flags());
     }
 
     fn read(
@@ -265,7 +273,7 @@ impl Filesystem for Session {
         reply: ReplyWrite,
     ) {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let result = self.write_at(id.0, offset, bytes, is_mapped);
+        let result = self.of(request).write_at(id.0, offset, bytes, is_mapped);
         // `O_SYNC` includes the bit of `O_DSYNC`, so this covers both.
         if let (Ok(length), false, true) = (result, is_mapped, mode.0 & libc::O_DSYNC != 0) {
             self.mount().files.add_written(caller(request, handle), offset..offset + u64::from(length));
@@ -275,7 +283,7 @@ impl Filesystem for Session {
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         id: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -283,7 +291,7 @@ impl Filesystem for Session {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        answer!(reply, self.allocate(id.0, offset..offset + length, mode));
+        answer!(reply, self.of(request).allocate(id.0, offset..offset + length, mode));
     }
 
     fn fsync(
@@ -294,11 +302,11 @@ impl Filesystem for Session {
         is_data_only: bool,
         reply: ReplyEmpty,
     ) {
-        self.sync(id.0, caller(request, handle), is_data_only, reply);
+        self.of(request).sync(id.0, caller(request, handle), is_data_only, reply);
     }
 
     fn fsyncdir(&self, request: &Request, id: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.sync(id.0, caller(request, handle), false, reply);
+        self.of(request).sync(id.0, caller(request, handle), false, reply);
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -367,17 +375,17 @@ impl Filesystem for Session {
 
     fn ioctl(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
         _: FileHandle,
         _: IoctlFlags,
-        request: u32,
+        command: u32,
         _: &[u8],
         size: u32,
         reply: ReplyIoctl,
     ) {
         // `FS_IOC_GETVERSION` is declared with a `long`, but the caller may have room only for an `int`.
-        let size = if request == libc::FS_IOC_GETVERSION as u32 { 4 } else { size as usize };
-        answer!(reply, self.control(request), |()| reply.ioctl(0, &vec![0; size]));
+        let size = if command == libc::FS_IOC_GETVERSION as u32 { 4 } else { size as usize };
+        answer!(reply, self.of(request).control(command), |()| reply.ioctl(0, &vec![0; size]));
     }
 }

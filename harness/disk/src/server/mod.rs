@@ -4,6 +4,7 @@ mod session;
 
 mod cache;
 mod syncs;
+mod users;
 
 mod calls;
 mod fuse;
@@ -20,44 +21,34 @@ use std::time::SystemTime;
 use rustix::process::{Signal, getegid, geteuid, set_parent_process_death_signal};
 use serde_json::{Value, json};
 
-use crate::Phase;
 use crate::evidence::Trace;
 use crate::model::{Attributes, Model};
-use crate::points::Points;
 use crate::protocol::{Message, Request, receive_descriptor, send};
 use crate::snapshot::BUFFER;
+use crate::{Phase, UserId};
 use session::Session;
-use syncs::SyncFaults;
+use users::Users;
 
 const NOT_POISONED: &str = "no thread of the disk has panicked";
 
 struct Shared {
     state: Mutex<State>,
-    /// Signals each change of [`State::gate`].
-    gate_changed: Condvar,
+    /// Signals each request of the harness, which may end the wait of an operation.
+    changed: Condvar,
     redact: fn(&str) -> String,
 }
 
 struct State {
     model: Model,
-    points: Points,
+    users: Users,
     trace: Trace,
-    gate: Gate,
-    syncs: SyncFaults,
+    /// The user whose operation waits at a crash point.
+    held: Option<UserId>,
+    are_points_suspended: bool,
     power_failures: u64,
     /// The first failure of the disk itself.
     failure: Option<String>,
     harness: UnixStream,
-}
-
-/// What happens to operations that change or sync files.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Gate {
-    Open,
-    /// An operation waits at a crash point.
-    Holding,
-    /// The program was killed while it waited for the disk, so its operations fail.
-    Closed,
 }
 
 /// Serves a disk until the harness ends. The data is kept in an unnamed file in `folder`.
@@ -78,20 +69,20 @@ pub fn serve(folder: &Path, redact: fn(&str) -> String) -> io::Result<()> {
     let root = Attributes { mode: libc::S_IFDIR | 0o755, uid, gid, ..Attributes::default() };
     let state = State {
         model: Model::new(rules, Box::new(store), root, SystemTime::now()),
-        points: Points::default(),
+        users: Users::default(),
         trace: Trace::default(),
-        gate: Gate::Open,
-        syncs: SyncFaults::default(),
+        held: None,
+        are_points_suspended: false,
         power_failures: 0,
         failure: None,
         harness: io::stdin().as_fd().try_clone_to_owned()?.into(),
     };
-    let shared = Arc::new(Shared { state: Mutex::new(state), gate_changed: Condvar::new(), redact });
+    let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new(), redact });
     for line in lines {
         let mut state = shared.lock();
         let reply =
             shared.answer(&mut state, serde_json::from_str(&line)?).map_err(|error| error.to_string());
-        shared.gate_changed.notify_all();
+        shared.changed.notify_all();
         if send(&state.harness, &Message::Reply(reply)).is_err() {
             break;
         }
@@ -104,26 +95,35 @@ impl Shared {
         self.state.lock().expect(NOT_POISONED)
     }
 
-    fn answer(self: &Arc<Self>, state: &mut State, request: Request) -> io::Result<Value> {
+    fn answer(self: &Arc<Self>, state: &mut State, (id, request): (UserId, Request)) -> io::Result<Value> {
+        let user = state.users.get(id);
         match request {
             Request::Mount => self.start_session(state.power_failures)?,
-            Request::ExpectStart(phase) => state.points.next_phase = Some(phase),
-            Request::MarkReady => state.points.phase = state.points.phase.and(Some(Phase::Serving)),
+            Request::ExpectStart(phase) => user.points.next_phase = Some(phase),
+            Request::SetRoot(process) => state.users.set_root(id, process),
+            Request::MarkReady => user.points.phase = user.points.phase.and(Some(Phase::Serving)),
             Request::MarkDown => {
-                (state.points.phase, state.points.next_phase) = (None, None);
-                state.move_gate(Gate::Closed, Gate::Open);
-                return Ok(json!(state.gate == Gate::Holding || state.syncs.waiting > 0));
+                (user.points.phase, user.points.next_phase) = (None, None);
+                user.is_interrupted = false;
+                return Ok(json!(state.held == Some(id) || user.syncs.waiting > 0));
             }
-            Request::DelaySyncs(limits, seed) => state.syncs.set_delay(limits, seed),
-            Request::FailSyncs(fail) => state.syncs.set_failing(fail),
-            Request::MarkFailedSync => state.model.has_failed_sync = true,
-            Request::Classes => return Ok(json!(state.points.counts.iter().collect::<Vec<_>>())),
-            Request::Arm(patterns) => state.points.arm(patterns),
+            Request::DelaySyncs(limits, seed) => user.syncs.set_delay(limits, seed),
+            Request::FailSyncs(fail) => user.syncs.set_failing(fail),
+            Request::MarkFailedSync => state.model.has_failed_sync |= !state.users.is_shared,
+            Request::Classes => return Ok(json!(user.points.counts.iter().collect::<Vec<_>>())),
+            Request::Arm(patterns) => user.points.arm(patterns),
             Request::Disarm => {
-                state.points.arm(Vec::new());
-                state.move_gate(Gate::Holding, Gate::Open);
+                state.users.disarm();
+                state.held = None;
             }
-            Request::Interrupt => state.gate = Gate::Closed,
+            Request::SuspendPoints(are_suspended) => {
+                state.are_points_suspended = are_suspended;
+                state.held = None;
+            }
+            Request::Interrupt => {
+                user.is_interrupted = true;
+                state.held.take_if(|held| *held == id);
+            }
             Request::Crash(seed) => {
                 state.model.now = SystemTime::now();
                 state.power_failures += u64::from(seed.is_some());
@@ -175,12 +175,6 @@ impl Shared {
 }
 
 impl State {
-    fn move_gate(&mut self, from: Gate, to: Gate) {
-        if self.gate == from {
-            self.gate = to;
-        }
-    }
-
     fn fail(&mut self, error: &io::Error) {
         self.failure.get_or_insert_with(|| error.to_string());
     }

@@ -6,14 +6,14 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::SystemTime;
 
-use fuser::{Errno, FileHandle, FileType, Notifier};
+use fuser::{Errno, FileHandle, FileType, Notifier, Request};
 
 use super::cache::Cache;
 use super::syncs::OpenFiles;
-use super::{Gate, NOT_POISONED, Shared, State};
+use super::{NOT_POISONED, Shared, State};
 use crate::model::{InodeId, Model, Name};
 use crate::protocol::{Message, send};
-use crate::{Event, Fate, Operation};
+use crate::{Event, Fate, Operation, UserId};
 
 pub(super) type Listing = Vec<(OsString, InodeId, FileType)>;
 
@@ -25,6 +25,8 @@ pub(super) struct Session {
     power_failures: u64,
     pub(super) notifier: Arc<OnceLock<Notifier>>,
     mount: Arc<Mutex<Mount>>,
+    /// The user whose request is served: see [`Session::of`].
+    pub(super) user: UserId,
 }
 
 /// State that is discarded when the disk is unmounted.
@@ -42,13 +44,18 @@ pub(super) struct Mount {
 pub(super) enum Subject<'a> {
     Name(&'a Name),
     Inode(InodeId),
-    /// Memory-mapped pages of a file. The kernel writes them back even after their process was killed.
-    Mapping(InodeId),
+    /// Pages of a file that have already changed in the kernel's cache. A kill does not undo that change.
+    Cached(InodeId),
 }
 
 impl Session {
     pub(super) fn new(shared: Arc<Shared>, power_failures: u64) -> Session {
-        Session { shared, power_failures, notifier: Arc::default(), mount: Arc::default() }
+        Session { shared, power_failures, notifier: Arc::default(), mount: Arc::default(), user: 0 }
+    }
+
+    /// The session for a request that changes or syncs files.
+    pub(super) fn of(&self, request: &Request) -> Session {
+        Session { user: self.shared.lock().users.of_thread(request.pid()), ..self.clone() }
     }
 
     pub(super) fn mount(&self) -> MutexGuard<'_, Mount> {
@@ -95,7 +102,7 @@ impl Session {
         act: impl FnOnce(&mut Model) -> io::Result<T>,
     ) -> Result<T, Errno> {
         let (mut state, operation) = self.admit(call, subject, detail)?;
-        state.record(operation, matches!(subject, Subject::Mapping(_)), act)
+        state.record(self.user, operation, matches!(subject, Subject::Cached(_)), act)
     }
 
     /// Counts an operation, and holds it if it is an armed crash point.
@@ -108,13 +115,16 @@ impl Session {
         let mut state = self.state()?;
         let path = match subject {
             Subject::Name(name) => state.model.path_of(name),
-            Subject::Inode(id) | Subject::Mapping(id) => state.model.path(id),
+            Subject::Inode(id) | Subject::Cached(id) => state.model.path(id),
         };
-        if let Some(class) = state.points.observe(call, &(self.shared.redact)(&path)) {
-            send(&state.harness, &Message::Event(Event::Held(class)))?;
-            state.gate = Gate::Holding;
+        if !state.are_points_suspended
+            && let Some(class) = state.users.get(self.user).points.observe(call, &(self.shared.redact)(&path))
+        {
+            send(&state.harness, &Message::Event(self.user, Event::Held(class)))?;
+            state.users.disarm();
+            state.held = Some(self.user);
             // A mount has one thread, so all other requests wait as well.
-            let released = self.shared.gate_changed.wait_while(state, |state| state.gate == Gate::Holding);
+            let released = self.shared.changed.wait_while(state, |state| state.held.is_some());
             state = self.if_current(released.expect(NOT_POISONED))?;
         }
         Ok((state, Operation { call: call.to_owned(), path, detail, fate: Fate::Kept }))
@@ -125,11 +135,12 @@ impl State {
     /// Applies and records an operation, unless its program was killed.
     pub(super) fn record<T>(
         &mut self,
+        user: UserId,
         operation: Operation,
         outlives_kill: bool,
         act: impl FnOnce(&mut Model) -> io::Result<T>,
     ) -> Result<T, Errno> {
-        if self.gate == Gate::Closed && !outlives_kill {
+        if self.users.get(user).is_interrupted && !outlives_kill {
             return Err(self.refuse(operation));
         }
         let start = self.model.window().end;

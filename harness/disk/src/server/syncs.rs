@@ -11,8 +11,8 @@ use fuser::{Errno, ReplyEmpty};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::NOT_POISONED;
 use super::session::{Session, Subject};
-use super::{Gate, NOT_POISONED};
 use crate::model::{InodeId, Scope};
 use crate::protocol::{Message, send};
 use crate::{Event, Operation};
@@ -105,23 +105,24 @@ impl Session {
         let Some(delay) = delay else { return finish(self) };
         self.in_background(move |session| {
             let shared = &session.shared;
-            let woken = shared
-                .gate_changed
-                .wait_timeout_while(shared.lock(), delay, |state| state.gate != Gate::Closed);
-            woken.expect(NOT_POISONED).0.syncs.waiting -= 1;
+            let woken = shared.changed.wait_timeout_while(shared.lock(), delay, |state| {
+                !state.users.get(session.user).is_interrupted
+            });
+            woken.expect(NOT_POISONED).0.users.get(session.user).syncs.waiting -= 1;
             finish(session);
         });
     }
 
     fn begin_sync(&self, id: InodeId) -> Result<(Operation, Outcome, Option<Duration>), Errno> {
         let (mut state, operation) = self.admit("fsync", Subject::Inode(id), String::new())?;
-        if state.points.phase.is_none() {
+        let user = state.users.get(self.user);
+        if user.points.phase.is_none() {
             return Ok((operation, Outcome::Succeeds, None));
         }
-        let (outcome, delay) = state.syncs.next();
+        let (outcome, delay) = user.syncs.next();
+        user.syncs.waiting += usize::from(delay.is_some());
         let event = Event::Sync { is_slow: delay.is_some(), fails: outcome != Outcome::Succeeds };
-        send(&state.harness, &Message::Event(event))?;
-        state.syncs.waiting += usize::from(delay.is_some());
+        send(&state.harness, &Message::Event(self.user, event))?;
         Ok((operation, outcome, delay))
     }
 
@@ -135,7 +136,8 @@ impl Session {
     ) -> Result<(), Errno> {
         let mut mount = self.mount();
         let mut state = self.state()?;
-        if outcome == Outcome::DropsPages {
+        // On a shared disk, dropped pages would also harm the users that have no fault.
+        if outcome == Outcome::DropsPages && !state.users.is_shared {
             let dropped = state.apply(|model| model.drop_writes(id))?;
             state.trace.lose(&dropped);
             let last = mount.last_handle;
@@ -144,6 +146,6 @@ impl Session {
         if mount.files.take_error(id, caller.handle) || outcome != Outcome::Succeeds {
             return Err(state.refuse(Operation { detail: "failed with EIO".to_owned(), ..operation }));
         }
-        state.record(operation, false, |model| model.sync(id, scope))
+        state.record(self.user, operation, false, |model| model.sync(id, scope))
     }
 }

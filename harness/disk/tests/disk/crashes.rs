@@ -219,3 +219,33 @@ pub(crate) fn memory_is_bounded_without_syncs() {
     print!("{} MiB, ", kilobytes >> 10);
     assert!(kilobytes < 128 << 10);
 }
+
+pub(crate) fn a_crash_point_and_a_kill_hit_only_one_user() {
+    // Other users may have seen a write to a file with contents, so that write takes effect.
+    for (before, after) in [("", ""), ("old", "new")] {
+        let disk = Disk::new();
+        let victim = disk.control.for_user(1);
+        victim.set_root(std::process::id()).and_then(|()| victim.expect_start(Phase::Serving)).unwrap();
+        rashomon_disk::announce_start(&disk.root).unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", "read -r go; printf new 1<>file"]).current_dir(&disk.root);
+        let mut program = command.stdin(std::process::Stdio::piped()).spawn().unwrap();
+        victim.set_root(program.id()).unwrap();
+        let operation = "write file".to_owned();
+        victim
+            .arm(vec![rashomon_disk::Pattern { phase: None, operation, after: Vec::new(), skip: 0 }])
+            .unwrap();
+        disk.open("file").write_all(before.as_bytes()).unwrap();
+
+        drop(program.stdin.take());
+        disk.held.recv().unwrap();
+        assert!(!disk.control.for_user(2).mark_down().unwrap());
+        assert!(victim.mark_down().unwrap());
+        program.kill().and_then(|()| victim.interrupt()).and_then(|()| program.wait()).unwrap();
+        let read = || fs::read_to_string(disk.root.join("file")).unwrap();
+        assert_eq!(read(), after);
+        disk.open("file").sync_all().unwrap();
+        disk.power_off(0);
+        assert_eq!(read(), after);
+    }
+}

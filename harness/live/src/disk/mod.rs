@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rashomon_core::{DiskKind, Seed};
-use rashomon_disk::{Control, Crash, Event, Server};
+use rashomon_disk::{Control, Crash, Event, Server, UserId};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_system_file::secrets;
 use rustix::fs::CWD;
@@ -75,7 +75,7 @@ impl FileSystem {
         kind: DiskKind,
         folder: &Path,
         executable: &Path,
-        on_event: impl Fn(Event) + Send + 'static,
+        on_event: impl Fn(UserId, Event) + Send + 'static,
     ) -> io::Result<FileSystem> {
         let Some(rules) = kind::rules(kind) else { return Ext4::create(folder).map(FileSystem::Ext4) };
         let mut command = Command::new(executable);
@@ -184,7 +184,7 @@ pub(crate) fn sync(folder: &Path, is_fuse: bool) -> io::Result<()> {
     if is_fuse { rashomon_disk::sync(folder) } else { Ok(rustix::fs::syncfs(File::open(folder)?)?) }
 }
 
-fn unmount_when_unused(folder: &Path) -> io::Result<()> {
+pub(crate) fn unmount_when_unused(folder: &Path) -> io::Result<()> {
     let until = Instant::now() + TIMEOUT;
     loop {
         match unmount(folder, UnmountFlags::empty()) {

@@ -65,6 +65,7 @@ impl LiveWorld {
         let sources = container.options.mounts.iter().map(|mount| self.source(node, &container, mount));
         let sources = sources.collect::<io::Result<_>>()?;
         self.on_stage(node, move |place| place.mount_root(&container, sources, &etc))?;
+        self.mount_shared_in_container(node)?;
         let state = self.state_mut(node);
         if state.storage.has_disk() && (is_replaced || !state.storage.is_prepared()) {
             // A power failure must not lose the contents that new volumes got from the image.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::RngExt;
 use rashomon_adapters::ClientProtocol;
 use rashomon_core::{DataOutside, DiskKind, NodeId, Seed, Time, WorldError};
-use rashomon_disk::Crash;
+use rashomon_disk::{Control, Crash, Event, UserId};
 use rashomon_linux::namespace::own_mounts;
 use rashomon_linux::tree;
 use rashomon_system_file::secrets;
@@ -20,43 +20,55 @@ use crate::process::notice::Notice;
 /// A disk that is losing its unsynced data, and is then mounted again.
 #[derive(Debug)]
 pub(super) struct PendingLoss {
-    node: NodeId,
+    pub(super) node: NodeId,
     at: Time,
     crash: Pending<Crash>,
+    /// What `{shared}` has lost, if the node uses it.
+    pub(super) shared: Crash,
 }
 
 impl LiveWorld {
     /// Gives each node a disk of its own, which the clients see as well.
     pub(super) fn create_disks(&mut self, kind: DiskKind) -> Result<(), WorldError> {
         self.clients_machine.run(own_mounts).map_err(doing("preparing the mounts of the clients"))?;
-        for (&node, state) in &mut self.states {
+        for node in self.nodes.clone() {
+            let on_event = self.disk_events(move |_| node);
+            let state = &self.states[&node];
             let data = state.dir.join("data");
             let clients = Arc::clone(&self.clients_machine);
-            let notices = self.notices_sender.clone();
-            let on_event = move |event| {
-                // This thread must not block on a full channel, because the world may be waiting for a reply
-                // of the disk that this thread delivers.
-                if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::Disk(node, event)) {
-                    let notices = notices.clone();
-                    std::thread::spawn(move || drop(notices.blocking_send(notice)));
-                }
-            };
             let disk = FileSystem::create(kind, &data, &self.config.executable, on_event)
                 .and_then(|file_system| state.machine.run(move || Disk::attach(file_system, data, clients)));
-            state.storage.attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
+            self.state_mut(node)
+                .storage
+                .attach(disk.map_err(doing(format!("preparing the disk of {node}")))?);
         }
         Ok(())
+    }
+
+    /// Passes the events of a disk to the world.
+    pub(super) fn disk_events<N: Fn(UserId) -> NodeId>(&self, node: N) -> impl Fn(UserId, Event) + use<N> {
+        let notices = self.notices_sender.clone();
+        move |user, event| {
+            // This thread must not block on a full channel, because the world may be waiting for a reply of
+            // the disk that this thread delivers.
+            if let Err(TrySendError::Full(notice)) = notices.try_send(Notice::Disk(node(user), event)) {
+                let notices = notices.clone();
+                std::thread::spawn(move || drop(notices.blocking_send(notice)));
+            }
+        }
     }
 
     /// The ids of the processes that serve the disks.
     pub fn disk_servers(&self) -> Vec<i32> {
         // A server that has ended is reported at the end of the run.
-        self.states.values().filter_map(|state| state.storage.control()?.process_id().ok()).collect()
+        let own = self.states.values().filter_map(|state| state.storage.control());
+        let shared = self.shared_disk.iter().flat_map(|disk| &disk.control);
+        own.chain(shared).flat_map(Control::process_id).collect()
     }
 
     /// The seed that chooses which unsynced data a node loses in a power failure. It depends on the id of the
     /// fault, so it stays the same when shrinking removes earlier faults.
-    fn loss_seed(&self, node: NodeId) -> Seed {
+    pub(super) fn loss_seed(&self, node: NodeId) -> Seed {
         self.config
             .seed
             .split("power-off")
@@ -93,11 +105,13 @@ impl LiveWorld {
     /// Records what the disk of a killed node has kept.
     pub(super) fn record_kill(&mut self, node: NodeId) -> Result<(), WorldError> {
         let storage = &self.states[&node].storage;
-        let crash = match storage.control() {
-            Some(control) => control.killed().map_err(doing(format!("crashing the disk of {node}")))?,
-            None if storage.has_disk() => Crash::default(),
-            None => return Ok(()),
-        };
+        if !storage.has_disk() {
+            return Ok(());
+        }
+        let mut crash = Crash::default();
+        for control in storage.controls() {
+            crash.add(control.killed().map_err(doing(format!("crashing the disk of {node}")))?);
+        }
         self.record_crash(node, self.clock.now(), false, &crash).or_log("recording a crash");
         Ok(())
     }
@@ -118,17 +132,18 @@ impl LiveWorld {
             disk.power_off(seed)
         });
         let crash = crash.map_err(doing(format!("crashing the disk of {node}")))?;
-        self.losses.push(PendingLoss { node, at: self.clock.now(), crash });
+        self.losses.push(PendingLoss { node, at: self.clock.now(), crash, shared: Crash::default() });
         Ok(())
     }
 
     /// Waits until all disks are mounted again, and returns how many bytes they have lost.
     pub(super) fn await_disks(&mut self) -> Result<u64, WorldError> {
         let mut lost_bytes = 0;
-        while let Some(PendingLoss { node, at, crash }) = self.losses.pop() {
-            let crash = crash.wait().map_err(doing(format!("crashing the disk of {node}")))?;
-            self.record_crash(node, at, true, &crash).or_log("recording a crash");
+        while let Some(PendingLoss { node, at, crash, shared }) = self.losses.pop() {
+            let mut crash = crash.wait().map_err(doing(format!("crashing the disk of {node}")))?;
             lost_bytes += crash.lost_bytes;
+            crash.add(shared);
+            self.record_crash(node, at, true, &crash).or_log("recording a crash");
         }
         Ok(lost_bytes)
     }
@@ -164,30 +179,29 @@ impl LiveWorld {
                 DataOutside::Elsewhere(secrets::redact(&sign))
             }));
         }
-        let Some(state) = self.states.get_mut(&node).filter(|state| state.storage.has_disk()) else {
+        let Some(state) = self.states.get(&node).filter(|state| state.storage.has_disk()) else {
             return Ok(None);
         };
-        let classes = state
-            .storage
-            .control()
-            .map(|control| control.disarm().and_then(|()| control.classes()))
-            .transpose()?;
+        state.storage.controls().try_for_each(Control::disarm)?;
+        let classes = state.storage.control().map(Control::classes).transpose()?;
         let survey = state.with_disk(|disk| disk.survey())?;
-        if let Some(link) = survey.outward_link {
+        let shared = self.shared_disk_of(node).map(|shared| shared.run(|disk| disk.survey()));
+        let shared = shared.transpose()?.unwrap_or_default();
+        if let Some(link) = survey.outward_link.or(shared.outward_link) {
             let link = secrets::redact(&link.to_string_lossy());
             return Ok(Some(DataOutside::Elsewhere(format!("the link `{link}` of {node} leads outside"))));
         }
         let has_written = classes.map_or(survey.has_data, |classes| {
             classes.iter().any(|(class, _)| class.operation.starts_with("write "))
         });
-        Ok((!has_written).then_some(DataOutside::NoFiles))
+        Ok((!has_written && !shared.has_data).then_some(DataOutside::NoFiles))
     }
 
     /// Returns an error if a disk has failed a request that a real disk would have served. Then the run says
     /// nothing about the program.
     pub fn check_disks(&self) -> Result<(), WorldError> {
         self.states.values().try_for_each(|state| {
-            let result = state.storage.control().map_or(Ok(()), rashomon_disk::Control::check);
+            let result = state.storage.controls().try_for_each(Control::check);
             result.map_err(doing(format!(
                 "Rashomon's file system failed on {} (`--disk ext4` uses a real one)",
                 state.node

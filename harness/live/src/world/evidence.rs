@@ -106,18 +106,20 @@ impl LiveWorld {
         if !self.config.copies_crashes {
             return Ok(());
         }
+        let shared = self.shared_disk_of(node).map(|_| self.shared_root());
         let state = self.state_mut(node);
         // Wait for the previous copy, so that only one snapshot at a time takes up space.
         state.evidence.await_copy();
         let unmasked = state.dir.join(UNMASKED_COPY);
         let to = unmasked.clone();
-        let write: Box<dyn FnOnce() -> io::Result<()> + Send> = if let Some(control) = state.storage.control()
-        {
-            let files = control.snapshot(MAX_BYTES)?;
-            Box::new(move || snapshot::save(files, &to))
+        let write: Box<dyn FnOnce() -> io::Result<()> + Send> = if state.storage.control().is_some() {
+            let disks = state.storage.controls().map(|control| control.snapshot(MAX_BYTES));
+            let disks = disks.collect::<io::Result<Vec<_>>>()?;
+            Box::new(move || disks.into_iter().try_for_each(|files| snapshot::save(files, &to)))
         } else {
-            let from = state.dir.join("data");
-            let copied = state.machine.run(move || snapshot::copy(&from, &to, MAX_BYTES));
+            let mut disks = [state.dir.join("data")].into_iter().chain(shared);
+            let copied =
+                state.machine.run(move || disks.try_for_each(|from| snapshot::copy(&from, &to, MAX_BYTES)));
             Box::new(move || copied)
         };
         let finish = move || {

@@ -90,6 +90,8 @@ keys! {
     }
 
     pub(crate) ROLE: PROCESS, CONTAINER {
+        "base": Text, "a built-in program from which the role starts, such as `\"postgres\"`",
+            link "from which the role starts" => "#roles-from-built-in-programs";
         "count": Number, "how many nodes have this role [1; for a single role, `nodes`]";
         "hosts": TEXTS, "instead of `command`: the names or addresses of nodes that run already",
             link "nodes that run already" => "../guide/clusters.md";

@@ -10,6 +10,7 @@ use rashomon_adapters::fields::{Field, ProgramError, Scope, Source, Table};
 use rashomon_core::unknown;
 
 use super::keys::FILE;
+use super::role_bases;
 
 /// Maximum size of a system file or template in bytes.
 const MAX_FILE: u64 = 1024 * 1024;
@@ -21,7 +22,7 @@ const RESERVED: [&str; 6] = ["index", "node", "ip", "peers", "all", "dir"];
 /// The location of a system file and of the files that it names.
 #[derive(Clone, Debug)]
 pub enum Folder {
-    /// A folder on disk, at the path that the user gave. If the file's `base` is a built-in program, the list
+    /// A folder on disk, at the path that the user gave. If a `base` names a built-in program, the list
     /// has the name and text of that program's files, which are used where the folder has no such file.
     Disk(PathBuf, Vec<(String, String)>),
     /// In memory: the name and the text of each file. A run writes them into its own folder.
@@ -40,9 +41,16 @@ pub struct Selection {
 impl Folder {
     /// The folder of a system file on disk. `built_in` returns the folder of the built-in program of a name.
     pub(crate) fn on_disk(path: &Path, file: &str, built_in: fn(&str) -> Option<Folder>) -> Folder {
-        let files = Folder::Disk(path.to_owned(), Vec::new()).with_base_names(file);
-        let base = files.iter().skip(1).find_map(|base| built_in(base));
-        Folder::Disk(path.to_owned(), base.map(|folder| folder.embedded().to_vec()).unwrap_or_default())
+        let folder = Folder::Disk(path.to_owned(), Vec::new());
+        let files = folder.with_base_names(file);
+        let of_roles = files.iter().flat_map(|file| folder.parse(file)).flat_map(role_bases::names);
+        let mut embedded = BTreeMap::new();
+        for base in files[1..].iter().cloned().chain(of_roles) {
+            for (name, text) in built_in(split_variant(&base).0).iter().flat_map(Folder::embedded) {
+                embedded.entry(name.clone()).or_insert_with(|| text.clone());
+            }
+        }
+        Folder::Disk(path.to_owned(), embedded.into_iter().collect())
     }
 
     /// The name of a file and those of its bases, up to the first one that cannot be read.
@@ -111,6 +119,16 @@ impl Folder {
                 Ok(with_variant(self.table_at(program, depth)?, variant)?.0)
             }
         }
+    }
+
+    /// The table of the built-in program that the `base` of a role names.
+    pub(super) fn built_in(&self, base: &Field) -> Result<Table, ProgramError> {
+        let (program, variant) = split_variant(base.raw()?);
+        let table = Folder::Embedded(self.embedded().to_vec()).table(&format!("{program}.toml"));
+        let table = table.map_err(|_| {
+            base.error(format!("`{program}` is not a built-in program; `rashomon list systems` shows them"))
+        })?;
+        Ok(with_variant(table, variant).map_err(|error| base.error(error.reason))?.0)
     }
 
     fn table(&self, file: &str) -> Result<Table, ProgramError> {
@@ -201,6 +219,7 @@ pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Resu
     let wrong = |reason: String| ProgramError { reason, ..whole.clone() };
     let (mut table, suffix) = with_variant(table, selection.variant.as_deref())?;
     table.take("variants");
+    let (mut table, inherited_path) = role_bases::merge(table, folder)?;
     let (mut scope, mut scalars) = (Scope { folder: folder.path(), ..Scope::default() }, Vec::new());
     for setting in table.entries("settings")? {
         if RESERVED.contains(&setting.name.as_str()) {
@@ -218,8 +237,8 @@ pub(super) fn select(folder: &Folder, file: &str, selection: &Selection) -> Resu
     scope.settings.extend(selection.settings.clone());
     scope.roles = table.clone().entries("roles")?.into_iter().map(|role| role.name).collect();
     table.scope = Rc::new(scope.clone());
-    for entry in table.read("path", Field::list)?.unwrap_or_default() {
-        scope.path.extend(latest(&scope.folder, &entry.checked_text()?));
+    for entry in table.read("path", Field::list)?.into_iter().flatten().chain(inherited_path) {
+        scope.path.extend(latest(&scope.folder, &entry.within(&table.scope).checked_text()?));
     }
     table.scope = Rc::new(scope);
     Ok(Selected { table, suffix, scalars })

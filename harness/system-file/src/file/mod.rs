@@ -5,6 +5,7 @@ pub(crate) mod keys;
 pub(super) mod known;
 pub(crate) mod launch;
 mod layers;
+mod role_bases;
 pub(crate) mod roles;
 pub(super) mod schema;
 pub(super) mod suite;
@@ -42,6 +43,9 @@ pub(super) fn parse(
         let shape = |role: &roles::Role| (role.name.clone(), role.count, role.launch.addresses().to_vec());
         if !program.roles.iter().map(shape).eq(upgrade.roles.iter().map(shape)) {
             return Err(field.error("that variant has other roles or nodes"));
+        }
+        for (role, upgraded) in program.roles.iter_mut().zip(&upgrade.roles) {
+            role.uses_shared |= upgraded.uses_shared;
         }
         program.upgrade = Some(Arc::new(upgrade));
     }
@@ -147,7 +151,7 @@ fn parse_variant(
     };
     let read_known = |field: &Field| known::KnownEntry::read_all(field, &program);
     program.known = file.read("known", read_known)?.unwrap_or_default();
-    templates::try_out(&program)?;
+    templates::try_out(&mut program)?;
     let upgrade = file.take("upgrade-to");
     file.end()?;
     Ok((program, upgrade))

@@ -9,13 +9,13 @@ use rashomon_core::{Value, unknown};
 use super::Folder;
 use super::commands::{CommandTemplate, NodeCondition, Pattern};
 use super::launch::{Common, Launch, MAX_NODES, ProcessSpec, count, restart};
-use crate::Service;
 use crate::definition::WorkloadRequests;
 use crate::image::ExportImage;
 use crate::image::container::{Container, Options};
 use crate::image::mount::Mount;
 use crate::templates::FileTemplate;
 use crate::user::User;
+use crate::{Service, sources};
 
 /// A role. Its fields are the keys in `keys.rs`.
 #[derive(Clone, Debug)]
@@ -30,6 +30,8 @@ pub struct Role {
     pub(crate) serves: Option<Vec<String>>,
     pub faults: bool,
     pub first_start_faults: bool,
+    /// Whether a key or a file of the role names `{shared}`.
+    pub uses_shared: bool,
     /// The positions of the roles that must be ready before this role starts.
     pub after: Vec<usize>,
     /// The positions of the roles that must have started before this role, but need not be ready.
@@ -193,7 +195,11 @@ impl Role {
         client: &ClientProtocol,
         service: Options,
     ) -> Result<Role, ProgramError> {
+        let shared = table.clone().rest().find(|field| sources::names_shared(&sources::strings(field)));
         let (launch, count) = Launch::read(&mut table, common, folder, service)?;
+        if let (Some(field), None) = (&shared, launch.process()) {
+            return Err(field.error("only nodes that the harness starts have `{shared}`"));
+        }
         let stays = launch.process().is_none_or(|process| !process.runs_once);
         let timeout = launch.container().map_or(Duration::from_secs(30), Container::timeout);
         let mut flag = |key| match table.take(key) {
@@ -215,6 +221,7 @@ impl Role {
             serves: None,
             after_start: Vec::new(),
             faults,
+            uses_shared: shared.is_some(),
             first_start_faults: table
                 .read("first-start-faults", Field::flag)?
                 .unwrap_or(launch.container().is_none()),

@@ -19,6 +19,8 @@ use crate::file::commands::CommandTemplate;
 
 /// The value of `{dir}` in a container. It is a volume.
 pub const DIR: &str = "/rashomon/dir";
+/// The value of `{shared}` in a container.
+pub const SHARED: &str = "/rashomon/shared";
 /// How long a node may take to get ready, unless its health check allows more.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
