@@ -31,7 +31,7 @@ pub struct Config {
     /// Whether kills and power failures may be timed to hit a particular file operation, called a crash
     /// point.
     pub crash_points: bool,
-    /// The role of each node, if faults need the `tun` fabric to track TCP connections.
+    /// The role of each node and of client programs, if faults need the `tun` fabric to track connections.
     pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
     /// Whether the caller runs `setup` itself, with [`rashomon_core::Supervision::set_up`].
     pub defers_setup: bool,

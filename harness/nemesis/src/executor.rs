@@ -15,6 +15,7 @@ use rashomon_plan::{Learned, Random, Reaction};
 use super::crashes::{CrashSearch, Moment};
 use super::failover::{FailoverDetector, Keys, Write};
 use super::outage::{can_fail_over, first_node_of_action, hit};
+use super::patterns::ABSENCES;
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
 use super::strategy::TrialState;
@@ -161,6 +162,10 @@ impl Executor {
     /// Whether the system did not react in this trial, but might after a longer wait.
     pub(super) fn needs_longer_wait(&self) -> bool {
         self.trial.needs_longer_wait
+    }
+
+    pub(super) fn needs_many_writes(&self) -> bool {
+        matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > ABSENCES[0].0)
     }
 
     pub(super) fn has_failed_over(&self) -> bool {
@@ -513,16 +518,19 @@ impl Executor {
     }
 
     fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {
+        let has_restart = self.trial.round.as_ref().is_some_and(|round| round.restarted.is_some());
+        if has_restart && self.ready < cluster.nodes.len() {
+            self.since = now;
+        }
         let timeout = self.deadline(rounds::WAIT);
         let round = self.trial.round.as_mut().expect("the agenda prepares a round for this step");
         if timeout <= now
             && let Some(attempt) = self.crashes.attempt.take()
         {
             self.since = now;
-            round.miss(&attempt);
             // A caller whose connection is stalled sends nothing. So a miss under an active fault does not
             // show that the point is rare, and does not count for later rounds.
-            if self.active.is_empty() {
+            if round.miss(&attempt) && self.active.is_empty() {
                 self.crashes.miss(&attempt, Duration::ZERO);
             }
         }
@@ -534,7 +542,7 @@ impl Executor {
         }
         // If no point was reached, inject the fault at any message. Its record then shows whether there was
         // any traffic to affect.
-        if round.hits == 0 && round.kind.is_connection() {
+        if round.hits == 0 && round.kind.is_connection() && !has_restart {
             self.trial.steps.insert(1, Step::Inject(round.fault(Target::All)));
             self.trial.steps.insert(2, Step::Sleep(CALM));
         }

@@ -40,6 +40,8 @@ pub(super) enum Trial {
     Long(FaultKind, String),
     /// One kind of fault at many message points.
     Round(FaultKind),
+    /// A kill, and a round of resets at the calls that the node makes when it restarts.
+    ResetInRecovery,
     Mixed(Pattern),
     /// A partition of this shape.
     Shape(Shape),
@@ -76,6 +78,7 @@ impl Trial {
             Trial::Link(..) | Trial::Shape(_) => Some(FaultKind::Partition),
             Trial::Mixed(_)
             | Trial::CutThenKill
+            | Trial::ResetInRecovery
             | Trial::CrashDuring(_)
             | Trial::FailoverDuring { .. }
             | Trial::RestartAfter(_)
@@ -131,6 +134,7 @@ impl fmt::Display for Trial {
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => f.write_str(&round_name(*kind)),
+            Trial::ResetInRecovery => f.write_str("reset during recovery"),
             Trial::Shape(shape) => {
                 let named = Shape::NAMED.into_iter().find(|(other, _)| other == shape);
                 write!(f, "partition: {}", named.expect("trials have only named shapes").1)

@@ -208,6 +208,10 @@ pub(crate) fn recorded(
             slowdown(*factor)?;
             ([Duration::ZERO; 4], [0; 4])
         }
+        Disruption::Preempt { calls, .. } => {
+            programs::can_hold(calls)?;
+            ([Duration::ZERO; 4], [0; 4])
+        }
         Disruption::Wipe { nodes: wiped } => {
             wipeable(wiped, system, nodes)?;
             ([Duration::ZERO; 4], [0; 4])
@@ -251,7 +255,7 @@ pub(super) fn kind_fits(
         let what = if of_clients { format!("{kind} on links of clients") } else { kind.to_string() };
         return Err((token, format!("{what} cannot be injected: {reason}")));
     }
-    if kind.is_link() && !of_clients && nodes < kind.spec().min_nodes {
+    if kind.is_link() && !of_clients && nodes < system.min_nodes(kind) {
         return Err((token, format!("{kind} needs at least two nodes")));
     }
     if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
@@ -314,6 +318,7 @@ fn nodes_struck_exist(disruption: &Disruption, nodes: u16) -> Result<(), String>
         | Disruption::SlowDisk { .. }
         | Disruption::FullDisk { .. }
         | Disruption::Operational { .. }
+        | Disruption::Preempt { .. }
         | Disruption::SlowNode { .. }
         | Disruption::Wipe { .. }
         | Disruption::Clock { .. } => Vec::new(),
@@ -395,7 +400,10 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
         let roles = system.roles.iter().map(|role| role.name.as_str());
         Err(unknown_of("role", name, &system.name, roles))
     };
-    if names_clients(fault) && (!fault.kind().is_link() || fault.kind().is_connection()) {
+    if names_clients(fault) && fault.kind().is_connection() {
+        return Err(format!("{} targets nodes; name `clients` in the `from` of a `point`", fault.kind()));
+    }
+    if names_clients(fault) && !fault.kind().is_link() {
         return Err(format!("{} targets nodes, and `clients` are none", fault.kind()));
     }
     let exists = |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, nodes) };
@@ -436,6 +444,7 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
         }
         Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes),
+        Fault::Preempt { target: nodes, calls } => target(nodes).and_then(|()| programs::can_hold(calls)),
         Fault::SlowNode { target: nodes, factor } => target(nodes).and_then(|()| slowdown(*factor)),
         Fault::Isolate { target: nodes, .. }
         | Fault::Bandwidth { target: nodes, .. }

@@ -43,7 +43,7 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
     let has_wipeable_node = || {
         Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
     };
-    nodes >= spec.min_nodes
+    nodes >= system.min_nodes(kind)
         && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
         && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
         && (spec.destroys != DataLoss::Everything || has_wipeable_node())

@@ -63,7 +63,7 @@ impl Choice {
         let impossible = |&kind: &FaultKind| {
             if kind.is_connection() && system.kind.external().is_some_and(|program| !program.supports_tun()) {
                 let reason = "the connections of `hosts` do not pass the harness".to_owned();
-                return (nodes > 1).then_some(UntestedFault {
+                return (nodes >= system.min_nodes(kind)).then_some(UntestedFault {
                     no_time: false,
                     kind,
                     possible: false,

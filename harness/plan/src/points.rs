@@ -3,7 +3,7 @@
 use rashomon_core::{Fault, FaultId, FaultKind, MessageRole, NodePhase, Point, Target};
 
 use super::{Capabilities, Nemesis, Plan, ScriptStep};
-use crate::{System, SystemKind};
+use crate::{ExternalProgram, System, SystemKind};
 use std::time::Duration;
 
 /// The usual length of a round in a search of a system with several roles.
@@ -28,6 +28,18 @@ pub fn is_removal(operation: &str) -> bool {
 /// begin.
 pub fn is_first_start(point: Option<&Point>) -> bool {
     point.and_then(Point::file).is_some_and(|point| point.during == NodePhase::FirstStart)
+}
+
+impl System {
+    /// Whether the client is a program. Its driver is under test too, so faults hit its connections.
+    pub fn has_client_program(&self) -> bool {
+        self.kind.external().is_some_and(ExternalProgram::has_client_program)
+    }
+
+    /// The smallest cluster of this system in which a kind of fault can reveal a bug.
+    pub(crate) fn min_nodes(&self, kind: FaultKind) -> u16 {
+        if kind.is_connection() && self.has_client_program() { 1 } else { kind.spec().min_nodes }
+    }
 }
 
 impl Nemesis {
@@ -141,6 +153,9 @@ pub(super) fn fits(
         Point::File(point) if point.after.len() > 2 => Some("`after` takes at most two operations"),
         Point::File(_) if is_first_start(Some(point)) => first_start_obstacle(system, nodes),
         Point::File(_) => None,
+        Point::Message(message) if message.role == MessageRole::AfterReply && !point.takes(kind) => {
+            Some("only `reset` can wait for `after-reply-to`")
+        }
         Point::Message(_) if !point.takes(kind) => {
             Some("only `reset`, `stall`, `blackhole`, `kill` and `power-off` can wait for a message")
         }
@@ -148,14 +163,25 @@ pub(super) fn fits(
             Some("this kind of run cannot hold a message")
         }
         Point::Message(point)
-            if !system.kind.is_program() && (point.role != MessageRole::Request || point.port.is_some()) =>
+            if !system.kind.is_program()
+                && (point.role != MessageRole::Request || point.port.is_some() || point.during.is_some()) =>
         {
-            Some("every message of a reference system is a `request`, and has no port")
+            Some("every message of a reference system is a `request`, and has no port or phase")
         }
-        Point::Message(_) if nodes == 1 => Some("it needs a connection between two nodes"),
+        Point::Message(point) if point.during == Some(NodePhase::FirstStart) => {
+            Some("`during` of a message is `recovery` or `serving`")
+        }
+        Point::Message(_) if nodes < system.min_nodes(FaultKind::Reset) => {
+            Some("it needs a connection between two nodes, or a client program")
+        }
         Point::Message(point) => {
+            let caller =
+                point.from.iter().filter(|_| !(point.is_of_clients() && system.has_client_program()));
             let roles = || system.roles.iter().map(|role| role.name.as_str());
-            return match point.from.iter().chain(&point.to).find(|name| roles().all(|role| role != *name)) {
+            return match caller.chain(&point.to).find(|name| roles().all(|role| role != *name)) {
+                Some(_) if point.is_of_clients() && !system.has_client_program() => {
+                    Err("faults hit the connections of clients only with [client.command]".to_owned())
+                }
                 Some(name) => Err(rashomon_core::unknown("role", name, roles())),
                 None if system.kind.is_program() => world.supports(FaultKind::Reset, false),
                 None => Ok(()),

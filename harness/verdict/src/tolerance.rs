@@ -116,6 +116,9 @@ fn covered_until(
             let limit = if is_last { SUPERVISION } else { SHUTDOWN };
             !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
         }
+        ToleranceRule::InterruptedStart => {
+            fault.is_at_message() && exit?.started <= fault.from && exit?.ready_for.is_zero()
+        }
         ToleranceRule::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
         ToleranceRule::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
         ToleranceRule::RefusedDamagedFile => {

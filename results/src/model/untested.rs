@@ -69,7 +69,7 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             (0, _) => "never injected; try a longer --time-limit",
             _ if matches!(fault.kind, FaultKind::Custom(_)) => "its `start` failed; see nodes/*/commands.log",
             (_, true) if fault.kind.is_connection() => {
-                "it needs TCP calls between nodes, and none came; it does not apply to UDP"
+                "it needs TCP calls of nodes or client programs, and none came; it does not apply to UDP"
             }
             (_, true) => "there was nothing to affect; try another --workload or a higher --rate",
             (_, false) => "try a longer --time-limit or a higher --rate",

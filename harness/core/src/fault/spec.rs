@@ -95,6 +95,8 @@ pub enum Need {
     Syncs,
     /// Wall clocks.
     Clocks,
+    /// Single threads, which ptrace can stop.
+    Threads,
 }
 
 /// A group of similar faults. Each run of a search chooses at most one kind from each group.
@@ -120,6 +122,8 @@ pub enum SearchGroup {
     Connection,
     /// `kill-child`.
     Child,
+    /// `preempt`.
+    Threads,
 }
 
 const MESSAGES: FaultSpec = FaultSpec {
@@ -178,7 +182,8 @@ const CONNECTION: FaultSpec = FaultSpec {
     is_operational: true,
     group: Some(SearchGroup::Connection),
     evidence: &[Counter::Connections],
-    idle_reason: Some("no TCP call between nodes took place, and the fault does not apply to UDP"),
+    idle_reason: Some("no node or client program made a TCP call, and the fault does not apply to UDP"),
+    tolerances: &[ToleranceRule::InterruptedStart],
     ..MESSAGES
 };
 
@@ -354,7 +359,7 @@ impl FaultKind {
             },
             FaultKind::Reset => FaultSpec {
                 name: "reset",
-                summary: "reset one TCP connection instead of delivering a reply",
+                summary: "reset one TCP connection before or after a reply arrives",
                 ..CONNECTION
             },
             FaultKind::Stall => FaultSpec {
@@ -366,6 +371,16 @@ impl FaultKind {
                 name: "blackhole",
                 summary: "silence one TCP connection for good; new ones work",
                 ..CONNECTION
+            },
+            FaultKind::Preempt => FaultSpec {
+                name: "preempt",
+                summary: "hold single threads of programs for up to 200 ms before system calls",
+                downtime: Downtime::None,
+                needs: Need::Threads,
+                group: Some(SearchGroup::Threads),
+                evidence: &[Counter::HeldCalls],
+                tolerances: &[],
+                ..STOP
             },
             FaultKind::Custom(_) => FaultSpec {
                 name: "custom",

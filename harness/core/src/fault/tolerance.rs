@@ -16,6 +16,8 @@ pub enum ToleranceRule {
     LeftCluster,
     /// A program ends because one of its processes was killed.
     ChildKilled,
+    /// A program gives up its start because one of its calls has failed.
+    InterruptedStart,
     /// A program ends because its disk is full.
     FullDisk,
     /// A program ends because a sync has failed.
@@ -69,6 +71,12 @@ impl ToleranceRule {
                          it down",
                 span: "for 5 s, or for up to 60 s if no other fault begins",
                 reason: "one of its processes was killed, so this counts as a kill",
+            },
+            ToleranceRule::InterruptedStart => ToleranceSpec {
+                allows: true,
+                covers: "the end of a process whose start the fault has hit at a message point",
+                span: "until that process is ready",
+                reason: "a call had failed while it started",
             },
             ToleranceRule::FullDisk => ToleranceSpec {
                 allows: true,

@@ -52,6 +52,9 @@ impl Point {
 
     /// Whether a kind of fault can begin at this point.
     pub fn takes(&self, kind: FaultKind) -> bool {
+        if self.message().is_some_and(|point| point.role == MessageRole::AfterReply) {
+            return kind == FaultKind::Reset;
+        }
         matches!(kind, FaultKind::Kill | FaultKind::PowerOff)
             || kind.is_connection() && self.message().is_some()
     }
@@ -64,7 +67,8 @@ impl Point {
         }
     }
 
-    fn matches(&self, seen: &Point) -> bool {
+    /// Whether the observed operation or message `seen` matches this point.
+    pub fn matches(&self, seen: &Point) -> bool {
         match (self, seen) {
             (Point::File(own), Point::File(seen)) => own.matches(seen),
             (Point::Message(own), Point::Message(seen)) => own.matches(seen),

@@ -33,11 +33,10 @@ impl ArmedPoints {
         self.0.iter().any(|(point, _)| point.name == name)
     }
 
-    /// Counts a message between nodes against each point that it matches. If a point has no more messages to
+    /// Counts a message against each point that it matches. If a point has no more messages to
     /// skip, removes all points and returns the node that has reached it: the caller, if both ends qualify.
     pub fn count_down(&mut self, call: Link, seen: &MessagePoint) -> Option<NodeId> {
-        let mut matching =
-            self.0.iter_mut().filter(|(point, _)| point.matches(seen) && !call.is_of_clients());
+        let mut matching = self.0.iter_mut().filter(|(point, _)| point.matches(seen));
         let node = matching.find_map(|(point, nodes)| {
             let node = [call.from, call.to].into_iter().find(|end| nodes.contains(end))?;
             let is_due = point.skip == 0;
@@ -119,11 +118,13 @@ impl<T> MessageTrap<T> {
             held.push((link, message()));
             return Passage::Held;
         }
-        let Some(name) = (!self.armed.0.is_empty()).then(kind).filter(|kind| !is_transport(kind)) else {
+        let is_watched = !self.armed.0.is_empty() && !link.is_of_clients();
+        let Some(name) = is_watched.then(kind).filter(|kind| !is_transport(kind)) else {
             return Passage::Pass;
         };
         let [from, to] = [link.from, link.to].map(|node| self.roles.of(node).map(|role| role.name.clone()));
-        let point = MessagePoint { from, to, port: None, name, role: MessageRole::Request, skip: 0 };
+        let point =
+            MessagePoint { from, to, port: None, name, role: MessageRole::Request, during: None, skip: 0 };
         if self.seen.len() < MAX_SEEN {
             *self.seen.entry(point.clone()).or_default() += 1;
         }

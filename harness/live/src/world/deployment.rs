@@ -54,7 +54,7 @@ impl LiveWorld {
     /// Prepares a command of the system file to run in the environment of a node.
     pub(super) fn task(&self, context: NodeContext<'_>, command: &CommandTemplate) -> Task {
         let mut task = Task::new(context.command(command), &command.place, &self.config.executable);
-        self.backend(context.node).execute_at(&self.states[&context.node], self.config.fabric, &mut task);
+        self.backend(context.node).execute_at(&self.states[&context.node], &mut task);
         task
     }
 
@@ -162,11 +162,14 @@ impl LiveWorld {
         let state = &self.states[&node];
         let supervised =
             SupervisedProgram::new(context, state.startup.incarnation() == 0, !state.storage.is_prepared());
-        let supervised = supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
+        let mut supervised =
+            supervised.map_err(|error| WorldError::Node { node, reason: error.to_string() })?;
+        supervised.disks.extend(self.shared_disk_of(node).map(|_| self.shared_root()));
         let syncs = state.storage.has_disk() && !state.storage.is_prepared();
         let mut watch = state.watch.clone();
         let phase = if state.storage.is_prepared() { Phase::Recovery } else { Phase::FirstStart };
         state.storage.notify(|disk| disk.expect_start(phase));
+        self.fabric.track(|tracker| tracker.set_recovering(node, phase == Phase::Recovery));
         let is_fuse = state.storage.control().is_some();
         watch.follow(context);
         self.state_mut(node).watch = watch;
@@ -333,7 +336,8 @@ impl LiveWorld {
             return Ok(());
         };
         let on_fuse = self.states.values().filter(|state| state.storage.control().is_some());
-        let disks: Vec<_> = on_fuse.map(|state| state.dir.join("data")).collect();
+        let shared = self.shared_disk.iter().flat_map(|disk| &disk.control).map(|_| self.shared_root());
+        let disks: Vec<_> = on_fuse.map(|state| state.dir.join("data")).chain(shared).collect();
         let task = |setup: &CommandTemplate| {
             let mut task =
                 Task::new(context.client_command(&setup.words), &setup.place, &self.config.executable);

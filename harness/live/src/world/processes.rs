@@ -362,6 +362,9 @@ impl LiveWorld {
             }
             Report::Prepared => {
                 state.storage.mark_prepared();
+                if !state.preemptions.is_empty() {
+                    self.send_preemption(node);
+                }
                 self.start_checks(node);
             }
             Report::Ready => {
@@ -375,12 +378,14 @@ impl LiveWorld {
                 if !state.lifecycle.is_paused() {
                     self.returned(node);
                 }
+                self.fabric.track(|tracker| tracker.set_recovering(node, false));
                 if self.reports_events && incarnation > 1 {
                     self.emit(node, ProbeKind::RESTART.record());
                     self.ask_for_syncs(node);
                 }
             }
             Report::Sync => self.emit(node, ProbeKind::SYNC.record()),
+            Report::Held { fault, held } => self.record_held_call(fault, held),
             Report::Done { id, counters, clock } => {
                 state.orders.record_done(id, clock);
                 state.syncs.update(counters);

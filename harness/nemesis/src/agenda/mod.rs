@@ -3,7 +3,10 @@
 //! A queue holds the required trials of the run. When the queue is empty, the agenda prefers the trials that
 //! have run least often. These counts are shared by all runs of a search (`rashomon explore`).
 
+mod catch_up;
 mod order;
+mod preempt;
+mod silence;
 #[cfg(test)]
 mod tests;
 
@@ -16,8 +19,8 @@ use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
 use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
 use super::crashes::CrashSearch;
-use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
-use super::rounds::{Round, SHORT_ROUND};
+use super::patterns::{LONG_OUTAGE, PREEMPT_TIME, Pattern, Patterns};
+use super::rounds::{self, Round, SHORT_ROUND};
 use super::step::{Deadlines, Step};
 use super::trials::{self, BASIC, Trial};
 
@@ -61,6 +64,9 @@ pub(super) struct Agenda {
     rare: Vec<Trial>,
     /// The kinds of fault that are injected at message points, each in a [`Round`].
     rounds: Vec<FaultKind>,
+    pub(super) silence: silence::Silence,
+    /// Whether the follower did something new in the latest trial of catch-up.
+    was_catch_up_new: bool,
     /// The required trials that have not run yet, in order.
     queue: Vec<Trial>,
     /// How many freely chosen trials must follow the queue before the run may end early.
@@ -71,6 +77,8 @@ pub(super) struct Agenda {
     retries: Vec<FaultKind>,
     /// The latest trial other than [`Trial::CrashPoints`].
     last: Option<Trial>,
+    /// When `preempt` last had its share of the time.
+    preempted_until: Time,
     /// How often each trial took place, in this run and in the earlier runs of its search.
     tries: BTreeMap<String, u32>,
     /// How long each recovery check has taken, in ascending order.
@@ -98,11 +106,14 @@ impl Agenda {
             ordinary: trials::ordinary(plan, roles, rng),
             rare: Vec::new(),
             rounds: plan.round_kinds(),
+            silence: silence::Silence::default(),
+            was_catch_up_new: false,
             queue: Vec::new(),
             further: 0,
             pending: plan.kinds.clone(),
             retries: plan.kinds.repeat(RETRIES),
             last: None,
+            preempted_until: Time::ZERO,
             tries: plan.learned.trials.clone(),
             recovery_check_times: Vec::new(),
         };
@@ -209,7 +220,14 @@ impl Agenda {
         if self.last.is_none() && self.options.search && self.options.only.is_empty() {
             self.queue_search(cluster);
         }
+        self.postpone_silent(cluster.roles);
         let (trial, round) = loop {
+            if let Some(trial) = self.repeat_catch_up(now, crashes) {
+                break (trial, None);
+            }
+            if let Some(round) = self.round_with_restart(now, cluster.roles, crashes, rng) {
+                break (Trial::ResetInRecovery, Some(round));
+            }
             let trial = self.choose(now, cluster, crashes, rng)?;
             let Trial::Round(kind) = trial else { break (trial, None) };
             if let Some(round) = self.round(kind, now, cluster.roles, crashes, rng) {
@@ -219,6 +237,7 @@ impl Agenda {
         self.tries.insert(trial.to_string(), self.count(&trial).saturating_add(1));
         self.pending.retain(|kind| !gives_turn(&trial, *kind, &self.patterns));
         let mut steps = self.patterns.steps(&trial, cluster, crashes, rng);
+        steps.splice(..0, round.iter().flat_map(Round::first_steps));
         assert!(
             !steps.iter().any(|step| matches!(step, Step::RecoveryCheck)),
             "the trial `{trial}` has a recovery check before its faults are healed"
@@ -265,6 +284,12 @@ impl Agenda {
             return Some(LAST);
         }
         let nodes = cluster.nodes.len();
+        if !is_over
+            && spare >= PREEMPT_TIME
+            && let Some(trial) = self.due_preempt(now, nodes)
+        {
+            return Some(trial);
+        }
         // The queue of a replicated system may fill the whole run, so crash points get a trial after each
         // storm instead of waiting until the queue is empty.
         if self.count(&Trial::CrashPoints) < self.count(&Trial::Storm)
@@ -352,10 +377,11 @@ impl Agenda {
             if self.kinds.contains(&FaultKind::Partition) {
                 own.extend(self.calls.iter().map(|(from, to)| Trial::Link(from.clone(), to.clone())));
             }
-            if !own.is_empty() {
+            if own.iter().any(|trial| !self.silence.rules_out(trial, roles)) {
                 pool = own;
             }
         }
+        pool.retain(|trial| !self.silence.rules_out(trial, roles));
         pool.shuffle(rng);
         pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has the mixed trials")
     }
@@ -380,10 +406,29 @@ impl Agenda {
         }
         // Allow extra time to reach every message point: services may restart slowly, and each call between
         // them can have a bug of its own.
-        if self.options.search && !self.calls.is_empty() {
+        if self.options.search && (!self.calls.is_empty() || round.has_clients()) {
             round.first_pass = end.max(self.deadlines().end(now, length * 5));
         }
         Some(round)
+    }
+
+    /// Prepares [`Trial::ResetInRecovery`] if it is due. It follows the ordinary rounds, if time remains.
+    fn round_with_restart(
+        &self,
+        now: Time,
+        roles: &Roles,
+        crashes: &CrashSearch,
+        rng: &mut Rng,
+    ) -> Option<Round> {
+        let resets = self.count(&Trial::Round(FaultKind::Reset));
+        let is_due = [FaultKind::Kill, FaultKind::Reset].iter().all(|kind| self.kinds.contains(kind))
+            && self.options.only.is_empty()
+            && self.last != Some(LAST)
+            && !self.queue.iter().any(|trial| matches!(trial, Trial::Round(_)))
+            && self.left(now) > self.reserve() * (self.owed().len() as u32 + 1)
+            && self.count(&Trial::ResetInRecovery)
+                < resets.saturating_mul(rounds::restarts(crashes, roles, self.is_long()));
+        if is_due { Round::with_restart(crashes, roles, rng) } else { None }
     }
 
     fn round_length(&self, roles: &Roles) -> Duration {

@@ -10,6 +10,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
 use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
+pub(super) use self::rare::ABSENCES;
 use super::bag::Bag;
 use super::choices::Choices;
 use super::crashes::CrashSearch;
@@ -21,6 +22,8 @@ use super::{REACTION, up_to};
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
 /// The length of [`Trial::Quiet`].
 pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
+/// How long a trial holds threads. A race needs many attempts, and nothing shows that one came close.
+pub(super) const PREEMPT_TIME: Duration = Duration::from_secs(15);
 const REACT: Step = Step::React { may_repeat: false };
 /// How long a fault of [`Pattern::Burst`] waits for an event before it is injected anyway.
 const EVENT_LIMIT: Duration = Duration::from_secs(2);
@@ -48,6 +51,8 @@ pub(super) struct Patterns {
     others: Bag<FaultKind>,
     /// The kinds of fault that a [`Trial::Storm`] injects.
     pub(super) storm_kinds: Vec<FaultKind>,
+    /// The position in [`ABSENCES`] for the next trial of catch-up.
+    pub(super) absence: usize,
     max_down: MaxDown,
     no_slow_disk: bool,
 }
@@ -62,10 +67,17 @@ impl Patterns {
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
             storm_kinds: storm::kinds(&plan.kinds),
+            absence: 0,
             max_down: plan.max_down,
             no_slow_disk: plan.no_slow_disk,
             others: bag(|kind| !kind.is_outage() && !kind.is_connection()),
         }
+    }
+
+    /// Lets storms and mixed trials choose among the outages in `kinds`.
+    pub(super) fn set_outages(&mut self, kinds: &[FaultKind]) {
+        self.outages = Bag::new(kinds.iter().copied().filter(|kind| kind.is_outage()).collect());
+        self.storm_kinds = storm::kinds(kinds);
     }
 
     /// The steps of a trial, up to its healing.
@@ -115,7 +127,7 @@ impl Patterns {
             Trial::Storm => return self.storm(rng),
             Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
             Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
-            Trial::Round(_) => vec![Step::Round],
+            Trial::Round(_) | Trial::ResetInRecovery => vec![Step::Round],
             Trial::Mixed(pattern) => self.mixed(*pattern, rng),
         };
         if self.no_slow_disk { steps } else { with_slow_disks(steps) }
@@ -128,6 +140,7 @@ impl Patterns {
             FaultKind::Clock => {
                 (0..10).flat_map(|_| [self.any(kind, rng), pause(500, rng), Step::Heal]).collect()
             }
+            FaultKind::Preempt => vec![self.any(kind, rng), Step::Sleep(PREEMPT_TIME)],
             _ if kind.is_disk_error() => vec![
                 self.any(kind, rng),
                 Step::Linger(100),

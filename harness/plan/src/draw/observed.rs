@@ -75,13 +75,14 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
 /// [`SearchGroup`]s.
 ///
 /// A short search may have only one run. So every run also gets the kinds that its first trials need: the
-/// default faults, the operator actions of the system file, and faults of connections if there are several
-/// services.
+/// default faults, `preempt`, the operator actions of the system file, and faults of connections if there are
+/// several services.
 pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) -> Vec<FaultKind> {
     let rng = &mut seed.split("kinds").rng();
     let profile = Profile::of(seed.0);
     pool.sort_by_key(|kind| (kind.spec().group, *kind));
     pool.dedup();
+    let preempt = pool.extract_if(.., |kind| *kind == FaultKind::Preempt).next();
     let mut kinds = Vec::new();
     let mut spare = Vec::new();
     for group in
@@ -108,8 +109,13 @@ pub(crate) fn draw_kinds(seed: Seed, system: &System, mut pool: Vec<FaultKind>) 
     let has_services = system.kind.is_program() && system.roles.len() > 1;
     kinds.extend(pool.into_iter().filter(|kind| {
         let is_of_services = *kind == FaultKind::Stop || kind.is_connection();
-        DEFAULT_KINDS.contains(kind) || kind.is_action() || has_services && is_of_services
+        let is_of_drivers = matches!(kind, FaultKind::Reset | FaultKind::Stall);
+        DEFAULT_KINDS.contains(kind)
+            || kind.is_action()
+            || has_services && is_of_services
+            || system.has_client_program() && is_of_drivers
     }));
+    kinds.extend(preempt);
     kinds.sort_unstable();
     kinds.dedup();
     kinds

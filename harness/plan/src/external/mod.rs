@@ -45,6 +45,12 @@ pub trait ExternalProgram {
     /// The names of the roles that keep running, as opposed to those that run once and exit.
     fn services(&self) -> Vec<&str>;
 
+    /// Whether the client is a program, from `[client.command]`.
+    fn has_client_program(&self) -> bool;
+
+    /// The services that use `{shared}`.
+    fn sharing_services(&self) -> Vec<&str>;
+
     /// Whether the client waits for jobs to finish, with `eventually`.
     fn has_jobs(&self) -> bool;
 

@@ -7,7 +7,9 @@ use rashomon_core::generator::KeySizes;
 use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand, Value};
 use rashomon_results::{Note, NoteKind, UsedImage};
-use rashomon_system_file::{CustomOperation, CustomWorkload, Domain, Durable, Program, ValueSize};
+use rashomon_system_file::{
+    ClientProtocol, CustomOperation, CustomWorkload, Domain, Durable, Program, ValueSize,
+};
 use rashomon_workloads::{Field, Syntax};
 use serde_json::json;
 
@@ -51,6 +53,16 @@ impl ExternalProgram for Program {
         let lasting =
             self.roles.iter().filter(|role| role.launch.process().is_none_or(|process| !process.runs_once));
         lasting.map(|role| role.name.as_str()).collect()
+    }
+
+    fn has_client_program(&self) -> bool {
+        matches!(self.client, ClientProtocol::Command(_))
+    }
+
+    fn sharing_services(&self) -> Vec<&str> {
+        let mut services = ExternalProgram::services(self);
+        services.retain(|name| self.roles.iter().any(|role| role.uses_shared && role.name == *name));
+        services
     }
 
     fn has_jobs(&self) -> bool {

@@ -110,10 +110,11 @@ pub(super) fn run(
     let outcome = outcome.inspect_err(|error| tracing::error!("{error}"))?;
     if outcome.verdict.valid == Validity::Valid && !settings.keep_data {
         let nodes = NodeId::first(plan.nodes).into_iter().map(|node| outcome.folder.node(node));
-        for folder in nodes.chain(outcome.folder.crash_folders()) {
-            for path in ["data", "wal"].map(|name| folder.join(name)).iter().filter(|path| path.exists()) {
-                std::fs::remove_dir_all(path).or_log(path.display());
-            }
+        let folders = nodes.chain(outcome.folder.crash_folders());
+        let data = folders.flat_map(|folder| ["data", "wal"].map(|name| folder.join(name)));
+        let shared = rashomon_system_file::Program::shared_folder(outcome.folder.path());
+        for path in data.chain([shared]).filter(|path| path.exists()) {
+            std::fs::remove_dir_all(&path).or_log(path.display());
         }
     }
     Ok(outcome)
@@ -140,16 +141,18 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
         })
 }
 
-/// The role of each node, if a fault can act on the connections of a program.
+/// The role of each node and of client programs, if a fault can act on the connections of a program.
 fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> Option<Vec<(NodeId, String)>> {
     let is_needed = plan.nemesis.has_message_points()
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
-    if !is_needed || plan.nodes <= 1 || !plan.system.kind.is_program() {
+    let clients = plan.system.has_client_program().then(|| (NodeId::CLIENTS, NodeId::CLIENTS.to_string()));
+    if !is_needed || plan.nodes <= 1 && clients.is_none() || !plan.system.kind.is_program() {
         return None;
     }
     let nodes = NodeId::first(plan.nodes);
     let roles = Roles::assign(&plan.system.roles, &nodes).ok()?;
-    nodes.into_iter().map(|node| Some((node, roles.of(node)?.name.clone()))).collect()
+    let nodes = nodes.into_iter().map(|node| Some((node, roles.of(node)?.name.clone())));
+    nodes.chain(clients.map(Some)).collect()
 }
 
 /// Whether a fault delays or fails syncs, or waits for one.

@@ -3,11 +3,11 @@
 //! A class is a kind of message that a fault can wait for, such as the reply to `COMMIT` from one role to
 //! another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, Time};
+use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, NodePhase, Time};
 use rashomon_system_file::secrets;
 use rustc_hash::FxHashMap;
 
@@ -42,6 +42,8 @@ pub(super) struct Exchange {
     is_unfinished: [bool; 2],
     /// The name of the request that has no reply yet.
     request: Option<Arc<str>>,
+    /// The class of the last message, if that was a reply.
+    reply: Option<Key>,
     /// A score that separates streaming from request and reply. It rises when one end sends twice in a
     /// row, and falls when the ends take turns.
     disorder: u8,
@@ -64,7 +66,7 @@ impl Exchange {
     /// If the segment begins a new message, returns whether the message is a request, a reply or a push.
     /// Returns `None` if the segment continues a message.
     pub(super) fn begin(&mut self, now: Time, side: usize, segment: &Segment<'_>) -> Option<MessageRole> {
-        let is_unfinished = segment.control == Control::None || segment.data.len() >= FULL;
+        let is_unfinished = is_unfinished(segment);
         let own = self.last.filter(|(last, _)| *last == side);
         let was_unfinished = std::mem::replace(&mut self.is_unfinished[side], is_unfinished);
         if own.is_some_and(|(_, until)| was_unfinished || now < until) || was_unfinished && !self.alternates()
@@ -85,16 +87,37 @@ impl Exchange {
     }
 }
 
+/// Whether a segment is in the middle of a write.
+fn is_unfinished(segment: &Segment<'_>) -> bool {
+    segment.control == Control::None || segment.data.len() >= FULL
+}
+
+/// Whether a segment with data seems to be the last of its message. The head of an HTTP message is not, if it
+/// announces a body.
+pub(super) fn ends_message(segment: &Segment<'_>) -> bool {
+    let text = String::from_utf8_lossy(segment.data).to_ascii_lowercase();
+    let announces_body = |line: &str| {
+        line == "transfer-encoding: chunked"
+            || line.strip_prefix("content-length:").is_some_and(|length| length.trim() != "0")
+    };
+    let lacks_body =
+        matches!(text.split_once("\r\n\r\n"), Some((head, "")) if head.lines().any(announces_body));
+    !is_unfinished(segment) && !lacks_body
+}
+
 /// The role of a listening node, and its port. The port is `None` for all ports beyond [`MAX_PORTS`].
 type Port = (Arc<str>, Option<u16>);
-/// Identifies a class: the role of the calling node, the port that it calls, the name of the message, and
-/// whether the message is a request, a reply or a push.
-type Key = (Arc<str>, Port, Arc<str>, MessageRole);
+/// Identifies a class: the role of the calling node, the port that it calls, the name of the message,
+/// whether the message is a request, a reply or a push, and whether it is part of a recovery.
+type Key = (Arc<str>, Port, Arc<str>, MessageRole, bool);
 
 /// The classes of messages that a run has seen so far.
 #[derive(Debug)]
 pub(super) struct Classes {
     roles: BTreeMap<NodeId, Arc<str>>,
+    has_client_programs: bool,
+    /// The nodes that were started again, and are not ready yet.
+    pub(super) recovering: BTreeSet<NodeId>,
     /// The message names of each port. The flag marks connections from clients, whose names are listed
     /// separately so that they do not count against the limit for messages between nodes.
     names: FxHashMap<(Port, bool), Vec<Arc<str>>>,
@@ -102,14 +125,33 @@ pub(super) struct Classes {
 }
 
 impl Classes {
-    /// `roles` has the role of each node.
+    /// `roles` has the role of each node, and of the clients if they are programs.
     pub(super) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Classes {
-        let clients = (NodeId::CLIENTS, NodeId::CLIENTS.to_string());
-        let roles = roles.into_iter().chain([clients]).map(|(node, role)| (node, role.into())).collect();
-        Classes { roles, names: FxHashMap::default(), counts: FxHashMap::default() }
+        let mut roles: BTreeMap<NodeId, Arc<str>> =
+            roles.into_iter().map(|(node, role)| (node, role.into())).collect();
+        let has_client_programs = roles.insert(NodeId::CLIENTS, NodeId::CLIENTS.to_string().into()).is_some();
+        Classes {
+            roles,
+            has_client_programs,
+            recovering: BTreeSet::new(),
+            names: FxHashMap::default(),
+            counts: FxHashMap::default(),
+        }
     }
 
-    /// The classes of messages between nodes, each with the number of its messages.
+    /// Whether faults may hit the connections of this caller and listener.
+    pub(super) fn takes_faults(&self, call: Link) -> bool {
+        !call.is_of_clients() || self.has_client_programs && call.from == NodeId::CLIENTS
+    }
+
+    /// A peer that calls a restarting node may be sending what the node has missed. Calls from other roles
+    /// are ordinary requests that arrive early.
+    fn is_recovery(&self, Link { from, to }: Link) -> bool {
+        self.recovering.contains(&from)
+            || self.recovering.contains(&to) && self.roles[&from] == self.roles[&to]
+    }
+
+    /// The classes of messages that faults may hit, each with the number of its messages.
     pub(super) fn seen(&self) -> BTreeMap<MessagePoint, u64> {
         let seen = self.counts.values().filter(|(_, count)| *count > 0);
         seen.map(|(point, count)| (MessagePoint::clone(point), *count)).collect()
@@ -150,16 +192,42 @@ impl Classes {
         exchange.prompted = match role {
             _ if exchange.messages < u8::MAX && naming::is_prompt(data) => LOGIN_WRITES,
             MessageRole::Request => exchange.prompted.saturating_sub(1),
-            MessageRole::Reply | MessageRole::Push => 0,
+            MessageRole::Reply | MessageRole::Push | MessageRole::AfterReply => 0,
         };
         exchange.request = (role == MessageRole::Request).then(|| name.clone());
-        let entry = self.counts.entry((self.roles[&link.from].clone(), port, name, role));
-        let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, _)| {
+        // The moment after a reply is worth a fault only if the caller uses the connection again.
+        if let Some((from, port, name, _, is_recovery)) = exchange.reply.take()
+            && role == MessageRole::Request
+        {
+            self.count(link, (from, port, name, MessageRole::AfterReply, is_recovery));
+        }
+        let key = (self.roles[&link.from].clone(), port, name, role, self.is_recovery(link));
+        exchange.reply = (role == MessageRole::Reply).then(|| key.clone());
+        self.count(link, key)
+    }
+
+    fn count(&mut self, call: Link, key: Key) -> Arc<MessagePoint> {
+        let takes_faults = self.takes_faults(call);
+        let (.., role, is_recovery) = key;
+        let during = is_recovery.then_some(NodePhase::Recovery);
+        let entry = self.counts.entry(key);
+        let (point, count) = entry.or_insert_with_key(|(from, (to, port), name, ..)| {
             let from = Some(from.to_string());
             let to = Some(to.to_string());
-            (Arc::new(MessagePoint { from, to, port: *port, name: name.to_string(), role, skip: 0 }), 0)
+            (
+                Arc::new(MessagePoint {
+                    from,
+                    to,
+                    port: *port,
+                    name: name.to_string(),
+                    role,
+                    during,
+                    skip: 0,
+                }),
+                0,
+            )
         });
-        *count += u64::from(!link.is_of_clients());
+        *count += u64::from(takes_faults);
         Arc::clone(point)
     }
 }

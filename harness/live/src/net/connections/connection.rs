@@ -18,6 +18,8 @@ pub(super) enum State {
     Open,
     /// The packets wait in the queue of this fault. `None` means that a breakpoint holds them.
     Held(Option<FaultId>),
+    /// The rest of a reply passes, and a reset follows.
+    Finishing,
     Reset,
     Blackholed(FaultId),
     /// The machine of at least one end has lost power.
@@ -84,7 +86,10 @@ impl Connection {
         let is_allowed = match (self.state, next) {
             // A fault claims the message that a breakpoint holds.
             (State::Held(before), State::Held(after)) => before.is_none() && after.is_some(),
-            (State::Open, State::Held(_) | State::Forgotten) | (State::Held(_), _) => true,
+            (State::Open, State::Held(_))
+            | (State::Open | State::Finishing, State::Forgotten)
+            | (State::Finishing | State::Blackholed(_), State::Reset)
+            | (State::Held(_), _) => true,
             _ => false,
         };
         assert!(is_allowed, "a connection cannot go from {:?} to {next:?}", self.state);
@@ -138,6 +143,12 @@ impl Connection {
         Outgoing { route, ..self.forge(side, Control::Reset, expected, None) }
     }
 
+    /// Breaks the connection, and returns the resets for its two ends.
+    pub(super) fn abort(&mut self) -> [Outgoing; 2] {
+        self.enter(State::Reset);
+        [CALLER, LISTENER].map(|side| self.reset(side, None))
+    }
+
     /// Forges an acknowledgement without data that is sent to the end `side`. If `ack` is `None`, it covers
     /// all data of that end that was forwarded.
     pub(super) fn acknowledge(&self, side: usize, ack: Option<u32>) -> Outgoing {
@@ -175,7 +186,7 @@ impl Connection {
         let cause = match self.state {
             State::Blackholed(_) => FaultKind::Blackhole,
             State::Forgotten => FaultKind::PowerOff,
-            State::Open | State::Held(_) | State::Reset => return None,
+            State::Open | State::Held(_) | State::Finishing | State::Reset => return None,
         };
         let side = [CALLER, LISTENER].into_iter().find(|side| {
             let own = &self.ends[*side];

@@ -1,7 +1,8 @@
 //! Tracks the TCP connections of the `tun` fabric, and injects faults into individual connections.
 //!
 //! Every packet passes the [`Tracker`] before the switch. A fault begins by holding one message and all that
-//! follows on its connection. A `stall` later releases that queue, and the other faults drop it.
+//! follows on its connection. A `stall` later releases that queue, and so does a `reset` after a reply. The
+//! other faults drop it.
 //!
 //! # Invariants
 //!
@@ -9,7 +10,7 @@
 //! - The tracker changes no packet, and the packets that it creates have no data. So the bytes that arrive on
 //!   a connection are always a prefix of the bytes that were sent.
 //! - Its memory is bounded. The packets of a connection that it has evicted pass untouched.
-//! - No fault hits a connection of the clients.
+//! - No fault hits a connection of the built-in clients, which are not under test.
 
 mod connection;
 mod classes;
@@ -30,7 +31,7 @@ use rashomon_core::{
 use rustc_hash::FxHashMap;
 
 use super::packet::{Control, Packet, Segment};
-use classes::Classes;
+use classes::{Classes, ends_message};
 use connection::{Connection, State};
 
 /// The indices of the two ends of a connection. The caller is the end that opened the connection.
@@ -101,7 +102,7 @@ pub(crate) struct Tracker {
 }
 
 impl Tracker {
-    /// `roles` has the role of each node.
+    /// `roles` has the role of each node, and of the clients if they are programs.
     pub(crate) fn new(roles: impl IntoIterator<Item = (NodeId, String)>) -> Tracker {
         Tracker {
             connections: FxHashMap::default(),
@@ -117,7 +118,8 @@ impl Tracker {
         }
     }
 
-    /// Decides where a packet goes. Returns `None` if the tracker holds the packet in a queue.
+    /// Decides where a packet goes. Returns `None` if the tracker has put the packet in a queue, or
+    /// in its outbox.
     pub(crate) fn route(&mut self, now: Time, link: Link, packet: &[u8]) -> Option<Route> {
         let Some(segment) = &Segment::of(packet) else { return Some(Route::Forward) };
         let key = [segment.from.min(segment.to), segment.from.max(segment.to)];
@@ -152,6 +154,19 @@ impl Tracker {
                     return None;
                 }
             }
+            // The caller sends its next request, so the reply was complete.
+            State::Finishing if side == CALLER && connection.is_next(segment) => {
+                self.outbox.extend(connection.abort());
+            }
+            State::Finishing => {
+                let is_last = connection.is_next(segment) && ends_message(segment);
+                connection.pass(now, segment);
+                self.outbox.push(Outgoing { link, packet: packet.to_vec(), route: Route::Forward });
+                if is_last {
+                    self.outbox.extend(connection.abort());
+                }
+                return None;
+            }
             State::Blackholed(_) => self.outbox.extend(connection.swallow(now, segment)),
             State::Forgotten if !connection.ends[side].has_lost_power => return Some(Route::Forward),
             // After its reboot, the node answers packets of the forgotten connection with a reset that has no
@@ -182,17 +197,21 @@ impl Tracker {
             let class =
                 self.classes.add((call, port), &mut connection.exchange, role, segment.data, is_wanted);
             let link = connection.link(side);
+            let takes_faults = self.classes.takes_faults(call);
             let fault = self.waiting.iter().find(|(_, (kind, nodes))| {
                 let is_usual = (role == MessageRole::Request) == (*kind == FaultKind::Stall);
-                end_among(call, nodes).is_some()
+                takes_faults
+                    && (nodes.contains(&call.from) || nodes.contains(&call.to))
                     && (is_usual || *kind != FaultKind::Blackhole && !connection.exchange.alternates())
             });
             let fault = fault.map(|(id, (kind, _))| (*id, *kind));
-            let stopped = if fault.is_none() { self.armed.count_down(call, &class) } else { None };
+            let stopped =
+                if takes_faults && fault.is_none() { reach(&mut self.armed, call, &class) } else { None };
             if fault.is_some() || stopped.is_some() {
                 let id = fault.map(|(id, _)| id);
                 connection.enter(State::Held(id));
-                self.reached = stopped.map(|node| (node, MessagePoint::clone(&class)));
+                let class = stopped.as_ref().map_or(class, |(_, point)| Arc::new(point.clone()));
+                self.reached = stopped;
                 connection.held = Some(Arc::clone(&class));
                 let packets = vec![(link, packet.to_vec())];
                 self.queues.insert(id, Queue { key, link, class, packets, bytes: packet.len() });
@@ -218,6 +237,15 @@ impl Tracker {
         let mut ranks: Vec<_> = self.connections.iter().map(|(key, own)| rank(key, own)).collect();
         for (.., key) in ranks.select_nth_unstable(MAX_CONNECTIONS / 4).0 {
             self.connections.remove(key);
+        }
+    }
+
+    /// Sets whether a node was started again, and is not ready yet.
+    pub(crate) fn set_recovering(&mut self, node: NodeId, is_recovering: bool) {
+        if is_recovering {
+            self.classes.recovering.insert(node);
+        } else {
+            self.classes.recovering.remove(&node);
         }
     }
 
@@ -251,6 +279,10 @@ impl Tracker {
         if kind.is_connection() {
             self.hits.insert(id);
         }
+        if class.role == MessageRole::AfterReply {
+            self.events.push(intercepted(now, *link, id, class, CallEvent::Followed));
+            return self.end_hold(now, Some(id), State::Finishing);
+        }
         self.events.push(intercepted(now, *link, id, class, CallEvent::Hit));
         match kind {
             FaultKind::Stall => {}
@@ -262,17 +294,26 @@ impl Tracker {
     }
 
     /// Ends a stall, or the wait for a message. Returns whether the fault has hit a connection.
+    ///
+    /// A blackhole of a client program ends with a reset. Such a program needs no timeout of its own, since
+    /// the harness times its requests.
     pub(crate) fn heal(&mut self, now: Time, id: FaultId) -> bool {
         self.waiting.remove(&id);
         self.end_hold(now, Some(id), State::Open);
+        for connection in self.connections.values_mut() {
+            if connection.state == State::Blackholed(id) && connection.link(CALLER).is_of_clients() {
+                self.outbox.extend(connection.abort());
+            }
+        }
         self.hits.remove(&id)
     }
 
     /// Stops holding the packets of a fault or breakpoint, and moves their connection to the state `next`.
-    /// The packets are forwarded if that state is `Open`, and dropped otherwise.
+    /// The packets are forwarded if that state is `Open` or `Finishing`, and dropped otherwise.
     fn end_hold(&mut self, now: Time, id: Option<FaultId>, next: State) {
         let Some(Queue { key, link, class, packets, .. }) = self.queues.remove(&id) else { return };
         let mut route = Route::Drop;
+        let mut resets = Vec::new();
         // The connection is no longer held if a power failure has broken it in the meantime.
         if let Some(connection) = self.connections.get_mut(&key).filter(|own| own.state == State::Held(id)) {
             connection.enter(next);
@@ -286,16 +327,34 @@ impl Tracker {
                         self.events.push(intercepted(now, link, id, &class, CallEvent::Released));
                     }
                 }
+                State::Finishing => {
+                    route = Route::Forward;
+                    let mut is_complete = false;
+                    for segment in segments {
+                        if connection.side(&segment) == LISTENER && connection.is_next(&segment) {
+                            is_complete = ends_message(&segment);
+                        }
+                        connection.pass(now, &segment);
+                    }
+                    if is_complete {
+                        resets.extend(connection.abort());
+                    }
+                }
                 State::Blackholed(_) => {
                     // A dropped reply also carried the TCP acknowledgement of its request. Send that
                     // acknowledgement alone, so that the request is not retransmitted.
                     self.outbox.extend([CALLER, LISTENER].map(|side| connection.acknowledge(side, None)));
                     self.outbox.extend(segments.filter_map(|segment| connection.swallow(now, &segment)));
+                    // A correct server may keep the locks of a silent client for hours.
+                    if link.is_of_clients() {
+                        resets.push(connection.reset(LISTENER, None));
+                    }
                 }
                 _ => self.outbox.extend([CALLER, LISTENER].map(|side| connection.reset(side, None))),
             }
         }
         self.outbox.extend(packets.into_iter().map(|(link, packet)| Outgoing { link, packet, route }));
+        self.outbox.extend(resets);
     }
 
     /// Makes a machine forget its connections to other nodes, whose ends stay open. Call it before the node
@@ -315,14 +374,14 @@ impl Tracker {
                 self.outbox.push(Outgoing { route: Route::Local, ..connection.acknowledge(survivor, None) });
                 connection.exchange.is_awaited = true;
             }
-            if matches!(connection.state, State::Open | State::Held(_)) {
+            if matches!(connection.state, State::Open | State::Held(_) | State::Finishing) {
                 connection.enter(State::Forgotten);
                 connection.used = now;
             }
         }
     }
 
-    /// The classes of messages between nodes, each with the number of its messages.
+    /// The classes of messages that faults may hit, each with the number of its messages.
     pub(crate) fn points(&self) -> BTreeMap<MessagePoint, u64> {
         self.classes.seen()
     }
@@ -340,14 +399,19 @@ impl Tracker {
     }
 }
 
-/// The node of the connection `call` that is among `nodes`, or the caller if both are. `None` for a
-/// connection of the clients, which no fault may hit.
-fn end_among(call: Link, nodes: &[NodeId]) -> Option<NodeId> {
-    [call.from, call.to].into_iter().find(|end| nodes.contains(end) && !call.is_of_clients())
+/// The node and the point of the breakpoint that a message reaches. A reply is also held for the moment after
+/// it, so that the reset can follow before the caller sends its next request.
+fn reach(armed: &mut ArmedPoints, call: Link, class: &MessagePoint) -> Option<(NodeId, MessagePoint)> {
+    if let Some(node) = armed.count_down(call, class) {
+        return Some((node, class.clone()));
+    }
+    let after = (class.role == MessageRole::Reply)
+        .then(|| MessagePoint { role: MessageRole::AfterReply, ..class.clone() })?;
+    Some((armed.count_down(call, &after)?, after))
 }
 
 fn intercepted(at: Time, link: Link, fault: FaultId, class: &MessagePoint, event: CallEvent) -> TraceEvent {
-    let reply = class.role == MessageRole::Reply;
+    let reply = matches!(class.role, MessageRole::Reply | MessageRole::AfterReply);
     TraceEvent::Intercepted { at, link, fault, kind: class.name.clone(), reply, event }
 }
 

@@ -14,6 +14,7 @@ const INITIAL: u32 = u32::MAX - 20;
 /// One connection from `app` to `bank`, and all that the tracker has let through.
 struct Pair {
     tracker: Tracker,
+    nodes: [NodeId; 2],
     now: Time,
     caller: SocketAddrV4,
     next: [u32; 2],
@@ -24,7 +25,14 @@ impl Pair {
     fn new() -> Pair {
         let tracker = Tracker::new(NODES.into_iter().zip(["app", "bank"].map(str::to_owned)));
         let caller = SocketAddrV4::new(1.into(), 1);
-        let mut pair = Pair { tracker, now: Time::ZERO, caller, next: [0; 2], arrived: Default::default() };
+        let mut pair = Pair {
+            tracker,
+            nodes: NODES,
+            now: Time::ZERO,
+            caller,
+            next: [0; 2],
+            arrived: Default::default(),
+        };
         pair.connect(1);
         pair
     }
@@ -46,7 +54,7 @@ impl Pair {
             Segment { from: ends[side], to: ends[1 - side], control, sequence, ack, window: 99, data };
         self.next[side] = segment.end();
         self.now = self.now + Duration::from_millis(300);
-        let link = Link { from: NODES[side], to: NODES[1 - side] };
+        let link = Link { from: self.nodes[side], to: self.nodes[1 - side] };
         let packet = segment.to_packet();
         let route = self.tracker.route(self.now, link, &packet);
         self.tracker.outbox.extend(route.map(|route| Outgoing { link, packet, route }));
@@ -70,7 +78,20 @@ impl Pair {
     }
 
     fn names(&self) -> Vec<String> {
-        self.tracker.points().into_keys().map(|point| point.label()).collect()
+        let points = self.tracker.points().into_keys();
+        points.filter(|point| point.role != MessageRole::AfterReply).map(|point| point.label()).collect()
+    }
+
+    fn arm(&mut self, point: serde_json::Value) {
+        let points = vec![serde_json::from_value(point).unwrap()];
+        self.tracker.set_breakpoints(self.now, &[Breakpoint { nodes: NODES.into(), points }]);
+    }
+
+    /// Whether the last packet that each end has received is a reset.
+    fn resets(&mut self) -> [bool; 2] {
+        self.flush();
+        [CALLER, LISTENER]
+            .map(|side| self.segments(side).last().is_some_and(|last| last.control == Control::Reset))
     }
 }
 
@@ -101,6 +122,74 @@ fn a_breakpoint_holds_its_message_and_a_crash_resets_both_ends_in_its_place() {
         pair.tracker.events[..],
         [TraceEvent::Intercepted { fault: FAULT, reply: true, event: CallEvent::Hit, .. }]
     ));
+}
+
+#[test]
+fn a_reset_after_a_reply_follows_its_last_byte() {
+    let replies: [&[&[u8]]; 4] = [
+        &[b"ok\n"],
+        &[&[1; 8950], &[2; 8950], b"end"],
+        &[b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", b"ok"],
+        &[b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"],
+    ];
+    for parts in replies {
+        let mut pair = Pair::new();
+        pair.arm(json!({"after-reply-to": "watch"}));
+        pair.send(CALLER, Control::Push, b"watch\n");
+        pair.send(LISTENER, Control::Push, parts[0]);
+        pair.tracker.claim(FAULT);
+        pair.tracker.inject(pair.now, FAULT, Reset, &NODES);
+        for part in &parts[1..] {
+            assert_eq!(pair.resets(), [false; 2]);
+            pair.send(LISTENER, Control::Push, part);
+        }
+        assert_eq!(pair.resets(), [true; 2]);
+        let mut arrived = pair.segments(CALLER);
+        assert_eq!(arrived.pop().unwrap().sequence, pair.next[LISTENER]);
+        assert_eq!(arrived.iter().map(|segment| segment.data).collect::<Vec<_>>(), parts);
+    }
+}
+
+#[test]
+fn the_moment_after_a_reply_is_listed_only_if_a_request_follows() {
+    let mut pair = Pair::new();
+    pair.call("begin\n");
+    pair.call("commit\n");
+    let after = pair.tracker.points().into_keys().filter(|point| point.role == MessageRole::AfterReply);
+    assert_eq!(after.map(|point| point.name).collect::<Vec<_>>(), ["begin"]);
+}
+
+#[test]
+fn a_phase_is_that_of_the_caller() {
+    for (during, expected) in
+        [(None, [true; 2]), (Some("recovery"), [true, false]), (Some("serving"), [false, true])]
+    {
+        let reached = NODES.map(|restarting| {
+            let mut pair = Pair::new();
+            pair.arm(json!({"reply-to": "list", "during": during}));
+            pair.tracker.set_recovering(restarting, true);
+            pair.call("list\n");
+            pair.tracker.reached.is_some()
+        });
+        assert_eq!(reached, expected, "{during:?}");
+    }
+}
+
+#[test]
+fn faults_hit_only_clients_that_are_programs_and_leave_none_hanging() {
+    for is_program in [false, true] {
+        let nodes = [NodeId::CLIENTS, NODES[LISTENER]];
+        let roles = nodes.into_iter().filter(|node| is_program || *node != NodeId::CLIENTS);
+        let tracker = Tracker::new(roles.map(|node| (node, node.to_string())));
+        let mut pair = Pair { tracker, nodes, ..Pair::new() };
+        pair.connect(2);
+        pair.tracker.inject(pair.now, FAULT, Blackhole, &NODES);
+        pair.call("lock\n");
+        assert_eq!(pair.resets(), [false, is_program]);
+        assert_eq!(pair.tracker.heal(pair.now, FAULT), is_program);
+        assert_eq!(pair.resets(), [is_program; 2]);
+        assert_eq!(pair.names().is_empty(), !is_program);
+    }
 }
 
 #[test]

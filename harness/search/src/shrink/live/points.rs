@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, NodePhase, Point};
+use rashomon_core::{Fault, FaultKind, NodePhase, Point, Target};
 use rashomon_plan::{ScriptStep, is_first_start, is_removal, takes_crash_point};
 use rashomon_results::PointCoverage;
 
@@ -54,22 +54,36 @@ pub(super) fn add(timed: Vec<ScriptStep>, faults: &[TimedFault]) -> Vec<ScriptSt
         if let Some((position, time)) = anchor {
             follow(&mut step, &mut steps, position, at.saturating_sub(time));
         }
-        // Later steps wait only for crashes at file operations. A message may never be sent once another
-        // fault was removed.
-        if let Some(Point::File(point)) = point {
+        if let Some(point) = point {
+            // The nodes that must restart, so that the point is reached.
+            let recovering = match point {
+                Point::File(point) => {
+                    (point.during == NodePhase::Recovery).then(|| fault.target().unwrap_or_default())
+                }
+                Point::Message(point) => {
+                    point.is_of_recovery().then(|| point.from.clone().map_or(Target::All, Target::Role))
+                }
+            };
             let restart = crash.filter(|(_, end)| *at <= *end + WITH_RESTART).map(|(position, _)| position);
-            if restart.is_none() && point.during == NodePhase::Recovery {
-                let kill = Fault::Kill { target: fault.target().unwrap_or_default() };
+            if restart.is_none()
+                && let Some(target) = recovering.clone()
+            {
+                let kill = Fault::Kill { target };
+                crash = Some((steps.len(), *at));
                 steps.push(ScriptStep { fault: Some(kill), lasts: Some(SHORT_KILL), ..step.clone() });
             }
-            if restart.is_some() || point.during == NodePhase::Recovery {
+            if restart.is_some() && point.file().is_some() || recovering.is_some() {
                 let position = restart.unwrap_or(steps.len() - 1);
                 follow(&mut step, &mut steps, position, Duration::ZERO);
                 // Do not wait for a leader: there may be none while the crashed nodes are down.
                 step.leader_as = None;
                 step.fault = Some(fault.clone());
             }
-            anchor = Some((steps.len(), *at));
+            // Later steps wait only for crashes at file operations. A message may never be sent once another
+            // fault was removed.
+            if point.file().is_some() {
+                anchor = Some((steps.len(), *at));
+            }
         }
         if takes_crash_point(fault.kind()) {
             crash = Some((steps.len(), *until));

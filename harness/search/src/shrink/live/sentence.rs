@@ -30,9 +30,10 @@ pub fn sentence(plan: &Plan) -> String {
                 if fault.kind().is_connection() || fault.target() == Some(Target::One) =>
             {
                 let kind = fault.kind();
-                let caller = message.from.as_deref().unwrap_or("the caller");
+                let role = if message.is_of_clients() { &message.to } else { &message.from };
+                let target = role.as_deref().unwrap_or("the caller");
                 let length = (kind == FaultKind::Stall).then(|| format!(" for {} s", seconds(lasts)));
-                format!("{link}{kind} {}{}", point.place(kind, caller), length.unwrap_or_default())
+                format!("{link}{kind} {}{}", point.place(kind, target), length.unwrap_or_default())
             }
             Some(point) if plan.nodes == 1 => {
                 format!("{link}{} at {point}", fault.kind().name().replace('-', " "))
@@ -68,6 +69,11 @@ fn action(fault: &Fault) -> String {
         (_, Some(Target::Clients)) => "the clients".to_owned(),
         _ => "some nodes".to_owned(),
     };
+    if let Fault::Preempt { calls, .. } = fault
+        && !calls.is_empty()
+    {
+        return format!("preempt {object} before `{}`", calls.join("`, `"));
+    }
     match fault.kind() {
         FaultKind::PowerOff => format!("power off {object}"),
         FaultKind::Clock => format!("skew the clock of {object}"),
@@ -75,6 +81,7 @@ fn action(fault: &Fault) -> String {
         | FaultKind::Isolate
         | FaultKind::Kill
         | FaultKind::Pause
+        | FaultKind::Preempt
         | FaultKind::Restart
         | FaultKind::Stop
         | FaultKind::Wipe) => format!("{kind} {object}"),

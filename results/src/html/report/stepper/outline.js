@@ -109,7 +109,7 @@ function unfoldEvidence(steps, nodes) {
     if (type === "anomaly" && source.from === source.at) {
       const ids = named(source.because);
       unfold(step, -1, (other) => isInternal(other) && (!ids.size || involves(other, ids)));
-    } else if (type === "intercepted" && step.kind === "hit") {
+    } else if (type === "intercepted" && ["hit", "followed"].includes(step.kind)) {
       const caller = new Set([source.reply ? source.link.to : source.link.from]);
       const isCall = (other) => other.type === "message" && !other.source.transport && involves(other, caller);
       for (const direction of [-1, 1]) unfold(step, direction, isCall);

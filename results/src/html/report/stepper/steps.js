@@ -91,12 +91,13 @@ function interceptedStep(event) {
   }
   const text = {
     hit: `${name}: ${fault === "stall" ? "held back" : "hit"} by ${fault}`,
+    followed: `${name}: followed by ${fault}`,
     released: `${name}: arrives late`,
     closed: `closes the connection of ${name}`,
   }[event.event];
   const step = newStep(micros(event.at), event.what, event.link.from, event.event, text, event);
   const isLost = event.event === "hit" && (fault === "blackhole" || fault === "reset");
-  step.copies = [newCopy(event.link.to, event.event === "released" ? event.at : null, null, isLost)];
+  step.copies = [newCopy(event.link.to, ["released", "followed"].includes(event.event) ? event.at : null, null, isLost)];
   return step;
 }
 

@@ -30,7 +30,7 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fau
     let (options, mut targets): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| word.contains('='));
     for (name, text) in options.iter().filter_map(|option| option.split_once('=')) {
         let value = |text: &str| text.parse::<Value>().unwrap_or_else(|_| text.into());
-        if name == "skip" || MessagePoint::KEYS.contains(&name) {
+        if matches!(name, "skip" | "during") || MessagePoint::KEYS.contains(&name) {
             point.insert(
                 name.to_owned(),
                 if matches!(name, "skip" | "port") { value(text) } else { text.into() },
@@ -45,7 +45,7 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fau
     }
     if let [from, "->", to] = targets[..] {
         point.extend([("from".to_owned(), from.into()), ("to".to_owned(), to.into())]);
-        if ["request", "reply-to", "push"].iter().all(|key| !point.contains_key(*key)) {
+        if ["request", "reply-to", "after-reply-to", "push"].iter().all(|key| !point.contains_key(*key)) {
             let is_request = kind == FaultKind::Stall || !plan.system.kind.is_program();
             point.insert(if is_request { "request" } else { "reply-to" }.to_owned(), "*".into());
         }
