@@ -86,6 +86,7 @@ impl Strategy for AdaptiveNemesis {
             Observation::Acknowledged(node, write) => executor.observe_ack(now, write, node),
             Observation::Progress(invoked) => executor.observe_progress(invoked),
             Observation::Calls(calls) => agenda.observe_calls(calls),
+            Observation::Silent(nodes) => agenda.silence.nodes.clone_from(nodes),
             Observation::NoEffect(kind) => agenda.retry(kind, &executor.crashes),
             Observation::Recovered => {
                 agenda.observe_recovery_check(executor.pass_recovery_check(now));
@@ -127,6 +128,10 @@ impl Strategy for AdaptiveNemesis {
         self.executor.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
     }
 
+    fn needs_many_writes(&self) -> bool {
+        self.executor.needs_many_writes()
+    }
+
     fn trial_state(&self) -> Option<TrialState> {
         Some(if self.is_done { TrialState::Done } else { self.executor.state() })
     }
@@ -145,6 +150,7 @@ impl Strategy for AdaptiveNemesis {
         TrialReport {
             reached: Reached { learned, ..*reached },
             remaining: self.agenda.remaining(),
+            postponed: self.agenda.silence.postponed.iter().map(Trial::to_string).collect(),
             has_dropped_kinds: self.is_done && self.agenda.has_dropped_kinds(),
         }
     }

@@ -15,7 +15,7 @@ use rashomon_plan::{Learned, Random, Reaction};
 use super::crashes::{CrashSearch, Moment};
 use super::failover::{FailoverDetector, Keys, Write};
 use super::outage::{can_fail_over, first_node_of_action, hit};
-use super::patterns::ABSENCES;
+use super::patterns::SHORT_ABSENCE;
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
 use super::strategy::TrialState;
@@ -165,7 +165,7 @@ impl Executor {
     }
 
     pub(super) fn needs_many_writes(&self) -> bool {
-        matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > ABSENCES[0].0)
+        matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > SHORT_ABSENCE.0)
     }
 
     pub(super) fn has_failed_over(&self) -> bool {
@@ -288,7 +288,8 @@ impl Executor {
             Step::PartOfStart(percent) => until = self.deadline(self.start_time * percent / 100),
             Step::Writes { count, limit } => {
                 if self.writes < count {
-                    until = self.deadline(limit);
+                    // Give up early at a pace that would not bring even half of the writes.
+                    until = self.deadline(limit.min(SHORT_ABSENCE.1 + limit * 2 * self.writes / count));
                 }
             }
             Step::Serve if self.ready < cluster.nodes.len() => until = self.deadline(self.timeouts.recovery),

@@ -227,6 +227,11 @@ impl FaultScheduler {
         self.strategy.resume(self.elapsed(now), unused)
     }
 
+    /// Whether a trial waits for more writes than the plan's rate is likely to bring.
+    pub fn needs_many_writes(&self) -> bool {
+        self.strategy.needs_many_writes()
+    }
+
     /// Whether a fault may wait for a sync.
     pub fn triggers_on_syncs(&self) -> bool {
         self.strategy.triggers_on_syncs()

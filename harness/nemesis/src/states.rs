@@ -38,6 +38,9 @@ pub struct RarePoints {
     /// By the name of each state, its points that no ordinary trial of this run has passed.
     pub by_state: BTreeMap<String, BTreeSet<Point>>,
     pub(super) origin: Origin,
+    /// After a trial of catch-up in which file operations were visible: whether one of them occurred only
+    /// once, and in no ordinary trial. What the many writes cause by themselves occurs at several nodes.
+    pub(super) has_unique_operation: Option<bool>,
     ordinary: BTreeSet<Point>,
     /// How often all nodes had passed each point before this trial.
     counts: BTreeMap<Point, u64>,
@@ -61,7 +64,22 @@ impl RarePoints {
             Origin::Unclear => {}
         }
         self.by_state.values_mut().for_each(|points| points.retain(|point| !self.ordinary.contains(point)));
+        let is_catch_up = matches!(self.origin, Origin::Rare(RareState::CatchUp)) && !sums.is_empty();
+        self.has_unique_operation = is_catch_up.then(|| self.finds_unique_operation(&sums));
         self.counts = sums;
+    }
+
+    fn finds_unique_operation(&self, sums: &BTreeMap<Point, u64>) -> bool {
+        let mut times = BTreeMap::<_, u64>::new();
+        for (point, sum) in sums {
+            let before = self.counts.get(point).unwrap_or(&0);
+            *times.entry(point.file().map(|point| &point.operation)).or_default() +=
+                sum.saturating_sub(*before);
+        }
+        for point in &self.ordinary {
+            times.remove(&point.file().map(|point| &point.operation));
+        }
+        times.values().any(|times| *times == 1)
     }
 
     pub(super) fn is_of(&self, state: RareState, point: &Point) -> bool {

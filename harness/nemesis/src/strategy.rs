@@ -26,6 +26,8 @@ pub enum Observation<'a> {
     Ready(&'a [NodeId]),
     /// The dependencies between roles, as pairs of caller and callee.
     Calls(&'a BTreeSet<(String, String)>),
+    /// The nodes that have exchanged no message with another node so far.
+    Silent(&'a BTreeSet<NodeId>),
     /// A client has sent a write.
     Sent(Write<'a>),
     /// A node has acknowledged a write.
@@ -65,6 +67,8 @@ pub struct TrialReport {
     pub reached: Reached,
     /// The names of the required trials that have not begun.
     pub remaining: Vec<String>,
+    /// The names of the trials that were left out, because their nodes have exchanged no messages.
+    pub postponed: Vec<String>,
     /// Whether the trials are over, and some kinds of fault were left out to stay within the time budget.
     pub has_dropped_kinds: bool,
 }
@@ -109,6 +113,10 @@ pub(super) trait Strategy: Debug {
 
     /// Begins again after all faults were healed, with ids from `unused` on. Returns false if it cannot.
     fn resume(&mut self, _now: Time, _unused: FaultId) -> bool {
+        false
+    }
+
+    fn needs_many_writes(&self) -> bool {
         false
     }
 

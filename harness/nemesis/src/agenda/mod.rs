@@ -19,7 +19,7 @@ use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
 use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
 use super::crashes::CrashSearch;
-use super::patterns::{LONG_OUTAGE, PREEMPT_TIME, Pattern, Patterns};
+use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
 use super::rounds::{self, Round, SHORT_ROUND};
 use super::step::{Deadlines, Step};
 use super::trials::{self, BASIC, Trial};
@@ -285,7 +285,7 @@ impl Agenda {
         }
         let nodes = cluster.nodes.len();
         if !is_over
-            && spare >= PREEMPT_TIME
+            && !spare.is_zero()
             && let Some(trial) = self.due_preempt(now, nodes)
         {
             return Some(trial);

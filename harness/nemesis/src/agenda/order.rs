@@ -57,6 +57,7 @@ impl Agenda {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
         self.is_cluster = nodes > 1 && is_replicated && !self.patterns.storm_kinds.is_empty();
+        self.is_cluster &= self.silence.nodes.len() < cluster.nodes.len();
         self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
         if self.is_cluster {
             self.queue_cluster(nodes);

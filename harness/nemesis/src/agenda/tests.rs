@@ -167,3 +167,64 @@ fn a_trial_that_another_run_has_begun_is_dropped_unless_its_kind_needs_it() {
     agenda.observe_tries(&["kill app", "pause app", "pause worker"].map(|name| (name.to_owned(), 1)).into());
     assert_eq!(["kill app", "kill worker", "pause"].map(|part| count(&agenda.remaining(), part)), [0, 1, 1]);
 }
+
+#[test]
+fn partitions_wait_until_the_nodes_talk() {
+    let Runs { plan, nodes, roles, .. } = &Runs::new(true, &[Kill, Partition], &[RoleInfo::PEER], 3);
+    let rng = &mut Seed(1).rng();
+    let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
+    let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let mut partitions = |silent: &[NodeId]| -> Vec<String> {
+        agenda.silence.nodes = silent.iter().copied().collect();
+        let trials =
+            (0..40).map(|_| agenda.next(Time::ZERO, &cluster, &CrashSearch::new(plan), rng).unwrap());
+        let cuts = |next: &Prepared| next.steps.iter().any(|step| step.kind() == Some(Partition));
+        trials.filter(cuts).map(|next| next.trial.to_string()).collect()
+    };
+    assert_eq!(partitions(nodes), [""; 0]);
+    let later = partitions(&nodes[..1]);
+    assert_eq!(later[0], "partition");
+    assert!(count(&later, "storm") > 0, "{later:?}");
+}
+
+#[test]
+fn a_follower_misses_more_writes_until_it_gets_a_snapshot() {
+    let Runs { plan, nodes, roles, .. } = &Runs::new(true, &[Kill], &[RoleInfo::PEER], 3);
+    let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
+    let point = |name| serde_json::from_value(serde_json::json!({"operation": name})).unwrap();
+    for (kept, budget, expected) in [
+        (100, 600, &[2000, 2000][..]),
+        (5000, 600, &[2000, 8000, 8000]),
+        (u32::MAX, 600, &[2000, 8000, 32_000]),
+        (5000, 60, &[2000]),
+    ] {
+        let rng = &mut Seed(1).rng();
+        let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, Duration::from_mins(5), rng);
+        agenda.set_deadline(Duration::from_secs(budget).into(), false);
+        let (mut crashes, mut missed) = (CrashSearch::new(plan), Vec::new());
+        while let Some(next) = agenda.next(Time::ZERO, &cluster, &crashes, rng) {
+            crashes.begin_trial(Time::ZERO, &next.trial, &next.steps);
+            match next.steps[1] {
+                Step::Writes { count, .. } => missed.push(count),
+                _ if missed.is_empty() => continue,
+                _ => break,
+            }
+            let snapshots = missed.iter().filter(|count| **count > kept).count();
+            let counts = [("unlink log", 3 * missed.len()), ("rename snapshot", snapshots)];
+            crashes.observe(
+                counts.map(|(name, count)| (point(name), count as u64)).into(),
+                Duration::ZERO,
+                0,
+            );
+        }
+        assert_eq!(missed, expected);
+    }
+}
+
+#[test]
+fn a_search_holds_threads_before_its_queue_is_empty() {
+    let mut search = Runs::of_services(true);
+    search.plan.kinds.push(FaultKind::Preempt);
+    let names = search.run(300);
+    assert_eq!(names[3..6], ["quiet minute", "preempt", "kill worker"], "{names:?}");
+}

@@ -10,7 +10,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
 use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
-pub(super) use self::rare::ABSENCES;
+pub(super) use self::rare::SHORT_ABSENCE;
 use super::bag::Bag;
 use super::choices::Choices;
 use super::crashes::CrashSearch;
@@ -51,8 +51,8 @@ pub(super) struct Patterns {
     others: Bag<FaultKind>,
     /// The kinds of fault that a [`Trial::Storm`] injects.
     pub(super) storm_kinds: Vec<FaultKind>,
-    /// The position in [`ABSENCES`] for the next trial of catch-up.
-    pub(super) absence: usize,
+    /// Like [`SHORT_ABSENCE`], for the next trial of catch-up.
+    pub(super) absence: (u32, Duration),
     max_down: MaxDown,
     no_slow_disk: bool,
 }
@@ -67,7 +67,7 @@ impl Patterns {
             outages: bag(FaultKind::is_outage),
             crashes: bag(FaultKind::is_crash),
             storm_kinds: storm::kinds(&plan.kinds),
-            absence: 0,
+            absence: SHORT_ABSENCE,
             max_down: plan.max_down,
             no_slow_disk: plan.no_slow_disk,
             others: bag(|kind| !kind.is_outage() && !kind.is_connection()),

@@ -12,9 +12,8 @@ use crate::crashes::{CrashSearch, Moment};
 use crate::states::RareState;
 use crate::step::{Step, pause};
 
-/// The wait while a follower is down. If the system is configured to keep a short log, the follower misses so
-/// many writes that it needs a snapshot to catch up.
-const MISSED_WRITES: Step = Step::Writes { count: 2000, limit: Duration::from_secs(6) };
+/// How many writes a follower misses in the first trial of catch-up, and how long it is down at most.
+pub(crate) const SHORT_ABSENCE: (u32, Duration) = (2000, Duration::from_secs(6));
 /// The time after which a trial stops repeating an action and its crash. Repetitions are needed because a
 /// crash at the right point often does damage only with the right requests in flight.
 const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
@@ -69,9 +68,13 @@ impl Patterns {
             }
             RareState::CatchUp => {
                 let target = Target::Nodes(followers(cluster).choose(rng).copied().into_iter().collect());
-                let mut steps = vec![Step::Inject(Fault::Kill { target }), MISSED_WRITES];
+                let (count, limit) = self.absence;
+                let mut steps = vec![Step::Inject(Fault::Kill { target }), Step::Writes { count, limit }];
                 if has_points {
-                    steps.extend([Step::Arm(moment), Step::Heal, Step::Watch, Step::Point(moment)]);
+                    // A long absence is expensive, and a follower that has crashed may have to catch up again.
+                    for _ in 0..if self.absence == SHORT_ABSENCE { 1 } else { CRASHES_PER_TRIAL } {
+                        steps.extend([Step::Arm(moment), Step::Heal, Step::Watch, Step::Point(moment)]);
+                    }
                 } else {
                     // Some programs catch up before they are ready, and others afterwards.
                     steps.extend([

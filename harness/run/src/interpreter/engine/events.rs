@@ -86,6 +86,7 @@ impl Interpreter<'_> {
             Nemesis::Random(_) => self.inspection().is_none(),
             Nemesis::Recorded(_) => false,
         };
+        let needed_writes = self.faults.scheduler.needs_many_writes();
         for mut command in self.faults.due(now, self.world) {
             if includes_paused
                 && let FaultCommand::Inject { fault, disruption, .. } = &mut command
@@ -104,6 +105,9 @@ impl Interpreter<'_> {
                 self.faults.release_disks_for(&command, self.world)?;
                 self.carry_out_beside(command, clients.as_deref_mut())?;
             }
+        }
+        if needed_writes {
+            self.adapt_rate();
         }
         self.record_new_trial(now);
         self.faults.membership.act(self.world);

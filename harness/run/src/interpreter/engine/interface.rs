@@ -144,7 +144,8 @@ impl<'a> Interpreter<'a> {
         let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
         let source = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
         let cluster = Cluster { nodes, roles, running, leader, source };
-        self.faults.narrow(self.faults.with_paused(fault, fault.resolve(&cluster, &mut self.rng))?)
+        let disruption = self.faults.with_paused(fault, fault.resolve(&cluster, &mut self.rng))?;
+        self.faults.narrow(self.faults.with_sharing(disruption))
     }
 
     /// Starts a fault, which stays active until it is healed. A shell numbers its faults from 1.

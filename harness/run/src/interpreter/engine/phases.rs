@@ -60,6 +60,7 @@ impl Interpreter<'_> {
         if record.totals.tested > Time::ZERO {
             self.observation.report(&self.faults, &mut self.reporter);
         }
+        self.report_silence(&trials.postponed);
         self.faults.report_points(&mut self.reporter.record);
         self.reporter.record.outages = self.outages.finish(self.world.now());
         if let Some(measurement) = &mut self.reporter.record.measurement {
@@ -174,6 +175,7 @@ impl Interpreter<'_> {
                 continue;
             };
             let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
+            let disruption = self.faults.with_sharing(disruption);
             self.carry_out(FaultCommand::Inject { id, fault: crash.attempt.fault, disruption })?;
             self.faults.breakpoints.replace(Vec::new(), self.world)?;
             self.carry_out(FaultCommand::Heal { id })?;

@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Time};
+use rashomon_core::{FabricKind, FaultKind, NodeId, Time};
 use rashomon_nemesis::{Observation, TrialState};
 use rashomon_plan::ExternalProgram;
-use rashomon_results::{Note, NoteKind};
+use rashomon_results::{Note, NoteKind, UntestedFault};
 
 use super::Interpreter;
+use crate::interpreter::clients::mean_interval;
 use crate::interpreter::{Report, Step};
+
+/// The longest mean time between two requests while a follower must miss many writes.
+const HURRIED: Duration = Duration::from_micros(500);
 
 impl Interpreter<'_> {
     /// Passes the calls between roles to the adaptive nemesis.
@@ -21,6 +25,50 @@ impl Interpreter<'_> {
         if self.faults.scheduler.is(TrialState::Idle) {
             let calls = self.calls();
             self.faults.scheduler.observe(now, Observation::Calls(&calls));
+            let silent = self.silent_nodes();
+            self.faults.scheduler.observe(now, Observation::Silent(&silent));
+        }
+    }
+
+    /// The nodes of a program that are known to have exchanged no packet with another node.
+    fn silent_nodes(&mut self) -> BTreeSet<NodeId> {
+        if !self.plan.system.kind.is_program() || self.plan.fabric != FabricKind::Tun {
+            return BTreeSet::new();
+        }
+        let mut silent: BTreeSet<NodeId> = self.nodes.iter().copied().collect();
+        for (link, _) in self.delivered().iter().filter(|(link, count)| *count > 0 && !link.is_of_clients()) {
+            silent.remove(&link.from);
+            silent.remove(&link.to);
+        }
+        silent
+    }
+
+    /// Records the trials that were left out because their nodes were silent.
+    pub(super) fn report_silence(&mut self, trials: &[String]) {
+        if trials.is_empty() {
+            return;
+        }
+        let silent = self.silent_nodes();
+        let is_total = self.faults.roles.fault_targets().iter().all(|node| silent.contains(node));
+        let (record, kind) = (&mut self.reporter.record, FaultKind::Partition);
+        if record.coverage.get(&kind).is_some_and(|fault| fault.injected == 0) && is_total {
+            record.coverage.remove(&kind);
+            let reason = "not tried, since the nodes never sent each other a message";
+            record.untested.push(UntestedFault::new(kind, reason.to_owned()));
+        } else {
+            let text = format!("left out `{}`: those nodes had exchanged no message", trials.join("`, `"));
+            record.notes.push(Note::new(NoteKind::IdleFault, text));
+        }
+    }
+
+    /// Raises the rate while a trial needs many writes, and restores it afterwards. Clients wait for their
+    /// replies, so only a system that queues work could be flooded. Such a system keeps its rate.
+    pub(super) fn adapt_rate(&mut self) {
+        let has_queue = !self.plan.system.settle.is_zero()
+            || self.plan.system.kind.external().is_some_and(ExternalProgram::has_jobs);
+        if !has_queue {
+            let longest = if self.faults.scheduler.needs_many_writes() { HURRIED } else { Duration::MAX };
+            self.workload.set_mean(mean_interval(self.plan).min(longest));
         }
     }
 

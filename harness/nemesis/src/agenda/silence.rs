@@ -1,0 +1,50 @@
+//! Postpones the trials with partitions, for as long as their nodes have exchanged no message.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{FaultKind, NodeId, Roles};
+
+use super::Agenda;
+use crate::trials::Trial;
+
+#[derive(Debug, Default)]
+pub(crate) struct Silence {
+    /// The nodes that have exchanged no message with another node.
+    pub(crate) nodes: BTreeSet<NodeId>,
+    pub(crate) postponed: Vec<Trial>,
+    /// Whether storms and mixed trials leave partitions out too.
+    is_total: bool,
+}
+
+impl Silence {
+    pub(super) fn rules_out(&self, trial: &Trial, roles: &Roles) -> bool {
+        let is_silent = |role| roles.nodes(role).iter().all(|node| self.nodes.contains(node));
+        match trial {
+            Trial::Alone(FaultKind::Partition, Some(role)) => is_silent(role),
+            Trial::Link(one, other) => is_silent(one) || is_silent(other),
+            Trial::CutThenKill | Trial::FailoverDuring { fault: FaultKind::Partition, .. } => self.is_total,
+            _ => self.is_total && trial.kind() == Some(FaultKind::Partition),
+        }
+    }
+}
+
+impl Agenda {
+    /// Takes the trials of silent nodes out of the queue, and returns those whose nodes have begun to talk.
+    pub(super) fn postpone_silent(&mut self, roles: &Roles) {
+        // If partitions are all that was asked for, no other trial could use their time.
+        if self.kinds == [FaultKind::Partition] || !self.options.only.is_empty() {
+            self.silence.nodes.clear();
+        }
+        let is_total = roles.fault_targets().iter().all(|node| self.silence.nodes.contains(node));
+        if std::mem::replace(&mut self.silence.is_total, is_total) != is_total {
+            let mut kinds = self.kinds.clone();
+            kinds.retain(|kind| !is_total || *kind != FaultKind::Partition);
+            self.pending.retain(|kind| kinds.contains(kind));
+            self.pending.extend(kinds.iter().filter(|kind| **kind == FaultKind::Partition));
+            self.patterns.set_outages(&kinds);
+        }
+        self.queue.splice(..0, self.silence.postponed.drain(..));
+        self.silence.postponed =
+            self.queue.extract_if(.., |trial| self.silence.rules_out(trial, roles)).collect();
+    }
+}
