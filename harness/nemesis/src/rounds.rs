@@ -188,12 +188,15 @@ impl Round {
         roles: &Roles,
         rng: &mut Rng,
     ) -> Option<Attempt> {
-        // Lost replies show more bugs, so the moments after replies wait for one turn.
+        // Lost replies show more bugs, so the moments after replies wait for their turns. Between services,
+        // they wait for all, so that they do not extend the first pass at the cost of later rounds.
+        let delay = if self.has_clients() { 1 } else { turns(FaultKind::Reset) };
         let open = || {
             let open = search.known.iter().filter(|(point, _)| self.turns.get(point) > Some(&0));
             open.map(|(point, tries)| {
                 let waits = is_after_reply(point) && self.restarted.is_none();
-                (point, Tries { resets: tries.resets.saturating_add(waits.into()), ..tries })
+                let resets = tries.resets.saturating_add(if waits { delay } else { 0 });
+                (point, Tries { resets, ..tries })
             })
         };
         let awaited = || open().filter(|(point, _)| !self.missed.contains(point));
