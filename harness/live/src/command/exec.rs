@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::{fs, io};
 
-use rashomon_system_file::DIR;
+use rashomon_system_file::{DIR, Program, SHARED};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{ThreadNameSpaceType as Namespace, move_into_thread_name_spaces};
 
@@ -22,7 +22,7 @@ const NAMESPACES: [(&str, Namespace); 6] = [
 ];
 
 /// Runs a command in the namespaces and with the environment variables of a running node. `node` is the
-/// node's folder. The placeholders `{ip}` and `{dir}` in `words` are replaced.
+/// node's folder. The placeholders `{ip}`, `{dir}` and `{shared}` in `words` are replaced.
 ///
 /// The calling process must have only one thread, because it may enter a user namespace.
 pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
@@ -59,8 +59,12 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
         }
         None => (here, config.with_file_name("data")),
     };
-    line.words =
-        words.iter().map(|word| word.replace("{ip}", &ip).replace("{dir}", &dir.to_string_lossy())).collect();
+    let run = config.ancestors().nth(3).ok_or_else(absent)?;
+    let shared = if line.container.is_some() { SHARED.into() } else { Program::shared_folder(run) };
+    let [dir, shared] = [&dir, &shared].map(|path| path.to_string_lossy());
+    let expand =
+        |word: &String| word.replace("{ip}", &ip).replace("{dir}", &dir).replace("{shared}", &shared);
+    line.words = words.iter().map(expand).collect();
     let inode = |process: &str, name: &str| {
         fs::metadata(format!("/proc/{process}/ns/{name}")).map(|file| file.ino()).ok()
     };

@@ -30,7 +30,7 @@ pub(crate) enum Isolation {
 /// processes inherit.
 #[derive(Debug)]
 pub(crate) struct Machine {
-    isolation: Isolation,
+    pub(crate) isolation: Isolation,
     jobs: Option<Sender<Job>>,
     thread: Option<JoinHandle<()>>,
 }

@@ -59,6 +59,8 @@ pub(crate) struct StartRequest<'a> {
     pub(crate) program: Option<&'a SupervisedProgram>,
     /// The control of the node's FUSE disk, which may be holding a file operation when the process is killed.
     pub(crate) disk: Option<&'a Control>,
+    /// The same for `{shared}`.
+    pub(crate) shared: Option<&'a Control>,
     /// Watches the node's output.
     pub(crate) watch: &'a LogWatch,
     /// Receives the node's log and events.
@@ -74,7 +76,9 @@ pub(crate) struct NodeProcess {
     pid: Pid,
     /// Whether faults target the process's descendants instead of the process itself.
     is_supervisor: bool,
-    disk: Option<Control>,
+    /// The disks that still count the process as running.
+    disks: Vec<Control>,
+    shared: Option<Control>,
     pub(crate) pidfd: Arc<OwnedFd>,
     stdin: ChildStdin,
     stdout: PipeReader,
@@ -128,6 +132,7 @@ impl NodeProcess {
         let Spawned { mut child, pidfd, watcher } = machine.spawn(command, on_exit)?;
         let (mut stdin, stdout, stderr) = pipes(&mut child);
         std::fs::write(dir.join("pid"), child.id().to_string())?;
+        launch.shared.map(|disk| disk.set_root(child.id())).transpose()?;
         if let Some(program) = program {
             // If the process has ended already, that is reported with its log.
             writeln!(stdin, "{}", serde_json::to_string(program)?)
@@ -135,7 +140,8 @@ impl NodeProcess {
         }
         Ok(NodeProcess {
             is_supervisor: program.is_some(),
-            disk: launch.disk.cloned(),
+            disks: launch.disk.into_iter().chain(launch.shared).cloned().collect(),
+            shared: launch.shared.cloned(),
             pid: Pid::from_child(&child),
             pidfd: Arc::new(pidfd),
             caught_signal,
@@ -210,6 +216,9 @@ impl NodeProcess {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(Some(status));
             }
+            if let Some(shared) = self.shared.take() {
+                return self.kill_user_of(&shared).map(|()| None);
+            }
             // Stop the supervisor first, so that it cannot react when the program's file operations are
             // interrupted.
             self.signal(Signal::STOP).or_log("stopping a supervisor");
@@ -225,13 +234,32 @@ impl NodeProcess {
         Ok((status.signal() != Some(Signal::KILL.as_raw())).then_some(status))
     }
 
+    /// Kills a program whose disk other programs keep using. Its requests must end first: SIGKILL would
+    /// withdraw a write that the others can already see in the kernel's cache.
+    fn kill_user_of(&mut self, shared: &Control) -> io::Result<()> {
+        // A fault with several targets has done this already.
+        if !self.disks.is_empty() {
+            tree::freeze(&[self.pid()]).or_log("stopping a program");
+            self.stop_disk().or_log("interrupting a request to a disk");
+        }
+        // The program may be waiting behind the crash point of another user.
+        shared.without_points(|| {
+            let processes = tree::descendants(self.pid())?;
+            let start = Instant::now();
+            while !processes.iter().copied().all(tree::is_stopped) && start.elapsed() < STOP_TIMEOUT {
+                std::thread::sleep(Duration::from_micros(200));
+            }
+            tree::kill_with_supervisor(&mut self.child).map(drop)
+        })
+    }
+
     /// Fails the file operations that the FUSE disk holds or delays, so that the process can be killed. The
     /// process must be [frozen](tree::freeze), so that it never sees the error.
     pub(crate) fn stop_disk(&mut self) -> io::Result<()> {
-        if let Some(disk) = self.disk.take()
-            && disk.mark_down()?
-        {
-            disk.interrupt()?;
+        for disk in self.disks.drain(..) {
+            if disk.mark_down()? {
+                disk.interrupt()?;
+            }
         }
         Ok(())
     }
@@ -239,7 +267,7 @@ impl NodeProcess {
     /// Fails the file operations that the FUSE disk holds or delays. A process cannot exit while it waits for
     /// such an operation.
     fn interrupt_held_request(&self) -> io::Result<()> {
-        let Some(disk) = &self.disk else { return Ok(()) };
+        let Some(disk) = self.disks.first() else { return Ok(()) };
         if !disk.mark_down()? {
             return Ok(());
         }

@@ -26,6 +26,7 @@ pub(crate) mod stdio;
 mod faults;
 mod clock;
 mod filter;
+mod preempt;
 
 #[cfg(test)]
 mod tests;
@@ -65,6 +66,8 @@ use stdio::Bridge;
 
 pub use faults::{check_clocks, check_slow_disks};
 pub use filter::{FILTER_THREAD, Traps};
+pub(crate) use preempt::Preemption;
+pub use preempt::{check_threads, holdable_calls};
 
 /// The prefix that distinguishes a supervisor's log lines from its program's output.
 pub(crate) const SUPERVISOR_PREFIX: &str = rashomon_core::HARNESS_LOG_PREFIX;
@@ -79,8 +82,8 @@ pub(crate) struct SupervisedProgram {
     pub(crate) command: CommandLine,
     /// The folder of `{dir}`, as the supervisor sees it.
     pub(crate) dir: PathBuf,
-    /// The mount point of the node's disk, which is `dir` or a parent of `dir`.
-    pub(crate) disk: PathBuf,
+    /// The mount point of the node's disk, which is `dir` or a parent of `dir`, and that of `{shared}`.
+    pub(crate) disks: Vec<PathBuf>,
     /// Whether the program is a one-off job. Its node is ready when the program has exited with status 0.
     pub(crate) runs_once: bool,
     /// Whether the data folder is synced after `init` and the configuration files, so that a power failure
@@ -204,7 +207,7 @@ pub(crate) fn run(config: &Path) -> Result<Infallible, NodeError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
     }
     let has_layers = program.command.container.is_some();
-    let roots = Vec::from_iter(program.is_fuse.then_some(program.disk));
+    let roots = if program.is_fuse { program.disks } else { Vec::new() };
     let filter = Filter::new(program.traps, FuseDisks { roots, has_layers });
     let (mut child, mut machine) =
         started(MachineFaults::start(&mut command, &config, filter, own_pid(), report), &command);
@@ -278,11 +281,14 @@ impl SupervisedProgram {
             }
         }
         self.files.iter().try_for_each(write)?;
-        if self.syncs {
-            crate::disk::sync(&self.disk, self.is_fuse).map_err(of_dir)?;
-        }
-        if self.is_fuse {
-            rashomon_disk::announce_start(&self.disk).map_err(of_dir)?;
+        for disk in &self.disks {
+            // Only `init` can have written to `{shared}`, where a sync also protects the data of other nodes.
+            if self.syncs && (self.dir.starts_with(disk) || !self.init.is_empty()) {
+                crate::disk::sync(disk, self.is_fuse).map_err(of_dir)?;
+            }
+            if self.is_fuse {
+                rashomon_disk::announce_start(disk).map_err(of_dir)?;
+            }
         }
         Ok(())
     }
@@ -359,7 +365,7 @@ fn watch(program: Pid) -> WaitStatus {
     let mut ended = None;
     loop {
         match wait(WaitOptions::empty()) {
-            Ok(Some((pid, status))) if pid == program => {
+            Ok(Some((pid, status))) if pid == program && !status.stopped() => {
                 ended = Some(status);
                 let left = tree::descendants(own_pid()).map_or(0, |left| left.len());
                 if left > 0 && status.exit_status() == Some(0) {
@@ -370,7 +376,8 @@ fn watch(program: Pid) -> WaitStatus {
                 }
                 thread("killer", || drop(tree::kill(own_pid()))).ok();
             }
-            Ok(_) | Err(Errno::INTR) => {}
+            Ok(Some((pid, status))) => preempt::notify(pid, status),
+            Ok(None) | Err(Errno::INTR) => {}
             // There are no more children.
             Err(_) => return ended.unwrap_or_else(|| std::process::exit(1)),
         }
@@ -431,7 +438,7 @@ impl SupervisedProgram {
             files: files.map(|file| file.render(context)).collect::<Result<_, _>>()?,
             command: context.command(command),
             dir: context.dir(),
-            disk: context.place().disk,
+            disks: vec![context.place().disk],
             runs_once: process.runs_once,
             syncs: false,
             is_fuse: false,

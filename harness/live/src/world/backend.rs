@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{FabricKind, Link, NodeId, TraceEvent, WorldError};
+use rashomon_core::{Link, NodeId, TraceEvent, WorldError};
 use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
 use super::node::NodeState;
@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::logging::OrLog;
 use crate::net::address::Addresses;
 use crate::process::control::Order;
+use crate::process::machine::Isolation;
 use crate::process::notice::Notices;
 use crate::process::{NodeProcess, StartRequest};
 use crate::reference_node::{NodeConfig, Peer, VERSION};
@@ -33,7 +34,7 @@ pub(super) trait NodeBackend {
     fn signal(&self, state: &mut NodeState, id: u64, signal: i32);
 
     /// Sets which processes a task sees, so that it runs like a command on the node's own host.
-    fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task);
+    fn execute_at(&self, state: &NodeState, task: &mut Task);
 }
 
 /// What a backend knows about the run when it starts a node.
@@ -165,6 +166,7 @@ impl NodeBackend for LocalProcess {
             dir: &state.dir,
             program: supervised.as_ref(),
             disk: state.storage.control(),
+            shared: state.storage.shared.as_ref(),
             watch: &state.watch,
             tracer: &config.tracer,
             clock,
@@ -180,11 +182,11 @@ impl NodeBackend for LocalProcess {
         state.order(id, &Order::Signal { id, signal });
     }
 
-    fn execute_at(&self, state: &NodeState, fabric: FabricKind, task: &mut Task) {
-        task.processes = match (state.lifecycle.process(), fabric) {
-            (_, FabricKind::Loopback) => Processes::Harness,
-            (Some(process), FabricKind::Tun) => Processes::Node(Arc::clone(&process.pidfd)),
-            (None, FabricKind::Tun) => Processes::Isolated,
+    fn execute_at(&self, state: &NodeState, task: &mut Task) {
+        task.processes = match (state.lifecycle.process(), state.machine.isolation) {
+            (_, Isolation::None) => Processes::Harness,
+            (Some(process), Isolation::PidNamespace) => Processes::Node(Arc::clone(&process.pidfd)),
+            (None, Isolation::PidNamespace) => Processes::Isolated,
         };
     }
 }
@@ -214,7 +216,7 @@ impl NodeBackend for ExistingHost {
         unreachable!("{} is not supervised, so no fault signals it", state.node);
     }
 
-    fn execute_at(&self, _: &NodeState, _: FabricKind, task: &mut Task) {
+    fn execute_at(&self, _: &NodeState, task: &mut Task) {
         task.processes = Processes::External;
     }
 }

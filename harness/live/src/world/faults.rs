@@ -141,6 +141,7 @@ impl FaultActions for LiveWorld {
     fn fill_disk(&mut self, node: NodeId, full: bool) -> Result<bool, WorldError> {
         let blocks = full.then(|| self.spare_blocks());
         let used_up = self.states[&node].with_disk(move |disk| disk.limit_space(blocks));
+        let used_up = used_up.and_then(|own| Ok(self.limit_shared_space(node, blocks)? || own));
         let used_up = used_up.map_err(doing(format!("filling the disk of {node}")))?;
         self.has_lacked_space |= used_up;
         Ok(used_up)
@@ -177,6 +178,13 @@ impl FaultActions for LiveWorld {
         node: NodeId,
     ) -> Result<(), WorldError> {
         self.begin(id, kind, node)
+    }
+
+    fn preempt(&mut self, id: FaultId, nodes: &[NodeId], calls: &[String]) -> Result<(), WorldError> {
+        for node in nodes {
+            self.begin_preemption(id, *node, calls);
+        }
+        Ok(())
     }
 
     fn end_operation(

@@ -14,12 +14,14 @@ mod points;
 mod processes;
 mod progress;
 pub(crate) mod redactor;
+mod shared;
 mod usage;
 
 mod commands;
 mod deployment;
 mod job;
 mod operational;
+mod preempt;
 mod published;
 mod suite;
 
@@ -84,6 +86,7 @@ pub struct LiveWorld {
     /// Chooses the data that power failures destroy.
     power_failures: Rng,
     losses: Vec<disks::PendingLoss>,
+    shared_disk: Option<shared::SharedDisk>,
     /// Whether a full disk has taken effect in this run.
     has_lacked_space: bool,
     events: VecDeque<Event>,
@@ -183,6 +186,7 @@ impl LiveWorld {
         } else {
             world.mount_memory().map_err(doing("preparing the folders of containers"))?;
         }
+        world.create_shared().map_err(doing("preparing the shared folder"))?;
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
@@ -258,6 +262,7 @@ impl LiveWorld {
         Ok(LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             losses: Vec::new(),
+            shared_disk: None,
             has_lacked_space: false,
             events: VecDeque::new(),
             exited: Vec::new(),
@@ -455,7 +460,11 @@ impl World for LiveWorld {
         self.change_faults(|world| {
             world.latest_fault = id;
             world.interrupt_commands(disruption.kind());
-            FaultRecord::inject(world, id, disruption)
+            let inject = |world: &mut LiveWorld| FaultRecord::inject(world, id, disruption);
+            match disruption {
+                Disruption::PowerOff { nodes } => world.power_off_shared(nodes, inject),
+                _ => inject(world),
+            }
         })?;
         self.fabric
             .track(|tracker| tracker.inject(self.clock.now(), id, disruption.kind(), disruption.nodes()));

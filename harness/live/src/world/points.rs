@@ -11,7 +11,7 @@ use super::{LiveWorld, doing};
 
 impl LiveWorld {
     pub(super) fn arm(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
-        for control in self.states.values().filter_map(|state| state.storage.control()) {
+        for control in self.states.values().flat_map(|state| state.storage.controls()) {
             control.disarm().map_err(doing("removing crash points"))?;
         }
         self.fabric.track(|tracker| tracker.set_breakpoints(self.clock.now(), &[]));
@@ -28,10 +28,10 @@ impl LiveWorld {
                 .filter_map(Point::file)
                 .map(pattern)
                 .collect();
-            if let Some(control) = state.storage.control()
-                && !patterns.is_empty()
-            {
-                control.arm(patterns).map_err(doing(format!("setting the crash points of {node}")))?;
+            for control in state.storage.controls().filter(|_| !patterns.is_empty()) {
+                control
+                    .arm(patterns.clone())
+                    .map_err(doing(format!("setting the crash points of {node}")))?;
             }
         }
         Ok(())
@@ -42,10 +42,11 @@ impl LiveWorld {
         let mut points: Vec<_> = messages.map(|(point, count)| (Point::Message(point), count)).collect();
         points.extend(self.fabric.trap(|trap| trap.points()));
         for (node, state) in &self.states {
-            let Some(control) = state.storage.control() else { continue };
-            let classes = control.classes().map_err(doing("reading the crash points"))?;
-            let own = classes.into_iter().map(|(class, count)| (point(class), count));
-            points.extend(own.filter(|(point, _)| self.may_crash_at(*node, point)));
+            for control in state.storage.controls() {
+                let classes = control.classes().map_err(doing("reading the crash points"))?;
+                let own = classes.into_iter().map(|(class, count)| (point(class), count));
+                points.extend(own.filter(|(point, _)| self.may_crash_at(*node, point)));
+            }
         }
         Ok(points)
     }
@@ -64,7 +65,9 @@ impl LiveWorld {
     pub(super) fn sync_first_starts(&mut self) -> Result<(), WorldError> {
         for node in self.nodes.clone() {
             if self.states[&node].storage.has_disk() && !self.has_first_start_faults(node) {
-                let result = self.state_mut(node).with_disk(|disk| disk.sync());
+                let shared =
+                    self.shared_disk_of(node).map_or(Ok(()), |shared| shared.run(|disk| disk.sync()));
+                let result = self.states[&node].with_disk(|disk| disk.sync()).and(shared);
                 result.map_err(doing(format!("syncing the disk of {node}")))?;
             }
         }
@@ -89,6 +92,7 @@ impl LiveWorld {
             self.wipe_disk(node)?;
             self.state_mut(node).lifecycle.keep_down();
         }
+        self.empty_shared().map_err(doing("emptying the shared folder"))?;
         self.unstarted = self.nodes.clone();
         while !self.states.values().all(|state| state.lifecycle.is_ready())
             && !self.events.iter().any(|event| matches!(event, Event::Point { .. }))

@@ -480,6 +480,7 @@ pub fn in_world(
 /// The faults that the run has left out, and those that could not affect all of a node's data.
 fn untested_faults(plan: &Plan, record: &mut Record, world: &mut dyn RunWorld) -> Vec<UntestedFault> {
     let mut untested = plan.impossible_faults.clone();
+    untested.append(&mut record.untested);
     if let Nemesis::Random(random) = &plan.nemesis {
         untested.extend(random.learned.avoided.untested());
     }

@@ -17,6 +17,8 @@ pub(crate) struct Storage {
     /// The node's own disk, if it has one. Only the thread of the node's machine locks the mutex.
     disk: Option<Arc<Mutex<Disk>>>,
     control: Option<Control>,
+    /// The control of `{shared}` for this node, if the node uses that folder and it is a FUSE disk.
+    pub(crate) shared: Option<Control>,
     is_prepared: bool,
     damage: Vec<Damage>,
     is_beyond_repair: bool,
@@ -38,10 +40,17 @@ impl Storage {
         self.control.as_ref()
     }
 
-    /// Sends a control request to the node's FUSE disk, if it has one. An error is only logged here, because
+    /// The controls of all FUSE disks that the node uses.
+    pub(crate) fn controls(&self) -> impl Iterator<Item = &Control> {
+        self.control.iter().chain(&self.shared)
+    }
+
+    /// Sends a control request to each FUSE disk that the node uses. An error is only logged here, because
     /// a failed disk is reported at the end of the run.
-    pub(crate) fn notify<T>(&self, send: impl FnOnce(&Control) -> io::Result<T>) {
-        self.control().map(send).transpose().or_log("sending a request to a disk");
+    pub(crate) fn notify<T>(&self, send: impl Fn(&Control) -> io::Result<T>) {
+        for control in self.controls() {
+            send(control).or_log("sending a request to a disk");
+        }
     }
 
     pub(crate) fn has_disk(&self) -> bool {

@@ -13,7 +13,7 @@ use rashomon_core::{
     Roles, Skew, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
-use rashomon_plan::{MaxDown, System, is_first_start};
+use rashomon_plan::{ExternalProgram, MaxDown, System, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{ScheduleEntry, Tries, disruption};
 use rashomon_verdict::{InjectedFault, Record};
@@ -40,6 +40,8 @@ pub(crate) struct Faults {
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
     pub(super) roles: Roles,
+    /// The nodes that use `{shared}`.
+    sharing: Vec<NodeId>,
     pub(super) breakpoints: Breakpoints,
     /// The active faults that began at a point.
     at_points: BTreeMap<FaultId, Point>,
@@ -68,7 +70,9 @@ impl Faults {
         system: &System,
         roles: Roles,
     ) -> Faults {
+        let sharing = system.kind.external().into_iter().flat_map(ExternalProgram::sharing_services);
         Faults {
+            sharing: sharing.flat_map(|role| roles.nodes(role)).copied().collect(),
             scheduler,
             changed: Time::ZERO,
             disturbed: None,
@@ -312,12 +316,14 @@ impl Faults {
                 self.ending.push(id);
                 None
             }
-            FaultCommand::Inject { id, fault, disruption } => Some(match self.narrow(disruption) {
-                Some(disruption) if self.keeps_limit(&disruption, world) => {
-                    FaultCommand::Inject { id, fault, disruption }
-                }
-                _ => FaultCommand::Skip { id, fault },
-            }),
+            FaultCommand::Inject { id, fault, disruption } => {
+                Some(match self.narrow(self.with_sharing(disruption)) {
+                    Some(disruption) if self.keeps_limit(&disruption, world) => {
+                        FaultCommand::Inject { id, fault, disruption }
+                    }
+                    _ => FaultCommand::Skip { id, fault },
+                })
+            }
             other => Some(other),
         }
     }
@@ -348,6 +354,18 @@ impl Faults {
         } else {
             Disruption::PowerOff { nodes }
         })
+    }
+
+    /// Extends a power failure or a full disk from one user of `{shared}` to all of them.
+    pub(super) fn with_sharing(&self, mut disruption: Disruption) -> Disruption {
+        if let Disruption::PowerOff { nodes } | Disruption::FullDisk { nodes } = &mut disruption
+            && nodes.iter().any(|node| self.sharing.contains(node))
+        {
+            nodes.extend(&self.sharing);
+            nodes.sort_unstable();
+            nodes.dedup();
+        }
+        disruption
     }
 
     fn keeps_limit(&self, new: &Disruption, world: &dyn World) -> bool {
