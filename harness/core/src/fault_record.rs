@@ -78,6 +78,11 @@ pub trait FaultActions: World {
         Err(WorldError::Node { node, reason: format!("{kind} is a fault of programs") })
     }
 
+    /// Begins to hold threads before these system calls, until [`FaultActions::end_operation`].
+    fn preempt(&mut self, _id: FaultId, _nodes: &[NodeId], _calls: &[String]) -> Result<(), WorldError> {
+        Err(WorldError::Unsupported("hold threads"))
+    }
+
     /// Ends an operational fault at all its nodes, and returns its effects.
     fn end_operation(
         &mut self,
@@ -227,6 +232,7 @@ impl FaultRecord {
                     world.begin_operational_fault(id, *kind, *node)?;
                 }
             }
+            Disruption::Preempt { nodes, calls } => world.preempt(id, nodes, calls)?,
             // The nemesis changes the membership by sending requests to the system.
             Disruption::Membership { .. } => {}
         }
@@ -290,6 +296,7 @@ impl FaultRecord {
                 | Disruption::SlowNode { .. }
                 | Disruption::FullDisk { .. }
                 | Disruption::Clock { .. }
+                | Disruption::Preempt { .. }
                 | Disruption::Operational { .. }
                 | Disruption::Membership { .. } => {}
             }
@@ -452,7 +459,9 @@ impl ActiveFault {
                 let clocks = self.affected.iter().filter(used).count() as u64;
                 Impact::new(kind, [(Counter::Clocks, clocks)])
             }
-            Disruption::Operational { kind, nodes } => world.end_operation(id, *kind, nodes)?,
+            Disruption::Operational { nodes, .. } | Disruption::Preempt { nodes, .. } => {
+                world.end_operation(id, kind, nodes)?
+            }
             Disruption::Membership { .. } => Impact::default(),
         })
     }

@@ -77,7 +77,8 @@ pub use excerpt::excerpt;
 pub use exit::{JobsDone, ProcessExit};
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
-    FaultSpec, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, ToleranceRule, ToleranceSpec,
+    FaultSpec, HeldCall, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, ToleranceRule,
+    ToleranceSpec,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};
 pub use gate::Gate;

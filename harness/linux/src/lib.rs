@@ -17,6 +17,7 @@ pub mod mount;
 pub mod block;
 pub mod tun;
 
+pub mod ptrace;
 pub mod seccomp;
 pub mod vdso;
 

@@ -84,7 +84,7 @@ pub fn is_stopped(pid: i32) -> bool {
 
 /// The `/proc` folders of a process's live threads. The folder of an ended thread gives no access to the
 /// process's memory.
-pub(crate) fn thread_folders(pid: i32) -> impl Iterator<Item = PathBuf> {
+pub fn thread_folders(pid: i32) -> impl Iterator<Item = PathBuf> {
     Entry::threads(pid).map(|(folder, _)| folder)
 }
 

@@ -15,4 +15,7 @@ pub enum Unsupported {
     /// Changes of the clocks of programs.
     #[error("{0}")]
     Clocks(String),
+    /// Holding the threads of programs.
+    #[error("{0}")]
+    Threads(String),
 }

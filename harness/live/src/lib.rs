@@ -58,6 +58,6 @@ pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
 pub use subprocess::Subprocess;
-pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks};
+pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks, check_threads, holdable_calls};
 pub use trace::Tracer;
 pub use world::{LiveWorld, Network};

@@ -166,6 +166,7 @@ impl Choices {
             FaultKind::Stop | FaultKind::FsyncError => Fault::operational(kind, target()),
             FaultKind::RollingRestart
             | FaultKind::RollingUpgrade
+            | FaultKind::Preempt
             | FaultKind::Reset
             | FaultKind::Stall
             | FaultKind::Blackhole => Fault::operational(kind, Target::All),

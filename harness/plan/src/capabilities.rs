@@ -32,6 +32,8 @@ pub(crate) struct Capabilities {
     disks: Result<(), Unsupported>,
     /// Clocks can be wrong.
     clocks: Result<(), Unsupported>,
+    /// Single threads can be held.
+    threads: Result<(), Unsupported>,
     /// Disks can stop a node at a file operation.
     pub crash_points: Result<(), Unsupported>,
 }
@@ -47,6 +49,7 @@ impl Capabilities {
         )),
         disks: Ok(()),
         clocks: Ok(()),
+        threads: Err(Cow::Borrowed("only the threads of a program can be held; a reference system has none")),
         crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
     };
 
@@ -68,6 +71,7 @@ impl Capabilities {
                 world.power.clone()
             };
             world.disks = rashomon_live::check_slow_disks().map_err(|error| error.to_string().into());
+            world.threads = rashomon_live::check_threads().map_err(|error| error.to_string().into());
             world.clocks = rashomon_live::check_clocks().map_err(|error| error.to_string().into());
         }
         if fabric == FabricKind::Loopback {
@@ -95,6 +99,7 @@ impl Capabilities {
             Need::Space => &self.space,
             Need::Syncs => &self.disks,
             Need::Clocks => &self.clocks,
+            Need::Threads => &self.threads,
         };
         support.clone().map_err(Cow::into_owned)
     }

@@ -134,6 +134,18 @@ pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     }
 }
 
+/// Checks that `preempt` can hold a thread before each of these system calls.
+pub(super) fn can_hold(calls: &[String]) -> Result<(), String> {
+    #[cfg(feature = "live")]
+    let known = rashomon_live::holdable_calls();
+    #[cfg(not(feature = "live"))]
+    let known: Vec<&str> = Vec::new();
+    match calls.iter().find(|call| !known.contains(&call.as_str())) {
+        Some(call) => Err(registry::unknown("call", call, known)),
+        None => Ok(()),
+    }
+}
+
 fn only_custom(kind: FaultKind) -> String {
     format!("{kind} cannot be injected: the only faults of `hosts` are those in [faults]")
 }

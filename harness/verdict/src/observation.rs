@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Class, FaultId, FaultKind, NodeId, Point, ProcessExit, Time};
+use rashomon_core::{Anomaly, Class, FaultId, FaultKind, HeldCall, NodeId, Point, ProcessExit, Time};
 use serde::{Deserialize, Serialize};
 
 /// A failure that may be tolerated: an exit or a missed deadline. Safety violations and malformed replies are
@@ -131,6 +131,9 @@ pub struct InjectedFault {
     pub has_failed_heal: bool,
     /// When all nodes were ready again. `None` if the next fault or the end of the run came first.
     pub ready: Option<Time>,
+    /// The calls that the fault has held, if it is a `preempt`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldCall>,
 }
 
 impl InjectedFault {
@@ -154,6 +157,7 @@ impl InjectedFault {
             took_effect: true,
             has_failed_heal: false,
             ready: None,
+            held: Vec::new(),
         }
     }
 }

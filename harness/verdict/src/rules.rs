@@ -78,7 +78,9 @@ impl Rules {
             is_program: system.kind.is_program(),
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()
-                || kinds.iter().any(|kind| kind.ends_process() || kind.is_operational()),
+                || kinds
+                    .iter()
+                    .any(|kind| kind.ends_process() || kind.is_operational() && *kind != FaultKind::Preempt),
             has_one_server: plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]),
             has_clients: plan.has_clients(),
             has_custom_workload: plan.custom_workload().is_some(),

@@ -164,7 +164,7 @@ mod tests {
             let trial =
                 TrialSpan { name: "kill".into(), is_quiet: false, from, until, has_passed, refused: 0 };
             let suspects = suspects.iter().copied().map(FaultId).collect();
-            let blame = Some(Blame { from, until, suspects, is_guess: false });
+            let blame = Some(Blame { from, until, suspects, is_guess: false, held: Vec::new() });
             trial.is_blamed(&[4, 5, 6, 7].map(FaultId), &RunFinding { blame, ..RunFinding::default() })
         };
         assert!(!fails(false, &[1, 2]), "the trial was only running when an older loss showed");

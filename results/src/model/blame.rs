@@ -1,10 +1,10 @@
 //! When an anomaly arose, and which faults may have caused it. The verdict on a program stores this, so that
 //! all output names the same faults and times.
 
-use rashomon_core::{Anomaly, FaultId, Time};
+use rashomon_core::{Anomaly, FaultId, HeldCall, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::text::describe::instant;
+use crate::text::describe::{clean, instant, span};
 
 /// The key of the blame in the details of an anomaly.
 const DETAIL: &str = "blame";
@@ -25,6 +25,9 @@ pub struct Blame {
     pub suspects: Vec<FaultId>,
     /// Whether the window had no fault, so that the suspects are only the last faults before it.
     pub is_guess: bool,
+    /// The calls that `preempt` held in the window. Those that ended nearest to its end come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldCall>,
 }
 
 impl Blame {
@@ -42,6 +45,15 @@ impl Blame {
     pub(crate) fn window(&self) -> String {
         let [from, until] = [self.from, self.until].map(instant);
         if from == until { format!("at {until}") } else { format!("between {from} and {until}") }
+    }
+
+    /// The held calls in words: ``thread 7 of n1 before `openat db`, for 140 ms from 4.012 s``.
+    pub(crate) fn held_calls(&self) -> impl Iterator<Item = String> {
+        self.held.iter().map(|HeldCall { node, thread, call, file, from, until }| {
+            let call = clean(format!("{call} {}", file.as_deref().unwrap_or_default()).trim_end(), 100);
+            let length = span(until.since(*from));
+            format!("thread {thread} of {node} before `{call}`, for {length} from {}", instant(*from))
+        })
     }
 
     /// The suspects that a headline names one by one. Empty if there are too many to point at any.

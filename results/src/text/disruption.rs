@@ -48,6 +48,9 @@ pub fn resolved(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> String {
             describe::span(*at_most)
         ),
         Disruption::SlowNode { nodes, factor } => format!("{}: {factor} times slower", names(nodes)),
+        Disruption::Preempt { nodes, calls } if !calls.is_empty() => {
+            format!("{}: before {}", names(nodes), calls.join(", "))
+        }
         Disruption::Clock { nodes, skew } => format!("{}: {}", names(nodes), clock(*skew)),
         Disruption::Membership { steps } => {
             let steps: Vec<String> = steps.iter().map(names).collect();
@@ -58,6 +61,7 @@ pub fn resolved(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> String {
         | Disruption::Pause { nodes }
         | Disruption::Restart { nodes }
         | Disruption::Wipe { nodes }
+        | Disruption::Preempt { nodes, .. }
         | Disruption::Operational { nodes, .. }
         | Disruption::FullDisk { nodes } => names(nodes),
     }

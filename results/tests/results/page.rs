@@ -540,8 +540,14 @@ fn the_drawing_and_the_link_to_the_logs_follow_the_blame() {
     let schedule = Schedule { entries: (1..=9).map(kill).collect(), torn: false };
     let mut anomaly =
         serde_json::from_value(json!({"name": "lost", "because": "", "events": [0, 1]})).unwrap();
-    Blame { from: second(7), until: second(8), suspects: vec![FaultId(7)], is_guess: false }
-        .attach(&mut anomaly);
+    Blame {
+        from: second(7),
+        until: second(8),
+        suspects: vec![FaultId(7)],
+        is_guess: false,
+        held: Vec::new(),
+    }
+    .attach(&mut anomaly);
     let rows = vec![Verdict::invalid("set", "", vec![anomaly])];
     let verdict = RunVerdict::new(rows, vec![], vec![], Totals::of(&history), Ended::TimeLimit);
     let logs = &[NodeLog { node: "n1".into(), lines: vec![LogLine::default()], files: vec![] }];

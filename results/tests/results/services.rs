@@ -74,7 +74,13 @@ fn red() -> RunVerdict {
     ));
     verdict.trials.iter_mut().find(|trial| trial.command.is_some()).unwrap().faults = vec![FaultId(1)];
     verdict.findings.push(RunFinding {
-        blame: Some(Blame { from: Time(1), until: Time(2), suspects: vec![FaultId(1)], is_guess: false }),
+        blame: Some(Blame {
+            from: Time(1),
+            until: Time(2),
+            suspects: vec![FaultId(1)],
+            is_guess: false,
+            held: Vec::new(),
+        }),
         sentence: "after `kill db` (back after 2.4 s), `GET /` never succeeded again".into(),
         new_lines: vec![
             "api: OperationalError: Lost connection (526 times after the fault had ended)".into(),

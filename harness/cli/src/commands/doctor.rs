@@ -87,6 +87,7 @@ pub(crate) fn run(arguments: &DoctorArguments) -> Exit {
         ),
         fault_of_programs("syncs of programs", "slow-disk", rashomon_live::check_slow_disks()),
         fault_of_programs("clocks of programs", "clock", rashomon_live::check_clocks()),
+        fault_of_programs("held threads", "preempt", rashomon_live::check_threads()),
         engine(),
         images,
         container_ids(),

@@ -63,6 +63,7 @@ impl Cell {
             FaultKind::SlowDisk | FaultKind::FsyncError => {
                 rashomon_live::check_slow_disks().map_err(|error| error.to_string())
             }
+            FaultKind::Preempt => rashomon_live::check_threads().map_err(|error| error.to_string()),
             FaultKind::Clock => rashomon_live::check_clocks().map_err(|error| error.to_string()),
             _ if kind.is_link() => machine::check(machine::TUN),
             _ => Ok(()),

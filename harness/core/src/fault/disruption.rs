@@ -88,6 +88,14 @@ pub enum Disruption {
         /// The nodes.
         nodes: Vec<NodeId>,
     },
+    /// Single threads of these nodes are held before system calls.
+    Preempt {
+        /// The nodes.
+        nodes: Vec<NodeId>,
+        /// The names of the calls. Empty for all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        calls: Vec<String>,
+    },
     /// An [operational](FaultKind::is_operational) fault of programs.
     Operational {
         /// The kind of fault.
@@ -112,6 +120,7 @@ impl Disruption {
             Disruption::Membership { .. } => FaultKind::Membership,
             Disruption::SlowNode { .. } => FaultKind::SlowNode,
             Disruption::Wipe { .. } => FaultKind::Wipe,
+            Disruption::Preempt { .. } => FaultKind::Preempt,
         }
     }
 
@@ -127,6 +136,7 @@ impl Disruption {
             | Disruption::FullDisk { nodes }
             | Disruption::SlowNode { nodes, .. }
             | Disruption::Wipe { nodes }
+            | Disruption::Preempt { nodes, .. }
             | Disruption::Operational { nodes, .. }
             | Disruption::Clock { nodes, .. } => nodes,
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::FaultKind;
+use crate::{NodeId, Time};
 
 /// One kind of effect that faults have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,6 +23,8 @@ pub enum Counter {
     Connections,
     /// Single processes of a node that were killed.
     Children,
+    /// System calls before which a thread was held.
+    HeldCalls,
     /// Unsynced bytes that were lost.
     LostBytes,
     /// Fsyncs that were delayed.
@@ -56,6 +59,7 @@ impl Counter {
             Counter::MessagePoints => ("at a message", "at messages"),
             Counter::Connections => ("connection hit", "connections hit"),
             Counter::Children => ("process killed", "processes killed"),
+            Counter::HeldCalls => ("call held", "calls held"),
             Counter::LostBytes => ("byte lost from a log", "bytes lost from logs"),
             Counter::SlowSyncs => ("slow fsync", "slow fsyncs"),
             Counter::Clocks => ("wrong clock", "wrong clocks"),
@@ -106,6 +110,9 @@ pub struct Impact {
     /// Descriptions of what an operational fault did at each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<String>,
+    /// The calls that `preempt` has held. They are stored with the facts of a run, not in its schedule.
+    #[serde(skip)]
+    pub held: Vec<HeldCall>,
 }
 
 impl Impact {
@@ -118,4 +125,24 @@ impl Impact {
         }
         impact
     }
+}
+
+/// A system call before which `preempt` has held a thread.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldCall {
+    /// The node.
+    pub node: NodeId,
+    /// The id of the thread within its node.
+    pub thread: i32,
+    /// The name of the call, such as `openat`.
+    pub call: String,
+    /// The name of the file that the call acts on, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// When the thread was stopped.
+    #[serde(rename = "from_ns")]
+    pub from: Time,
+    /// When the thread was due to continue.
+    #[serde(rename = "until_ns")]
+    pub until: Time,
 }

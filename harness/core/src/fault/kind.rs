@@ -81,6 +81,8 @@ fault_kinds! {
     Stall,
     /// One TCP connection drops all packets from now on, and neither end is notified. New connections work.
     Blackhole,
+    /// Single threads of a program are held before system calls, while its other threads go on.
+    Preempt,
 }
 
 impl FaultKind {

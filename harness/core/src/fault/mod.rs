@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Link, NodeId, Skew};
 pub use cluster::Cluster;
 pub use disruption::Disruption;
-pub use impact::{Counter, Counts, Impact};
+pub use impact::{Counter, Counts, HeldCall, Impact};
 pub use kind::{FaultKind, FaultName};
 pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
 pub use tolerance::{ToleranceRule, ToleranceSpec};
@@ -345,6 +345,15 @@ pub enum Fault {
         #[serde(default = "all")]
         target: Target,
     },
+    /// See [`FaultKind::Preempt`].
+    Preempt {
+        /// The nodes whose threads are held.
+        #[serde(default = "all")]
+        target: Target,
+        /// The system calls before which a thread may be held, such as `openat`. Empty for all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        calls: Vec<String>,
+    },
     /// See [`FaultKind::Custom`].
     Custom {
         /// The name in the system file.
@@ -409,6 +418,7 @@ impl Fault {
             FaultKind::Reset => Fault::Reset { target },
             FaultKind::Stall => Fault::Stall { target },
             FaultKind::Blackhole => Fault::Blackhole { target },
+            FaultKind::Preempt => Fault::Preempt { target, calls: Vec::new() },
             other => Fault::Custom { name: other.name().parse().expect("the name of a kind fits"), target },
         }
     }
@@ -445,6 +455,7 @@ impl Fault {
             Fault::Reset { .. } => FaultKind::Reset,
             Fault::Stall { .. } => FaultKind::Stall,
             Fault::Blackhole { .. } => FaultKind::Blackhole,
+            Fault::Preempt { .. } => FaultKind::Preempt,
             Fault::Custom { name, .. } => FaultKind::Custom(*name),
         }
     }

@@ -28,6 +28,7 @@ impl Fault {
             | Fault::SlowDisk { target }
             | Fault::FullDisk { target }
             | Fault::SlowNode { target, .. }
+            | Fault::Preempt { target, .. }
             | Fault::Wipe { target }
             | Fault::Stop { target }
             | Fault::RollingRestart { target }
@@ -160,6 +161,10 @@ impl Fault {
             | Fault::Stall { target }
             | Fault::Blackhole { target }
             | Fault::Custom { target, .. } => target.operational(self.kind(), cluster, rng),
+            Fault::Preempt { target, calls } => {
+                let nodes = target.operational(self.kind(), cluster, rng)?.nodes().to_vec();
+                Some(Disruption::Preempt { nodes, calls: calls.clone() })
+            }
             // A machine has a clock whether its process runs or not.
             Fault::Clock { target, skew } => {
                 let nodes = target.pick(cluster, cluster.nodes, rng);

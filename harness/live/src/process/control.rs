@@ -6,8 +6,10 @@
 use std::io::{self, Write};
 use std::ops::AddAssign;
 
-use rashomon_core::{DurationRange, TRUE_RATE, WallClock};
+use rashomon_core::{DurationRange, FaultId, HeldCall, TRUE_RATE, WallClock};
 use serde::{Deserialize, Serialize};
+
+use crate::supervisor::Preemption;
 
 /// The longest line in either direction.
 pub(crate) const MAX_LINE: usize = 256 * 1024;
@@ -39,6 +41,8 @@ pub(crate) enum Order {
     Signal { id: u64, signal: i32 },
     /// Set whether the program's syncs fail from now on.
     FailSyncs { id: u64, fail: bool },
+    /// Hold threads of the program from now on, or stop doing so.
+    Preempt { id: u64, preemption: Option<Preemption> },
     /// Send [`Report::Sync`] from now on. The supervisor of a program needs no such order.
     ReportSyncs { id: u64 },
     /// Stop sending events for the trace, or begin again with the full state.
@@ -62,7 +66,7 @@ pub(crate) struct ProbeLine<R> {
 }
 
 /// A report of a node's driver to the harness.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "report", rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Report {
     /// The data folder of a program is initialised, and the program is about to start.
@@ -71,6 +75,8 @@ pub(crate) enum Report {
     Ready,
     /// A sync begins.
     Sync,
+    /// A thread of the program is being held.
+    Held { fault: FaultId, held: HeldCall },
     /// The supervisor cannot control the program's clock, syncs or clients any more, and is about to end the
     /// program.
     LostControl,

@@ -323,7 +323,10 @@ impl Driver {
                 self.trace_state(self.clock.now());
                 id
             }
-            Order::Ping { id } | Order::Signal { id, .. } | Order::FailSyncs { id, .. } => id,
+            Order::Ping { id }
+            | Order::Signal { id, .. }
+            | Order::FailSyncs { id, .. }
+            | Order::Preempt { id, .. } => id,
             Order::SlowDisk { id, delay } => {
                 self.disk.set_delay(delay);
                 id

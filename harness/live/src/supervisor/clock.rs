@@ -17,6 +17,7 @@ use rashomon_linux::tree;
 use rashomon_linux::vdso::{MAX_STROBES, Parameters, Vdso};
 use rustix::process::{Signal, pidfd_send_signal};
 
+use super::preempt;
 use crate::clock::Clock;
 
 /// How long it may take to change the clocks of all processes, or to stop one process. A thread that is in a
@@ -232,13 +233,13 @@ fn while_stopped(lineage: &[i32], act: impl FnOnce() -> io::Result<()>) -> io::R
     let Some((&pid, below)) = lineage.split_first() else { return act() };
     // This descriptor identifies the process regardless of its PID in this thread's namespace.
     let process = File::open(format!("/proc/{pid}"))?;
-    let was_stopped = tree::is_stopped(pid);
+    let was_stopped = preempt::is_stopped(pid);
     if !was_stopped {
         pidfd_send_signal(&process, Signal::STOP)?;
     }
     let until = Instant::now() + TIMEOUT;
     let result = loop {
-        if tree::is_stopped(pid) {
+        if preempt::is_stopped(pid) {
             break while_stopped(below, act);
         }
         if Instant::now() > until {

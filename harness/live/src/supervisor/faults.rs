@@ -1,4 +1,4 @@
-//! Faults of the disk and the clock of a program's machine, as the harness orders them.
+//! Faults of the disk, the clock and the scheduler of a program's machine, as the harness orders them.
 
 use std::io;
 use std::process::{Child, Command};
@@ -93,6 +93,10 @@ impl MachineFaults {
             }
             Order::SlowDisk { id, delay } => {
                 self.syncs.set_delay(delay);
+                id
+            }
+            Order::Preempt { id, preemption } => {
+                super::preempt::set(preemption, self.root, self.run);
                 id
             }
             Order::Clock { id, wall } => {

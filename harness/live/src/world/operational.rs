@@ -118,9 +118,13 @@ impl LiveWorld {
             if kind == FaultKind::FsyncError {
                 self.repair_syncs(*node, &mut impact)?;
             }
+            if kind == FaultKind::Preempt {
+                self.end_preemption(id, *node);
+                continue;
+            }
             self.start_unless_down(*node)?;
         }
-        Ok(Impact { details: impact.details, ..Impact::new(kind, impact.counts.iter()) })
+        Ok(Impact { details: impact.details, held: impact.held, ..Impact::new(kind, impact.counts.iter()) })
     }
 
     pub(super) fn start_unless_down(&mut self, node: NodeId) -> Result<(), WorldError> {

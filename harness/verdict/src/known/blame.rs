@@ -4,7 +4,7 @@
 //! was not. The *suspects* are the faults that were active in the window, or from which the system had not
 //! yet recovered. If there are none, the last fault before the window is a guess.
 
-use rashomon_core::{Anomaly, FaultKind, Kind, Op, Time};
+use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, Time};
 use rashomon_results::Blame;
 use rashomon_results::measurement::Recovery;
 
@@ -12,6 +12,9 @@ use super::Triage;
 use super::occurrence::{detail, is_restarting};
 use super::witnesses::Witnesses;
 use crate::{InjectedFault, RECOVERY_CHECK};
+
+/// Maximum number of held calls in a blame.
+const MAX_HELD: usize = 20;
 
 impl Triage<'_> {
     /// The window and the suspects of an anomaly.
@@ -44,6 +47,7 @@ impl Triage<'_> {
             until,
             suspects: faults.iter().map(|(fault, _)| fault.id).collect(),
             is_guess: needed.is_none() && last_end.is_some_and(|end| end <= from),
+            held: held_between(self.faults, from, until),
         }
     }
 
@@ -116,4 +120,12 @@ impl Triage<'_> {
         let recovery = recoveries.rfind(|time| *time <= at).or(self.start);
         check.or(recovery.filter(|_| checker == RECOVERY_CHECK)).map_or(at, |time| time.min(at))
     }
+}
+
+/// The calls that were held in a window. Those that ended nearest to its end come first.
+pub(super) fn held_between(faults: &[InjectedFault], from: Time, until: Time) -> Vec<HeldCall> {
+    let all = faults.iter().flat_map(|fault| &fault.held);
+    let mut held: Vec<_> = all.filter(|call| call.from <= until && call.until >= from).collect();
+    held.sort_by_key(|call| call.until.0.abs_diff(until.0));
+    held.into_iter().take(MAX_HELD).cloned().collect()
 }

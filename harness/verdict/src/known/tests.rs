@@ -463,3 +463,18 @@ fn the_release_of_a_known_second_holder_is_no_new_anomaly() {
     };
     assert_eq!([status(""), status("6 a release 3")], [Status::Known, Status::Invalid]);
 }
+
+#[test]
+fn only_calls_that_were_held_in_the_window_are_named() {
+    let held = [(1, 2), (3, 5), (6, 7), (7, 10), (9, 10)].map(|(from, until)| rashomon_core::HeldCall {
+        node: NodeId(1),
+        thread: from as i32,
+        call: "openat".to_owned(),
+        file: None,
+        from: time(from),
+        until: time(until),
+    });
+    let fault = InjectedFault { held: held.into(), ..InjectedFault::new(FaultKind::Preempt, time(0)) };
+    let named = super::blame::held_between(&[fault], time(4), time(8));
+    assert_eq!(named.iter().map(|call| call.thread).collect::<Vec<_>>(), [6, 7, 3]);
+}

@@ -128,6 +128,10 @@ fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
             }
             "."
         }
+        @if !blame.held.is_empty() {
+            p { "The threads that were held nearest to the end of that time:" }
+            ul { @for call in blame.held_calls() { li { (call) } } }
+        }
     }
 }
 

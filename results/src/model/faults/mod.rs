@@ -180,6 +180,7 @@ fn targets(disruption: &Disruption, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         | Disruption::SlowDisk { .. }
         | Disruption::SlowNode { .. }
         | Disruption::Wipe { .. }
+        | Disruption::Preempt { .. }
         | Disruption::Operational { .. }
         | Disruption::FullDisk { .. }
         | Disruption::Clock { .. } => disruption.nodes().to_vec(),

@@ -11,6 +11,8 @@ use crate::{Blame, Status};
 
 /// Maximum number of anomalies of each checker in a verbose verdict.
 const MAX_ANOMALIES: usize = 3;
+/// Maximum number of held calls that are shown for an anomaly. The report has more.
+const MAX_HELD_CALLS: usize = 3;
 /// Maximum number of operations printed per anomaly. An anomaly that was not minimized may have thousands.
 const MAX_EVENTS: usize = 16;
 /// Maximum number of lines of evidence that are printed without `--verbose`.
@@ -115,8 +117,13 @@ impl Page {
         if let Some(history) = context.history {
             self.events(anomaly, history, context);
         }
-        if let Some(blame) = Blame::of(anomaly).filter(|_| !anomaly.details.contains_key("time")) {
-            self.bullet("it arose ", &blame.window());
+        if let Some(blame) = Blame::of(anomaly) {
+            if !anomaly.details.contains_key("time") {
+                self.bullet("it arose ", &blame.window());
+            }
+            for call in blame.held_calls().take(MAX_HELD_CALLS) {
+                self.bullet("held    ", &call);
+            }
         }
         if let Some(promise) = anomaly.details.get("promise").and_then(Value::as_str) {
             self.bullet("promise ", promise);

@@ -21,6 +21,7 @@ use crate::process::control::Order;
 use crate::process::lifecycle::Lifecycle;
 use crate::process::log_watch::LogWatch;
 use crate::process::machine::Machine;
+use crate::supervisor::Preemption;
 use membership::Membership;
 use orders::Orders;
 use startup::Startup;
@@ -57,6 +58,8 @@ pub(super) struct NodeState {
     pub(super) evidence: Evidence,
     pub(super) syncs: Syncs,
     pub(super) throttle: Throttle,
+    /// The active `preempt` faults, oldest first.
+    pub(super) preemptions: Vec<Preemption>,
 }
 
 impl NodeState {
@@ -86,6 +89,7 @@ impl NodeState {
             evidence: Evidence::default(),
             syncs: Syncs::default(),
             throttle: Throttle::default(),
+            preemptions: Vec::new(),
         }
     }
 

@@ -154,6 +154,7 @@ impl Faults {
         }
         if let Some(fault) = record.faults.iter_mut().rfind(|fault| fault.id == id) {
             fault.until = now;
+            fault.held = std::mem::take(&mut impact.held);
             fault.has_failed_heal = impact.counts.get(Counter::FailedHeals) > 0;
             fault.took_effect = impact.took_effect || disruption.kind() == FaultKind::Membership;
         }

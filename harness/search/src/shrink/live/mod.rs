@@ -99,7 +99,7 @@ pub struct Reduction {
 /// Searches for a small plan that fails like `original`, and measures how often it does.
 pub fn shrink(original: &Original, budget: Budget, runner: &mut dyn Runner) -> Reduction {
     let mut search = LiveShrinker::new(&original.plan, budget, runner);
-    let best = passes::all(&mut search, &original.whole, &original.points);
+    let best = passes::all(&mut search, original);
     search.measure(best.as_ref())
 }
 

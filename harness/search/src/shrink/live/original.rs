@@ -7,7 +7,8 @@ use std::time::Duration;
 use rashomon_core::{History, Point, Target, Time, Validity};
 use rashomon_plan::replay::{recorded, waited};
 use rashomon_plan::{Environment, Faults, Plan, PlanError, is_first_start};
-use rashomon_results::{Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_results::{Blame, Ended, Finding, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_verdict::Facts;
 use rashomon_verdict::check::{HistoryFile, Limits};
 
 use super::AttemptOutcome;
@@ -36,6 +37,8 @@ pub struct Original {
     pub(super) whole: Candidate,
     /// The points that may replace the time of a crash.
     pub(super) points: Vec<Point>,
+    /// The names of the system calls that `preempt` has held, beginning with those near the anomaly.
+    pub(super) held_calls: Vec<String>,
 }
 
 impl Original {
@@ -59,8 +62,19 @@ impl Original {
         let faults = Faults { environment: Environment::Processes, ..Faults::default() };
         let plan = Plan::assemble(file, None, None, faults, 0).map_err(|error| wrong(&error.reason))?;
         // The history only decides which faults are tried first.
-        Original::new(plan, &verdict, &schedule.entries, &history(&folder).map_err(unreadable)?)
-            .ok_or_else(|| wrong("its verdict names no anomaly to search for"))
+        let mut original =
+            Original::new(plan, &verdict, &schedule.entries, &history(&folder).map_err(unreadable)?)
+                .ok_or_else(|| wrong("its verdict names no anomaly to search for"))?;
+        let near =
+            original.finding.among(&verdict.checkers).filter_map(Blame::of).flat_map(|blame| blame.held);
+        // Without intact facts, the calls near the anomaly are the only candidates.
+        let faults = folder.facts::<Facts>().into_iter().flatten().flat_map(|facts| facts.record.faults);
+        for held in near.chain(faults.flat_map(|fault| fault.held)) {
+            if !original.held_calls.contains(&held.call) {
+                original.held_calls.push(held.call);
+            }
+        }
+        Ok(original)
     }
 
     pub(super) fn new(
@@ -137,6 +151,7 @@ impl Original {
         Some(Original {
             whole: Candidate { faults, end, clients: plan.concurrency },
             points: super::points::guesses(&verdict.points),
+            held_calls: Vec::new(),
             plan,
             finding,
             use_known,

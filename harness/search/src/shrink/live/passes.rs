@@ -6,15 +6,16 @@ use std::cmp::Reverse;
 use std::iter::successors;
 use std::time::Duration;
 
-use rashomon_core::{NodePhase, Point};
+use rashomon_core::{Fault, NodePhase, Point};
 use rashomon_plan::{Plan, is_removal, takes_crash_point};
 
+use super::Original;
 use super::candidate::{Candidate, Period};
 use super::script::on_leader_only;
 use super::search::{LiveShrinker, Threshold};
 use crate::shrink::minimize::minimize;
 
-/// How many of the faults nearest to the anomaly are tried alone at first.
+/// How many of the faults or held calls nearest to the anomaly are tried alone at first.
 const SINGLE_GUESSES: usize = 3;
 /// How many values, counting from zero, are tried for the `skip` of a point.
 const SKIP_GUESSES: u32 = 3;
@@ -25,7 +26,8 @@ const MIN_RECOVERY: Duration = Duration::from_secs(3);
 const MIN_PERIOD: Duration = Duration::from_secs(1);
 
 /// Runs all passes, and returns the smallest candidate that fails repeatedly.
-pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate, points: &[Point]) -> Option<Candidate> {
+pub(super) fn all(search: &mut LiveShrinker<'_>, original: &Original) -> Option<Candidate> {
+    let Original { whole, points, held_calls, .. } = original;
     // The longest idle period of the original run is enough for the system to recover between two faults.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
@@ -34,6 +36,7 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, whole: &Candidate, points: &[Po
     // Try again without shortening the run: the failure may need only the time that the removed faults took.
     best = fewer_faults(search, &best, Duration::MAX);
     best = at_a_point(search, &best, points).unwrap_or(best);
+    best = fewer_calls(search, &best, held_calls).unwrap_or(best);
 
     // The other passes gain less, so they must not make the failure much rarer.
     let threshold = Threshold { failures: 3, misses: search.tally(&best).misses() + 1 };
@@ -104,6 +107,35 @@ fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration)
         search.borrow_mut().accept("fewer faults", &candidates, threshold)
     });
     if left.len() == from.faults.len() { from.clone() } else { with(&left) }
+}
+
+/// Restricts `preempt` to the system calls that the failure needs. `held` begins with the likeliest.
+fn fewer_calls(search: &mut LiveShrinker<'_>, from: &Candidate, held: &[String]) -> Option<Candidate> {
+    let with = |names: &[String]| {
+        let mut candidate = from.clone();
+        for timed in &mut candidate.faults {
+            if let Fault::Preempt { calls, .. } = &mut timed.fault {
+                *calls = names.to_vec();
+            }
+        }
+        candidate
+    };
+    if held.is_empty() || with(held) == with(&[]) {
+        return None;
+    }
+    let threshold = Threshold { failures: 2, misses: search.tally(from).misses() + 1 };
+    let singles: Vec<Candidate> = held.chunks(1).take(SINGLE_GUESSES).map(with).collect();
+    if let Some(found) = search.accept("fewer calls", &singles, threshold) {
+        return singles.into_iter().nth(found);
+    }
+    let search = RefCell::new(search);
+    let left = minimize(held.iter().rev().cloned().collect(), &|count, names| {
+        // An empty list would mean all calls.
+        let lists = (0..count).map(names).take_while(|names| !names.is_empty());
+        let candidates: Vec<Candidate> = lists.map(|names| with(&names)).collect();
+        search.borrow_mut().accept("fewer calls", &candidates, threshold)
+    });
+    (left.len() < held.len()).then(|| with(&left))
 }
 
 /// Moves the last crash to a point at which it always fails, if it has no point or fails only sometimes.

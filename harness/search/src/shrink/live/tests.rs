@@ -308,3 +308,17 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
     let point = json!({"operation": "write db", "skip": 7});
     assert_eq!(shrink_crash(point, &["number 8", "number 2"]), "power off all nodes at `write db` number 2");
 }
+
+#[test]
+fn preempt_keeps_only_the_calls_that_the_failure_needs() {
+    let mut original = original();
+    original.whole = original.whole.keeping(|rank| rank == 0);
+    original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
+    original.held_calls = ["read", "munmap", "futex", "write", "fcntl", "close"].map(String::from).into();
+    let mut runner = runner(|plan, _| {
+        let text = sentence(plan);
+        text.starts_with("preempt all nodes for") || text.contains("munmap") && text.contains("fcntl")
+    });
+    let text = sentence(&shrink(&original, BUDGET, &mut runner).plan.unwrap());
+    assert!(text.starts_with("preempt all nodes before `fcntl`, `munmap` for"), "{text}");
+}

@@ -72,6 +72,7 @@ fn within(current: &Schedule, nodes: &[NodeId]) -> Schedule {
             | Disruption::SlowDisk { .. }
             | Disruption::SlowNode { .. }
             | Disruption::Wipe { .. }
+            | Disruption::Preempt { .. }
             | Disruption::Operational { .. }
             | Disruption::FullDisk { .. }
             | Disruption::Clock { .. }) => {

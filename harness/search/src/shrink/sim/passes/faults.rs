@@ -43,6 +43,7 @@ pub(super) fn narrower(search: &Shrinker<'_>, mut current: Schedule) -> Schedule
             | Disruption::SlowDisk { .. }
             | Disruption::SlowNode { .. }
             | Disruption::Wipe { .. }
+            | Disruption::Preempt { .. }
             | Disruption::Operational { .. }
             | Disruption::FullDisk { .. }
             | Disruption::Clock { .. }) => {
@@ -129,6 +130,7 @@ pub(super) fn with_disruption(fault: &RecordedFault, disruption: Disruption) -> 
         Disruption::FullDisk { .. } => Fault::FullDisk { target: target() },
         Disruption::SlowNode { factor, .. } => Fault::SlowNode { target: target(), factor: *factor },
         Disruption::Wipe { .. } => Fault::Wipe { target: target() },
+        Disruption::Preempt { calls, .. } => Fault::Preempt { target: target(), calls: calls.clone() },
         Disruption::Operational { kind, .. } => Fault::operational(*kind, target()),
         Disruption::Clock { skew, .. } => Fault::Clock { target: target(), skew: *skew },
         Disruption::Membership { steps } => {
@@ -152,6 +154,7 @@ pub(super) fn with_nodes(disruption: &Disruption, nodes: Vec<NodeId>) -> Disrupt
         }
         Disruption::SlowNode { factor, .. } => Disruption::SlowNode { nodes, factor: *factor },
         Disruption::Wipe { .. } => Disruption::Wipe { nodes },
+        Disruption::Preempt { calls, .. } => Disruption::Preempt { nodes, calls: calls.clone() },
         Disruption::Operational { kind, .. } => Disruption::Operational { kind: *kind, nodes },
         Disruption::Clock { skew, .. } => Disruption::Clock { nodes, skew: *skew },
     }
