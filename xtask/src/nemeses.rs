@@ -1,7 +1,7 @@
 //! Compares the adaptive nemesis with random faults: counts the seeded bugs that each finds in the same
-//! simulated time, without looking inside the nodes.
+//! simulated time, without looking inside the nodes. Fails if the search is clearly behind.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -16,6 +16,8 @@ use crate::runs;
 const OUTAGES: [&str; 4] = ["partition", "kill", "power-off", "pause"];
 /// The timeouts of a slow system are this many times as long.
 const SLOWDOWN: u64 = 4;
+/// The name of the adaptive nemesis in `--nemeses`.
+const SEARCH: &str = "search";
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -81,6 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         "| family | speed | nemesis | runs that found their bug | bugs | invalid controls | faults a minute |"
     );
     println!("|---|---|---|---|---|---|---|");
+    let mut all = BTreeMap::<&str, Vec<Outcome<'_>>>::new();
     for family in variants.chunk_by(|one, other| one.system["family"] == other.system["family"]) {
         for speed in &arguments.speeds {
             for nemesis in &arguments.nemeses {
@@ -92,10 +95,44 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
                 let speed = format!("{speed:?}").to_lowercase();
                 let name = text(&family[0].system["family"]);
                 println!("| {name} | {speed} | {nemesis} | {} |", summary(&outcomes));
+                all.entry(nemesis).or_default().extend(outcomes);
             }
         }
     }
+    judge(&all)
+}
+
+/// Fails if a timer is clearly ahead of the search, or if a correct system was reported: its bugs would then
+/// count as found too.
+fn judge(all: &BTreeMap<&str, Vec<Outcome<'_>>>) -> Result<()> {
+    for (nemesis, outcomes) in all {
+        for run in outcomes.iter().filter(|run| run.variant.bug.is_none()) {
+            ensure!(
+                !run.is_invalid,
+                "{} is invalid without a bug, under `{nemesis}`",
+                run.variant.system["name"]
+            );
+        }
+        if let Some(search) = all.get(SEARCH)
+            && *nemesis != SEARCH
+        {
+            let (lead, noise) = lead(search, outcomes);
+            println!("\nThe search leads `{nemesis}` by {lead} runs, with a standard error of {noise:.1}.");
+            ensure!(lead >= -2.0 * noise, "the search is clearly behind a random fault every {nemesis}");
+        }
+    }
     Ok(())
+}
+
+/// How many more runs of the search found their bug, and the standard error of that number if both nemeses
+/// are equally good. Each bug is one sample, since its runs are not independent.
+fn lead(search: &[Outcome<'_>], timer: &[Outcome<'_>]) -> (f64, f64) {
+    let mut leads = BTreeMap::<_, f64>::new();
+    for (one, other) in search.iter().zip(timer) {
+        let bug = (text(&one.variant.system["name"]), one.variant.bug);
+        *leads.entry(bug).or_default() += f64::from(one.is_invalid) - f64::from(other.is_invalid);
+    }
+    (leads.values().sum(), leads.values().map(|lead| lead * lead).sum::<f64>().sqrt())
 }
 
 fn text(value: &Value) -> &str {
@@ -134,7 +171,7 @@ fn plan(system: &Value, speed: Speed, nemesis: &str, arguments: &Arguments) -> V
     });
     let kinds = [&OUTAGES[..], &["slow-disk"]].concat();
     plan["nemesis"] = match nemesis {
-        "search" => json!({"kinds": kinds, "adaptive": true, "search": true}),
+        SEARCH => json!({"kinds": kinds, "adaptive": true, "search": true}),
         interval => json!({"kinds": kinds, "interval": interval}),
     };
     if speed == Speed::Slow {
@@ -192,4 +229,35 @@ fn summary(outcomes: &[Outcome<'_>]) -> String {
         controls.len(),
         outages * 60 / tested.as_secs().max(1),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each nemesis reports the bugs whose letters it is given. `-` is the system without a bug.
+    fn passes(search: &str, timer: &str) -> bool {
+        let system = &json!({"name": "raft"});
+        let outcomes = |found: &str| {
+            Vec::from(["-", "a", "b", "c", "d", "e", "f"].map(|bug| Outcome {
+                variant: Variant { system, bug: (bug != "-").then_some(bug) },
+                is_invalid: found.contains(bug),
+                outages: 0,
+                tested: Duration::ZERO,
+            }))
+        };
+        judge(&[(SEARCH, outcomes(search)), ("1s", outcomes(timer))].into()).is_ok()
+    }
+
+    #[test]
+    fn the_search_may_be_behind_only_within_the_noise() {
+        assert!(passes("abcdef", "a"));
+        assert!(passes("ab", "bcde"));
+        assert!(!passes("a", "abcdef"));
+    }
+
+    #[test]
+    fn a_false_positive_is_no_lead() {
+        assert!(!passes("-abcdef", "a"));
+    }
 }
