@@ -2,7 +2,7 @@
 //! to its faults. The next trial begins only after the system has passed a recovery check.
 //!
 //! This nemesis does not depend on a particular program. It sees only acknowledged writes, ready nodes,
-//! events and the leader. It therefore also runs in a simulation, which is how it is tested.
+//! points and the leader. It therefore also runs in a simulation, which is how it is tested.
 //!
 //! The [`Agenda`] chooses each trial, which is a list of steps, and the [`Executor`] runs them.
 
@@ -79,7 +79,6 @@ impl Strategy for AdaptiveNemesis {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng) {
         let AdaptiveNemesis { agenda, executor, .. } = self;
         match observation {
-            Observation::Probe(node, probe) => executor.observe_event(now, node, probe),
             Observation::Point(node, point) => executor.observe_point(now, node, point, rng),
             Observation::Ready(nodes) => executor.ready = nodes.len(),
             Observation::Sent(write) => executor.failover.sent(write),
@@ -99,7 +98,7 @@ impl Strategy for AdaptiveNemesis {
             }
             Observation::TimeLeft(time, is_last_run) => agenda.set_deadline(now + time, is_last_run),
             Observation::TrialsCancelled => self.is_done = true,
-            Observation::Sync(..) | Observation::Backoff(..) => {}
+            Observation::Probe(..) | Observation::Sync(..) | Observation::Backoff(..) => {}
         }
     }
 

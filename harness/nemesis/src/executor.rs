@@ -7,9 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
-use rashomon_core::{
-    AnyProbe, Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, Target, Time,
-};
+use rashomon_core::{Cluster, Downtime, Fault, FaultId, FaultKind, NodeId, Point, Rng, Shape, Target, Time};
 use rashomon_plan::{Learned, Random, Reaction};
 
 use super::crashes::{CrashSearch, Moment};
@@ -27,16 +25,12 @@ const POLL: Duration = Duration::from_millis(20);
 const CALM: Duration = Duration::from_millis(500);
 /// The longest time without faults after a trial, for a system with a single node.
 const MAX_REST: Duration = Duration::from_secs(5);
-/// Maximum number of event kinds that trigger faults.
-const MAX_EVENTS: usize = 100;
 
 /// The system's reactions to the faults.
 #[derive(Debug, Default)]
 pub struct Reached {
     /// How often a leader, or the owner of some keys, was replaced after a fault had hit it.
     pub failovers: u64,
-    /// How many faults were triggered by an event of a node.
-    pub triggered: u64,
     /// The observations of this run alone.
     pub learned: Learned,
 }
@@ -59,16 +53,12 @@ struct Running {
     steps: VecDeque<Step>,
     round: Option<Round>,
     deadlines: Deadlines,
-    /// The node of the last event or fault.
+    /// The node of the last point or fault.
     source: Option<NodeId>,
     /// When a fault first stopped the service of a node.
     down_since: Option<Time>,
     /// The leader, if a fault has hit it.
     hit_leader: Option<NodeId>,
-    /// The index in `Executor::events` of the event that the next fault waits for.
-    awaited: Option<usize>,
-    /// Whether the awaited event has occurred.
-    is_triggered: bool,
     needs_longer_wait: bool,
 }
 
@@ -100,8 +90,6 @@ pub(super) struct Executor {
     start_time: Duration,
     /// The nodes that were not restarted since their disks failed.
     broken: Vec<NodeId>,
-    /// One event of each kind, and how often a fault has waited for it.
-    events: Vec<(AnyProbe, u32)>,
     pub(super) reached: Reached,
 }
 
@@ -126,7 +114,6 @@ impl Executor {
             starting_since: None,
             start_time: Duration::ZERO,
             broken: Vec::new(),
-            events: Vec::new(),
             reached: Reached::default(),
         }
     }
@@ -184,23 +171,6 @@ impl Executor {
         }
     }
 
-    pub(super) fn observe_event(&mut self, now: Time, node: NodeId, probe: &AnyProbe) {
-        match self.events.iter().position(|(known, _)| known.is_like(probe)) {
-            None if self.events.len() < MAX_EVENTS => self.events.push((probe.clone(), 0)),
-            position @ Some(_) if position == self.trial.awaited => {
-                assert!(
-                    matches!(self.trial.steps.front(), Some(Step::Event(_))),
-                    "an event is awaited outside of the step that waits for it"
-                );
-                self.next_step(now);
-                self.trial.source = Some(node);
-                self.trial.is_triggered = true;
-                self.wake = now;
-            }
-            _ => {}
-        }
-    }
-
     /// Handles a node that has stopped at a breakpoint: the waiting fault becomes the next step.
     pub(super) fn observe_point(&mut self, now: Time, node: NodeId, point: &Point, rng: &mut Rng) {
         let Some(attempt) = self.crashes.attempt.take() else { return };
@@ -216,7 +186,6 @@ impl Executor {
 
     fn next_step(&mut self, now: Time) {
         self.trial.steps.pop_front().expect("only a running trial has a step to finish");
-        self.trial.awaited = None;
         self.since = now;
         self.writes = 0;
     }
@@ -278,7 +247,6 @@ impl Executor {
                     .await_reaction(now, false, cluster)
                     .min(self.deadline(limit.min(self.timeouts.recovery)));
             }
-            Step::Event(limit) => until = self.await_event(now, limit, rng),
             Step::PartOfFailover(percent) => until = self.deadline(self.failover_time() * percent / 100),
             Step::PartOfStart(percent) => until = self.deadline(self.start_time * percent / 100),
             Step::Writes { count, limit } => {
@@ -367,7 +335,6 @@ impl Executor {
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.trial.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
-            _ if self.failover.has_idle_shard() => self.pace() * 2,
             // A new leader may not have shown itself yet.
             _ if self.trial.hit_leader.is_some() => CALM * 3,
             _ => CALM,
@@ -436,10 +403,6 @@ impl Executor {
         {
             self.trial.source = Some(node);
         }
-        if self.trial.is_triggered && resolved.is_some() {
-            self.reached.triggered += 1;
-        }
-        self.trial.is_triggered = false;
         if let Some((disruption, _)) = &resolved
             && kind.is_disk_error()
         {
@@ -498,18 +461,6 @@ impl Executor {
         self.reached.learned.record(kind, reaction);
         self.trial.needs_longer_wait = matches!(reaction, Reaction::NotWithin(_))
             && self.known.longer_wait(kind, self.timeouts.recovery).is_some();
-    }
-
-    fn await_event(&mut self, now: Time, limit: Duration, rng: &mut Rng) -> Time {
-        if self.trial.awaited.is_none() {
-            let fewest = self.events.iter().map(|(_, waits)| *waits).min();
-            let rarest: Vec<usize> =
-                (0..self.events.len()).filter(|at| Some(self.events[*at].1) == fewest).collect();
-            let Some(position) = rarest.choose(rng) else { return now };
-            self.events[*position].1 += 1;
-            self.trial.awaited = Some(*position);
-        }
-        self.deadline(limit)
     }
 
     fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {

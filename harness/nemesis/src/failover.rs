@@ -102,13 +102,6 @@ impl FailoverDetector {
         owners.into_iter().collect()
     }
 
-    /// Whether one of several owners has acknowledged no write since the last fault.
-    pub(super) fn has_idle_shard(&self) -> bool {
-        let serves =
-            |owner| self.writers.values().any(|(node, at)| *node == owner && *at > self.period.start);
-        self.has_many_writers() && !self.owners().into_iter().all(serves)
-    }
-
     pub(super) fn begin_trial(&mut self) {
         self.suspects.clear();
     }

@@ -10,7 +10,7 @@ use super::crashes::Moment;
 /// A part of a trial. When a trial ends, all its faults are healed.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// Injects a fault. Its target `source` means the node of the last event or fault.
+    /// Injects a fault. Its target `source` means the node of the last point or fault.
     Inject(Fault),
     /// Injects a fault that lasts as long as the trial.
     Background(Fault),
@@ -40,8 +40,6 @@ pub(super) enum Step {
     },
     /// Like `React`, but waits only twice as long as a quick failover takes.
     Failover,
-    /// Waits for an event of the kind that has triggered the fewest faults, at most this long.
-    Event(Duration),
     /// Waits until all nodes are ready and writes succeed.
     Recover,
     /// Waits until all nodes are ready. Like `Recover`, it waits for a write too, but only as long

@@ -5,10 +5,10 @@ use std::fmt;
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
-use rashomon_core::{FaultKind, Rng, Roles, Seed, Shape};
+use rashomon_core::{FaultKind, Rng, Roles, Seed};
 use rashomon_plan::{MaxDown, Random, round_name};
 
-use super::patterns::{LONG_OUTAGE, Pattern, QUIET_TIME};
+use super::patterns::{LONG_OUTAGE, QUIET_TIME};
 use super::states::RareState;
 
 /// The most common kinds of fault, whose trials come first.
@@ -40,13 +40,8 @@ pub(super) enum Trial {
     Long(FaultKind, String),
     /// One kind of fault at many message points.
     Round(FaultKind),
-    Mixed(Pattern),
-    /// A partition of this shape.
-    Shape(Shape),
-    /// A crash of the largest possible minority of the nodes.
-    Minority(FaultKind),
-    /// The leader is cut off, and then killed.
-    CutThenKill,
+    /// An outage of random nodes, often with another fault in the background.
+    Mixed,
     CrashDuring(RareState),
     /// A fault at the leader while an action is in progress.
     FailoverDuring {
@@ -68,14 +63,11 @@ impl Trial {
     /// The kind of fault that the trial tests, unless it combines several.
     pub(super) fn kind(&self) -> Option<FaultKind> {
         match self {
-            Trial::Alone(kind, _)
-            | Trial::Together(kind, _)
-            | Trial::Minority(kind)
-            | Trial::Long(kind, _)
-            | Trial::Round(kind) => Some(*kind),
-            Trial::Link(..) | Trial::Shape(_) => Some(FaultKind::Partition),
-            Trial::Mixed(_)
-            | Trial::CutThenKill
+            Trial::Alone(kind, _) | Trial::Together(kind, _) | Trial::Long(kind, _) | Trial::Round(kind) => {
+                Some(*kind)
+            }
+            Trial::Link(..) => Some(FaultKind::Partition),
+            Trial::Mixed
             | Trial::CrashDuring(_)
             | Trial::FailoverDuring { .. }
             | Trial::RestartAfter(_)
@@ -131,22 +123,13 @@ impl fmt::Display for Trial {
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => f.write_str(&round_name(*kind)),
-            Trial::Shape(shape) => {
-                let named = Shape::NAMED.into_iter().find(|(other, _)| other == shape);
-                write!(f, "partition: {}", named.expect("trials have only named shapes").1)
-            }
-            Trial::Minority(kind) => write!(f, "{kind} minority"),
-            Trial::CutThenKill => f.write_str("partition, then kill"),
             Trial::CrashDuring(state) => write!(f, "crash during {state}"),
             Trial::FailoverDuring { fault, action } => write!(f, "{fault} leader during {action}"),
             Trial::RestartAfter(action) => write!(f, "restart after {action}"),
             Trial::Storm => f.write_str("storm"),
             Trial::CrashPoints => f.write_str("crash points"),
             Trial::Quiet => f.write_str("quiet minute"),
-            Trial::Mixed(pattern) => f.write_str(match pattern {
-                Pattern::Hold => "mixed: hold",
-                Pattern::Burst => "mixed: burst",
-            }),
+            Trial::Mixed => f.write_str("mixed"),
         }
     }
 }
@@ -222,32 +205,6 @@ pub(super) fn of_actions(kinds: &[FaultKind], nodes: usize) -> Vec<Trial> {
     }
     if nodes > 1 && kinds.contains(&FaultKind::Partition) {
         trials.extend(failovers(FaultKind::Partition));
-    }
-    trials
-}
-
-/// The trials that only a replicated system needs.
-pub(super) fn of_cluster(kinds: &[FaultKind], nodes: usize, max_down: MaxDown) -> Vec<Trial> {
-    let has = |kind| kinds.contains(&kind);
-    let mut trials = Vec::new();
-    if has(FaultKind::Partition) && has(FaultKind::Kill) {
-        trials.push(Trial::CutThenKill);
-    }
-    if has(FaultKind::PowerOff) {
-        trials.push(Trial::Minority(FaultKind::PowerOff));
-    }
-    if has(FaultKind::Kill) {
-        trials.push(Trial::CrashDuring(RareState::CatchUp));
-    }
-    if has(FaultKind::Partition) {
-        // Each shape comes with its minimum number of nodes. In a smaller cluster, it would equal another
-        // shape or the isolation of the leader.
-        let mut shapes = vec![(Shape::OneWay, 2), (Shape::One, 3), (Shape::Minority, 5)];
-        if max_down == MaxDown::All {
-            shapes.extend([(Shape::Bridge, 3), (Shape::RandomHalves, 4), (Shape::MajorityRing, 4)]);
-        }
-        shapes.retain(|(_, fewest)| nodes >= *fewest);
-        trials.extend(shapes.into_iter().map(|(shape, _)| Trial::Shape(shape)));
     }
     trials
 }

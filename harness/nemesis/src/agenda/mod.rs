@@ -16,7 +16,7 @@ use rashomon_core::{Cluster, FaultKind, Rng, Roles, Serves, Time};
 use rashomon_plan::{AdaptiveOptions, DEFAULT_KINDS, LONG_ROUND, MaxDown, Random, round_name};
 
 use super::crashes::CrashSearch;
-use super::patterns::{LONG_OUTAGE, Pattern, Patterns};
+use super::patterns::{LONG_OUTAGE, Patterns};
 use super::rounds::{Round, SHORT_ROUND};
 use super::step::{Deadlines, Step};
 use super::trials::{self, BASIC, Trial};
@@ -26,9 +26,6 @@ use super::trials::{self, BASIC, Trial};
 const RESERVE: Duration = Duration::from_secs(4);
 /// Maximum number of extra trials for a kind of fault that has not taken effect.
 const RETRIES: usize = 2;
-/// After this time, a search of a replicated system postpones its optional trials to the next run, so that
-/// another workload gets tested too.
-const CLUSTER_RUN: Duration = Duration::from_secs(90);
 /// The trial that ends a run. A blackhole can leave a program hanging, and a restart in a later trial would
 /// repair that hang before the final check sees it.
 const LAST: Trial = Trial::Round(FaultKind::Blackhole);
@@ -51,7 +48,7 @@ pub(super) struct Agenda {
     /// Whether no further run fits into the budget, so that this run should use all the remaining time.
     is_last_run: bool,
     patterns: Patterns,
-    /// Whether this is a search of a replicated system.
+    /// Whether this is a search that spends much of its time on storms.
     is_cluster: bool,
     /// The dependencies between roles, as pairs of caller and callee.
     calls: BTreeSet<(String, String)>,
@@ -245,13 +242,6 @@ impl Agenda {
         let owed = self.owed();
         let spare = left.saturating_sub(self.reserve() * (owed.len() as u32 + 2));
         self.queue.retain(|trial| trial.least_time() <= spare);
-        if self.is_cluster
-            && !self.is_last_run
-            && self.options.at_least.is_some()
-            && now >= Time::ZERO + CLUSTER_RUN
-        {
-            self.leave_rest_to_next_run();
-        }
         let is_enough = self.further == 0
             && !self.is_last_run
             && self.options.at_least.is_some_and(|time| now >= Time::ZERO + time);
@@ -339,7 +329,7 @@ impl Agenda {
             return trial;
         }
         let mut pool = self.rare.clone();
-        pool.extend(Pattern::ALL.map(Trial::Mixed));
+        pool.push(Trial::Mixed);
         let has_peers = roles.iter().any(|(role, nodes)| role.faults && nodes.len() > 1);
         if self.is_long() && has_peers && !self.patterns.storm_kinds.is_empty() {
             pool.push(Trial::Storm);
@@ -357,7 +347,7 @@ impl Agenda {
             }
         }
         pool.shuffle(rng);
-        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has the mixed trials")
+        pool.into_iter().min_by_key(|trial| self.count(trial)).expect("the pool has the mixed trial")
     }
 
     /// Prepares a round that begins now. Returns `None` if the round would inject no fault.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rashomon_core::{Cluster, FaultKind, Time};
 use rashomon_plan::MaxDown;
 
-use super::{Agenda, LAST, gives_turn};
+use super::{Agenda, LAST};
 use crate::states::RareState;
 use crate::trials::{self, Trial};
 
@@ -23,8 +23,10 @@ const POWER_FAILURES: usize = 4;
 const RUN_WITH_LONG_WAITS: Duration = Duration::from_mins(3);
 /// The number of freely chosen trials that follow the required trials in each run of a search.
 const FURTHER_TRIALS: u32 = 3;
-/// Replaces [`FURTHER_TRIALS`] for a replicated system, where every second such trial is a storm.
-const FURTHER_CLUSTER_TRIALS: u32 = 5;
+/// Replaces [`FURTHER_TRIALS`] for a cluster, whose runs are long already.
+const FURTHER_CLUSTER_TRIALS: u32 = 2;
+/// A role with this many nodes makes a system a cluster, even if no leader is visible.
+const CLUSTER_NODES: usize = 3;
 
 impl Agenda {
     /// Queues the trials that are known before the run.
@@ -56,30 +58,18 @@ impl Agenda {
     pub(super) fn queue_search(&mut self, cluster: &Cluster<'_>) {
         let nodes = cluster.roles.fault_targets().len();
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
-        self.is_cluster = nodes > 1 && is_replicated && !self.patterns.storm_kinds.is_empty();
+        let is_large = cluster.roles.iter().any(|(role, own)| role.faults && own.len() >= CLUSTER_NODES);
+        self.is_cluster = nodes > 1 && (is_replicated || is_large) && !self.patterns.storm_kinds.is_empty();
         self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
         if self.is_cluster {
-            self.queue_cluster(nodes);
+            self.queue_cluster(is_replicated);
         }
-        // Failovers show most bugs of a cluster, so its first run does not begin with minutes of waiting.
-        let has_better_trials = self.is_cluster && self.count(&Trial::Storm) == 0;
+        // Failovers show most replication bugs, so the first run does not begin with minutes of waiting.
+        let has_better_trials = self.is_cluster && is_replicated && self.count(&Trial::Storm) == 0;
         if self.left(Time::ZERO) >= RUN_WITH_LONG_WAITS && !has_better_trials {
             self.queue_long_waits();
         }
         self.queue_actions(nodes);
-    }
-
-    /// Drops the queued trials that are specific to replicated systems, except those that test a kind of
-    /// fault for the first time in this run.
-    pub(super) fn leave_rest_to_next_run(&mut self) {
-        self.further = 0;
-        self.queue.retain(|trial| {
-            let can_wait = matches!(
-                trial,
-                Trial::Storm | Trial::Shape(_) | Trial::Minority(_) | Trial::CrashDuring(RareState::CatchUp)
-            );
-            !can_wait || self.pending.iter().any(|kind| gives_turn(trial, *kind, &self.patterns))
-        });
     }
 
     /// Returns the `wanted` trials that are still to do. A trial that is listed three times and has run twice
@@ -124,7 +114,7 @@ impl Agenda {
         }
     }
 
-    fn queue_cluster(&mut self, nodes: usize) {
+    fn queue_cluster(&mut self, is_replicated: bool) {
         // Drop repeated trials of the kinds of fault that storms inject many times anyway.
         for trial in std::mem::take(&mut self.queue) {
             let is_repeated = self.count(&trial) > 0 || self.queue.contains(&trial);
@@ -133,12 +123,12 @@ impl Agenda {
                 self.queue.push(trial);
             }
         }
-        let own = trials::of_cluster(&self.kinds, nodes, self.max_down);
-        let mut early = self.untried(&own).chunks(2).collect::<Vec<_>>().join(&Trial::Storm);
-        early.push(Trial::Storm);
+        if is_replicated && self.kinds.contains(&FaultKind::Kill) {
+            self.rare.push(Trial::CrashDuring(RareState::CatchUp));
+        }
+        let early = [vec![Trial::Storm], self.untried(&self.rare), vec![Trial::Storm; 2]].concat();
         // Storms come after the basic trials, which measure the failover time that storms need.
         self.insert_behind(Trial::is_basic, early);
-        self.rare.extend(own.into_iter().filter(|trial| trial.kind().is_none()));
     }
 
     /// Queues the trials of operator actions. Crashes during an action are repeated in every run, because

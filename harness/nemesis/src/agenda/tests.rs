@@ -111,19 +111,20 @@ fn a_short_run_has_each_kind_before_it_has_each_service() {
 }
 
 #[test]
-fn a_cluster_has_its_rare_states_in_the_first_runs_and_then_mostly_storms() {
+fn a_cluster_has_its_named_trials_in_the_first_run_and_then_mostly_storms() {
     let mut search = Runs::new(true, &[Partition, Kill, Pause, PowerOff], &[RoleInfo::PEER], 5);
-    let mut first = search.run(300);
-    assert_eq!(count(&first, "majority-ring"), 0, "the first run leaves time for another workload");
-    first.extend(search.run(300));
-    for part in
-        ["then kill", "power-off minority", "catch-up", "one-way", "bridge", "majority-ring", "halves"]
-    {
-        assert!(count(&first, part) > 0, "{part} in {first:?}");
-    }
+    let first = search.run(300);
+    assert_eq!(first[..5], ["kill", "partition", "pause", "storm", "crash during catch-up"]);
     assert_eq!(count(&first, "power-off all"), 1);
-    let third = search.run(300);
-    assert!(count(&third, "storm") * 2 >= third.len(), "{third:?}");
+    let second = search.run(300);
+    assert!(count(&second, "storm") * 2 >= second.len(), "{second:?}");
+}
+
+#[test]
+fn three_nodes_of_one_role_get_early_storms_without_a_leader() {
+    let roles = [RoleInfo { at_most: 1, ..RoleInfo::new("master", "") }, RoleInfo::new("worker", "")];
+    let third_trial = |nodes| Runs::new(true, &[Kill], &roles, nodes).run(300).remove(2);
+    assert_eq!([3, 4].map(third_trial), ["kill all of worker", "storm"]);
 }
 
 #[test]

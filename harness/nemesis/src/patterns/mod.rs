@@ -15,27 +15,12 @@ use super::choices::Choices;
 use super::crashes::CrashSearch;
 use super::step::{Step, pause};
 use super::trials::Trial;
-use super::{REACTION, up_to};
 
 /// Minimum length of the outage in a [`Trial::Long`].
 pub(super) const LONG_OUTAGE: Duration = Duration::from_secs(30);
 /// The length of [`Trial::Quiet`].
 pub(super) const QUIET_TIME: Duration = Duration::from_mins(1);
 const REACT: Step = Step::React { may_repeat: false };
-/// How long a fault of [`Pattern::Burst`] waits for an event before it is injected anyway.
-const EVENT_LIMIT: Duration = Duration::from_secs(2);
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Pattern {
-    /// One fault that stays active until the system has reacted.
-    Hold,
-    /// Short faults right after events.
-    Burst,
-}
-
-impl Pattern {
-    pub(super) const ALL: [Pattern; 2] = [Pattern::Hold, Pattern::Burst];
-}
 
 #[derive(Debug)]
 pub(super) struct Patterns {
@@ -104,11 +89,6 @@ impl Patterns {
                 };
                 vec![outage, Step::Sleep(LONG_OUTAGE), pause(5000, rng)]
             }
-            Trial::Shape(shape) => {
-                vec![Step::Inject(Fault::Partition { shape: shape.clone() }), REACT, Step::Linger(100)]
-            }
-            Trial::Minority(kind) => vec![self.at(*kind, Target::Minority, rng), REACT, linger(rng)],
-            Trial::CutThenKill => rare::cut_then_kill(),
             Trial::CrashDuring(state) => return self.crash_during(*state, cluster, crashes, rng),
             Trial::FailoverDuring { fault, action } => self.failover_during(*fault, *action, cluster, rng),
             Trial::RestartAfter(action) => self.restart_after(*action, cluster, rng),
@@ -116,7 +96,7 @@ impl Patterns {
             Trial::CrashPoints => return crashes.steps(cluster.nodes.len(), rng),
             Trial::Quiet => vec![Step::Sleep(QUIET_TIME)],
             Trial::Round(_) => vec![Step::Round],
-            Trial::Mixed(pattern) => self.mixed(*pattern, rng),
+            Trial::Mixed => self.mixed(rng),
         };
         if self.no_slow_disk { steps } else { with_slow_disks(steps) }
     }
@@ -144,7 +124,7 @@ impl Patterns {
     }
 
     /// The steps of a mixed trial: an outage of a random kind, often with another fault in the background.
-    fn mixed(&mut self, pattern: Pattern, rng: &mut Rng) -> Vec<Step> {
+    fn mixed(&mut self, rng: &mut Rng) -> Vec<Step> {
         let mut steps = Vec::new();
         let outage = self.outages.draw(rng);
         if (outage.is_none() || rng.random_ratio(2, 3))
@@ -157,14 +137,7 @@ impl Patterns {
             steps.extend([Step::Background(self.choices.fault(other, rng)), pause(500, rng)]);
         }
         let Some(kind) = outage else { return steps };
-        match pattern {
-            Pattern::Hold => steps.extend([self.any(kind, rng), REACT, linger(rng)]),
-            Pattern::Burst => {
-                for _ in 0..3 {
-                    steps.extend(self.after_event(kind, rng));
-                }
-            }
-        }
+        steps.extend([self.any(kind, rng), REACT, linger(rng)]);
         steps
     }
 
@@ -203,21 +176,6 @@ impl Patterns {
             },
             _ => self.choices.fault(kind, rng).at(Target::Leader),
         })
-    }
-
-    /// The steps for a short fault right after an event, usually at the node that emitted the event.
-    fn after_event(&mut self, kind: FaultKind, rng: &mut Rng) -> [Step; 6] {
-        let fault = self.choices.fault(kind, rng);
-        let fault = if rng.random_ratio(2, 3) { fault.at(Target::Source) } else { fault };
-        let delay = if rng.random_bool(0.5) { Duration::ZERO } else { up_to(REACTION, rng) };
-        [
-            Step::Event(EVENT_LIMIT),
-            Step::Sleep(delay),
-            Step::Inject(fault),
-            pause(300, rng),
-            Step::Heal,
-            pause(300, rng),
-        ]
     }
 }
 

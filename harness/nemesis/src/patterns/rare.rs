@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Shape, Target};
+use rashomon_core::{Cluster, Fault, FaultKind, NodeId, Rng, Target};
 use rashomon_plan::MaxDown;
 
 use super::{Patterns, REACT, linger};
@@ -19,20 +19,6 @@ const MISSED_WRITES: Step = Step::Writes { count: 2000, limit: Duration::from_se
 /// crash at the right point often does damage only with the right requests in flight.
 const TIME_FOR_CRASHES: Duration = Duration::from_secs(8);
 const CRASHES_PER_TRIAL: usize = 3;
-
-/// The leader is cut off, accepts writes that it cannot replicate, and is killed before the partition heals.
-pub(super) fn cut_then_kill() -> Vec<Step> {
-    vec![
-        Step::Inject(Fault::Partition { shape: Shape::Leader }),
-        Step::Linger(100),
-        Step::Inject(Fault::Kill { target: Target::Source }),
-        // Keep the partition for a while: the kernel still retransmits what the dead process has sent.
-        Step::Linger(100),
-        Step::Heal,
-        REACT,
-        Step::Linger(50),
-    ]
-}
 
 impl Patterns {
     /// A crash at a point that only this state reaches, or at a random time if no such point is known.

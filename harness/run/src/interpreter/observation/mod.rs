@@ -174,17 +174,16 @@ impl ExternalView {
             record.notes.extend(leader.map(|text| Note::new(NoteKind::Reached, text.to_owned())));
             return;
         }
-        let Reached { failovers, triggered, learned } = faults.scheduler.trial_report().reached;
+        let Reached { failovers, learned } = faults.scheduler.trial_report().reached;
         record.learned.clone_from(&learned);
         record.totals.failovers = Some(failovers);
         record.totals.restarts = Some(restarts);
         let leader = leader.or(faults.leader(&faults.nodes).map(|_| "the system reported its leader"));
         let disk = if plan.system.durable { " from disk" } else { "" };
         let mut reached = format!(
-            "reached: {}, {}{disk}, {} right after an event",
+            "reached: {}, {}{disk}",
             counted(failovers, "failover", "failovers"),
             counted(restarts, "restart", "restarts"),
-            counted(triggered, "fault", "faults"),
         );
         reached.extend(leader.map(|leader| format!("; {leader}")));
         record.notes.push(Note::new(NoteKind::Reached, reached));
