@@ -13,6 +13,7 @@ use rashomon_plan::{Learned, Random, Reaction};
 use super::crashes::{CrashSearch, Moment};
 use super::failover::{FailoverDetector, Keys, Write};
 use super::outage::{can_fail_over, first_node_of_action, hit};
+use super::patterns::SHORT_ABSENCE;
 use super::rounds::{self, Round};
 use super::step::{Deadlines, Step};
 use super::strategy::TrialState;
@@ -150,6 +151,10 @@ impl Executor {
         self.trial.needs_longer_wait
     }
 
+    pub(super) fn needs_many_writes(&self) -> bool {
+        matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > SHORT_ABSENCE.0)
+    }
+
     pub(super) fn has_failed_over(&self) -> bool {
         self.known.reaction_time().is_some()
     }
@@ -251,7 +256,8 @@ impl Executor {
             Step::PartOfStart(percent) => until = self.deadline(self.start_time * percent / 100),
             Step::Writes { count, limit } => {
                 if self.writes < count {
-                    until = self.deadline(limit);
+                    // Give up early at a pace that would not bring even half of the writes.
+                    until = self.deadline(limit.min(SHORT_ABSENCE.1 + limit * 2 * self.writes / count));
                 }
             }
             Step::Serve if self.ready < cluster.nodes.len() => until = self.deadline(self.timeouts.recovery),
@@ -464,16 +470,19 @@ impl Executor {
     }
 
     fn advance_round(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Time {
+        let has_restart = self.trial.round.as_ref().is_some_and(|round| round.restarted.is_some());
+        if has_restart && self.ready < cluster.nodes.len() {
+            self.since = now;
+        }
         let timeout = self.deadline(rounds::WAIT);
         let round = self.trial.round.as_mut().expect("the agenda prepares a round for this step");
         if timeout <= now
             && let Some(attempt) = self.crashes.attempt.take()
         {
             self.since = now;
-            round.miss(&attempt);
             // A caller whose connection is stalled sends nothing. So a miss under an active fault does not
             // show that the point is rare, and does not count for later rounds.
-            if self.active.is_empty() {
+            if round.miss(&attempt) && self.active.is_empty() {
                 self.crashes.miss(&attempt, Duration::ZERO);
             }
         }
@@ -485,7 +494,7 @@ impl Executor {
         }
         // If no point was reached, inject the fault at any message. Its record then shows whether there was
         // any traffic to affect.
-        if round.hits == 0 && round.kind.is_connection() {
+        if round.hits == 0 && round.kind.is_connection() && !has_restart {
             self.trial.steps.insert(1, Step::Inject(round.fault(Target::All)));
             self.trial.steps.insert(2, Step::Sleep(CALM));
         }

@@ -40,6 +40,8 @@ pub(super) enum Trial {
     Long(FaultKind, String),
     /// One kind of fault at many message points.
     Round(FaultKind),
+    /// A kill, and a round of resets at the calls that the node makes when it restarts.
+    ResetInRecovery,
     /// An outage of random nodes, often with another fault in the background.
     Mixed,
     CrashDuring(RareState),
@@ -68,6 +70,7 @@ impl Trial {
             }
             Trial::Link(..) => Some(FaultKind::Partition),
             Trial::Mixed
+            | Trial::ResetInRecovery
             | Trial::CrashDuring(_)
             | Trial::FailoverDuring { .. }
             | Trial::RestartAfter(_)
@@ -123,6 +126,7 @@ impl fmt::Display for Trial {
             Trial::Link(from, to) => write!(f, "partition {from} | {to}"),
             Trial::Long(kind, role) => write!(f, "long {kind} {role}"),
             Trial::Round(kind) => f.write_str(&round_name(*kind)),
+            Trial::ResetInRecovery => f.write_str("reset during recovery"),
             Trial::CrashDuring(state) => write!(f, "crash during {state}"),
             Trial::FailoverDuring { fault, action } => write!(f, "{fault} leader during {action}"),
             Trial::RestartAfter(action) => write!(f, "restart after {action}"),

@@ -60,6 +60,7 @@ impl Agenda {
         let is_replicated = cluster.leader.is_some() || cluster.roles.iter().count() == 1;
         let is_large = cluster.roles.iter().any(|(role, own)| role.faults && own.len() >= CLUSTER_NODES);
         self.is_cluster = nodes > 1 && (is_replicated || is_large) && !self.patterns.storm_kinds.is_empty();
+        self.is_cluster &= self.silence.nodes.len() < cluster.nodes.len();
         self.further = if self.is_cluster { FURTHER_CLUSTER_TRIALS } else { FURTHER_TRIALS };
         if self.is_cluster {
             self.queue_cluster(is_replicated);
