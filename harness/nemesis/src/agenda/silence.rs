@@ -22,7 +22,7 @@ impl Silence {
         match trial {
             Trial::Alone(FaultKind::Partition, Some(role)) => is_silent(role),
             Trial::Link(one, other) => is_silent(one) || is_silent(other),
-            Trial::CutThenKill | Trial::FailoverDuring { fault: FaultKind::Partition, .. } => self.is_total,
+            Trial::FailoverDuring { fault: FaultKind::Partition, .. } => self.is_total,
             _ => self.is_total && trial.kind() == Some(FaultKind::Partition),
         }
     }
