@@ -64,6 +64,12 @@ cases() {
         echo "CANNOT RUN: RASHOMON_HISTORIES must name the folder that .ci/cases/external/histories.toml describes"
         return 1
     fi
+    if [[ $(fixtures "$1") == */kubernetes/* && -z ${CLUSTER_IMAGE:-} ]]; then
+        bash .ci/steps/cluster "$1"
+        return
+    fi
+    # Each case with Kubernetes has a KUBECONFIG of its own, which starts as a copy of this one.
+    export CLUSTER_CONFIG=${KUBECONFIG:-}
     install_for "$1" || status=1
     if [ -z "${RASHOMON:-}" ] && [ -n "$(grep --files-without-match '^own-binary' $(fixtures "$1"))" ]; then
         cargo build --release --quiet || return
