@@ -1,7 +1,6 @@
 //! The `[client.*]` table of a system file, which says how to send a workload's requests to a program.
 
 use std::fmt::Debug;
-use std::net::{SocketAddr, SocketAddrV4, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,15 +131,6 @@ pub(crate) fn address(table: &mut Table) -> Result<Template, ProgramError> {
         return Err(field.error(format!("`{}` is not an address such as 127.0.0.1:6379", field.raw()?)));
     }
     Ok(address)
-}
-
-/// Resolves a host and a port.
-pub(crate) fn socket_address(text: &str) -> Result<SocketAddrV4, AdapterError> {
-    let mut all = text.to_socket_addrs().map_err(|error| {
-        AdapterError::Address(format!("`{text}` is not an address such as 127.0.0.1:6379: {error}"))
-    })?;
-    all.find_map(|address| if let SocketAddr::V4(address) = address { Some(address) } else { None })
-        .ok_or_else(|| AdapterError::Address(format!("`{text}` has no IPv4 address")))
 }
 
 /// The fields `user` and `password`.

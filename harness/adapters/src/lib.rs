@@ -16,6 +16,7 @@ mod error;
 mod shared_state;
 mod reply;
 mod requests;
+mod address;
 mod server;
 mod stream;
 mod tls;

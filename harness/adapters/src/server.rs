@@ -2,7 +2,6 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::net::SocketAddrV4;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,6 +11,8 @@ use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rustix::net::{RecvFlags, recv};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout_at};
+
+use crate::address::Address;
 
 /// Maximum number of idle connections per node.
 const MAX_IDLE: usize = 64;
@@ -87,7 +88,7 @@ pub(crate) trait Connection: Debug + Send {
 /// All clients share a pool of connections. That is safe because each request carries its client's session.
 #[derive(Debug)]
 pub(crate) struct Server<P: Protocol> {
-    address: SocketAddrV4,
+    address: Address,
     protocol: P,
     idle: Mutex<Idle<P::Connection>>,
 }
@@ -116,9 +117,9 @@ impl<P: Protocol> Endpoint for Server<P> {
 
 impl<P: Protocol> Server<P> {
     /// A node that listens at this address.
-    pub(crate) fn new(address: SocketAddrV4, protocol: P) -> Server<P> {
+    pub(crate) fn new(address: impl Into<Address>, protocol: P) -> Server<P> {
         let idle = Mutex::new(Idle { connections: Vec::new(), keep_alive: P::KEEP_ALIVE, generation: 0 });
-        Server { address, protocol, idle }
+        Server { address: address.into(), protocol, idle }
     }
 
     async fn attempt(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Attempt {
@@ -203,7 +204,8 @@ impl<P: Protocol> Server<P> {
     }
 
     pub(crate) async fn connect(&self, socket: NewSocket<'_>) -> io::Result<P::Connection> {
-        let stream = socket()?.connect(self.address.into()).await?;
+        let address = self.address.resolve().await?;
+        let stream = socket()?.connect(address.into()).await?;
         stream.set_nodelay(true)?;
         Ok(self.protocol.connection(stream))
     }

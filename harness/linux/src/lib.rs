@@ -15,8 +15,10 @@ pub mod usage;
 pub mod below;
 pub mod mount;
 pub mod block;
+pub mod firewall;
 pub mod tun;
 
+pub mod ptrace;
 pub mod seccomp;
 pub mod vdso;
 

@@ -88,6 +88,11 @@ pub(crate) fn thread_folders(pid: i32) -> impl Iterator<Item = PathBuf> {
     Entry::threads(pid).map(|(folder, _)| folder)
 }
 
+/// The ids of a process's live threads.
+pub fn threads(pid: i32) -> impl Iterator<Item = i32> {
+    thread_folders(pid).filter_map(|folder| folder.file_name()?.to_str()?.parse().ok())
+}
+
 /// The processes below `root` that have not ended, parents before their children.
 pub fn descendants(root: i32) -> io::Result<Vec<i32>> {
     Ok(below(&[root])?.into_iter().map(|(pid, _)| pid).collect())

@@ -38,6 +38,8 @@ pub struct Config {
     /// Whether the files on a node's disk are copied after each crash, as evidence. Copying can delay the
     /// restart.
     pub copies_crashes: bool,
+    /// The kinds of fault that the run may inject. Pods and hosts get only the agents for these.
+    pub kinds: Vec<rashomon_core::FaultKind>,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -91,6 +93,7 @@ impl Config {
             disk: None,
             traps: Traps::ALL,
             copies_crashes: false,
+            kinds: Vec::new(),
             nodes,
             seed,
             run,

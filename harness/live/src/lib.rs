@@ -1,4 +1,4 @@
-//! The live world: every node is a process of its own on this machine.
+//! The live world: every node is a real process, on this machine, on a host or in a pod.
 //!
 //! [`LiveWorld`] is the harness's side. It starts the nodes, forwards their messages through one
 //! [`Switch`](rashomon_core::switch::Switch), runs the clients, and carries out the faults that the nemesis
@@ -39,7 +39,11 @@ pub mod reference_node;
 mod supervisor;
 pub mod command;
 pub mod container;
+pub mod kubectl;
 mod disk;
+
+mod agent;
+mod pods;
 
 mod trace;
 mod clock;
@@ -54,6 +58,7 @@ pub use disk::{acquire_disk, best_disk, check_disk, check_fuse};
 pub use error::Unsupported;
 pub use net::connections::fuzz_packets;
 pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
+pub use pods::{set_agent_image, survey_pods};
 pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};

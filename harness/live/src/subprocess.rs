@@ -6,9 +6,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::reference_node::NodeError;
+use crate::reference_node::{NodeError, doing};
 use crate::world::redactor;
-use crate::{container, disk, supervisor};
+use crate::{agent, container, disk, supervisor};
 
 /// The first argument of a subprocess.
 const KEYWORD: &str = "subprocess";
@@ -30,6 +30,10 @@ pub enum Subprocess {
     Container,
     /// Exports an image into the cache.
     Exporter,
+    /// Injects faults in a pod or on a host.
+    Agent,
+    /// Keeps the container of agents running.
+    Standby,
 }
 
 impl Subprocess {
@@ -47,6 +51,8 @@ impl Subprocess {
             Subprocess::Redactor => redactor::run()?,
             Subprocess::Container => container::enter::run(),
             Subprocess::Exporter => container::unpack::run(),
+            Subprocess::Agent => agent::server::run().map_err(doing("injecting faults"))?,
+            Subprocess::Standby => agent::standby::run().map_err(doing("waiting for agents"))?,
         }
         Ok(())
     }
@@ -60,6 +66,8 @@ impl Subprocess {
             Subprocess::Redactor => ("redactor", None),
             Subprocess::Container => ("container", None),
             Subprocess::Exporter => ("exporter", None),
+            Subprocess::Agent => ("agent", None),
+            Subprocess::Standby => ("standby", None),
         };
         [KEYWORD.into(), name.into()].into_iter().chain(path.map(OsString::from)).collect()
     }
@@ -73,6 +81,8 @@ impl Subprocess {
             ("redactor", None) => Subprocess::Redactor,
             ("container", None) => Subprocess::Container,
             ("exporter", None) => Subprocess::Exporter,
+            ("agent", None) => Subprocess::Agent,
+            ("standby", None) => Subprocess::Standby,
             _ => return None,
         })
     }
@@ -93,6 +103,8 @@ mod tests {
             Redactor,
             Container,
             Exporter,
+            Subprocess::Agent,
+            Subprocess::Standby,
         ] {
             assert_eq!(Subprocess::parse(kind.clone().arguments().into_iter()), Some(kind));
         }

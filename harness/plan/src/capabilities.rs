@@ -1,8 +1,11 @@
 //! Which kinds of fault a world can inject.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
+
+use crate::{ExternalProgram, System};
 
 /// A message that explains why a world cannot inject some faults, and what the user can change to get them.
 type Unsupported = Cow<'static, str>;
@@ -34,6 +37,8 @@ pub(crate) struct Capabilities {
     clocks: Result<(), Unsupported>,
     /// Disks can stop a node at a file operation.
     pub crash_points: Result<(), Unsupported>,
+    /// The faults that pods or hosts cannot get.
+    refusals: BTreeMap<FaultKind, String>,
 }
 
 impl Capabilities {
@@ -48,14 +53,25 @@ impl Capabilities {
         disks: Ok(()),
         clocks: Ok(()),
         crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
+        refusals: BTreeMap::new(),
     };
 
     /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a
     /// system file describes.
-    pub(crate) fn of(environment: Environment, fabric: FabricKind, disk: Option<DiskKind>) -> Capabilities {
+    pub(crate) fn of(
+        system: &System,
+        environment: Environment,
+        fabric: FabricKind,
+        disk: Option<DiskKind>,
+    ) -> Capabilities {
         let mut world = Capabilities::SIMULATION;
         if environment == Environment::Simulation {
             return world;
+        }
+        if let Some(refusals) = system.kind.external().and_then(ExternalProgram::refusals) {
+            let client_links = Err("the links of clients to pods and hosts cannot be cut".into());
+            let crash_points = Err("pods and hosts have none".into());
+            return Capabilities { client_links, crash_points, refusals, ..world };
         }
         #[cfg(feature = "live")]
         if let Some(disk) = disk {
@@ -86,6 +102,9 @@ impl Capabilities {
     /// Whether the world can inject faults of this kind. `of_clients` says whether they affect the links of
     /// clients.
     pub(crate) fn supports(&self, kind: FaultKind, of_clients: bool) -> Result<(), String> {
+        if let Some(reason) = self.refusals.get(&kind) {
+            return Err(reason.clone());
+        }
         let support = match kind.spec().needs {
             Need::Processes => &Ok(()),
             Need::Links if !of_clients => &self.node_links,

@@ -2,7 +2,7 @@
 //! run.
 
 use rashomon_core::{Disruption, FabricKind, FaultKind, Value};
-use rashomon_system_file::{PlanDefault, ProgramError};
+use rashomon_system_file::{Launch, PlanDefault, ProgramError};
 use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
@@ -58,6 +58,14 @@ pub(super) fn complete(
     {
         faults.interval = faults.interval.or(interval);
     }
+    if let Some(list) = &mut faults.kinds {
+        // The verdict names a fault that the cluster refuses as untested.
+        let is_refused = |kind: &&FaultKind| {
+            program.has_pods() && Launch::POD_FAULTS.contains(kind) && program.refusal(**kind).is_some()
+        };
+        list.implied.retain(|kind| !is_refused(&kind));
+        list.implied.extend(list.kinds.iter().filter(is_refused));
+    }
     let has_clients = program.custom_workloads.iter().all(|workload| !workload.operations.is_empty());
     let has_scenarios = !asked.scenarios.is_empty() || [asked.liveness, asked.failover].contains(&Some(true));
     if !has_clients && (has_scenarios || asked.measure.is_some()) {
@@ -67,7 +75,7 @@ pub(super) fn complete(
         prefer_custom(nemesis, &custom);
     }
     if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
-        return refuse("has `hosts`, which cannot be reached from the tun fabric");
+        return refuse("has `hosts` or `pods`, which cannot be reached from the tun fabric");
     }
     if !program.capabilities().loopback && faults.environment == Environment::Processes {
         if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {

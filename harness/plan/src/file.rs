@@ -1,6 +1,6 @@
 //! The format of plan files: TOML or JSON, with kebab-case keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -203,6 +203,21 @@ pub enum Nemesis {
 }
 
 impl Nemesis {
+    /// The kinds of fault that it injects.
+    pub fn kinds(&self) -> BTreeSet<FaultKind> {
+        match self {
+            Nemesis::Random(random) => {
+                let slow = (random.kinds.contains(&FaultKind::PowerOff) && !random.no_slow_disk)
+                    .then_some(FaultKind::SlowDisk);
+                random.kinds.iter().copied().chain(slow).collect()
+            }
+            Nemesis::Recorded(faults) => faults.iter().map(|recorded| recorded.disruption.kind()).collect(),
+            Nemesis::Script(script) => {
+                script.steps.iter().filter_map(|step| step.fault.as_ref().map(Fault::kind)).collect()
+            }
+        }
+    }
+
     /// The options of random faults. `None` for scripted or recorded faults.
     pub fn random(&self) -> Option<&Random> {
         if let Nemesis::Random(random) = self { Some(random) } else { None }

@@ -8,6 +8,8 @@ mod capabilities;
 mod check;
 #[cfg(feature = "live")]
 mod defaults;
+#[cfg(feature = "live")]
+mod demands;
 mod external;
 mod file;
 mod input;
@@ -43,7 +45,7 @@ pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    DiskKind, FabricKind, Fault, FaultKind, FoundIn, Map, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
+    DiskKind, FabricKind, FaultKind, FoundIn, Map, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
     unknown_of,
 };
 use rashomon_results::UntestedFault;
@@ -55,6 +57,8 @@ pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::recorded as check_recorded;
 pub use check::{LEAST_LATE, exists};
+#[cfg(feature = "live")]
+pub use demands::Demands;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
 pub(crate) use file::line_of;
 pub use file::{
@@ -468,7 +472,7 @@ impl Plan {
         check::cluster_size(nodes, &system).map_err(|reason| wrong("\"nodes\"", reason))?;
         let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
-        let world = Capabilities::of(faults.environment, choice.fabric, choice.disk);
+        let world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         if is_search && let Some(pool) = &mut faults.kinds {
             pool.draw(seed, &system, nodes, &world);
@@ -507,6 +511,7 @@ impl Plan {
             scenarios: Vec::new(),
             given: Box::new(asked),
         };
+        programs::check_any_fault(&plan)?;
         let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
         Ok(Plan { scenarios, ..plan })
@@ -542,17 +547,7 @@ impl Plan {
 
     /// The kinds of fault in the plan.
     pub fn kinds(&self) -> BTreeSet<FaultKind> {
-        match &self.nemesis {
-            Nemesis::Random(random) => {
-                let slow = (random.kinds.contains(&FaultKind::PowerOff) && !random.no_slow_disk)
-                    .then_some(FaultKind::SlowDisk);
-                random.kinds.iter().copied().chain(slow).collect()
-            }
-            Nemesis::Recorded(faults) => faults.iter().map(|recorded| recorded.disruption.kind()).collect(),
-            Nemesis::Script(script) => {
-                script.steps.iter().filter_map(|step| step.fault.as_ref().map(Fault::kind)).collect()
-            }
-        }
+        self.nemesis.kinds()
     }
 
     /// The plan in the format of a plan file.

@@ -62,7 +62,7 @@ impl Choice {
     pub(super) fn impossible(&self, system: &System, nodes: u16, world: &Capabilities) -> Vec<UntestedFault> {
         let impossible = |&kind: &FaultKind| {
             if kind.is_connection() && system.kind.external().is_some_and(|program| !program.supports_tun()) {
-                let reason = "the connections of `hosts` do not pass the harness".to_owned();
+                let reason = "the connections of hosts and pods do not pass the harness".to_owned();
                 return (nodes > 1).then_some(UntestedFault {
                     no_time: false,
                     kind,

@@ -26,7 +26,7 @@ pub fn store(plan: &Plan, run: &RunFolder) -> Result<(), StoreError> {
         run.write_result(INPUT, &input.text)?;
     }
     let sources = plan.system.kind.program().and_then(|program| program.sources(plan.nodes));
-    let Some(Sources { folder, files, omitted }) = sources else { return Ok(()) };
+    let Some(Sources { folder, files, omitted, .. }) = sources else { return Ok(()) };
     let argument = plan.system.argument();
     let copy = SystemCopy {
         version: 1,

@@ -103,6 +103,17 @@ pub(super) fn find_system(
 /// Checks that at least one role of the system supports this kind of fault.
 pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     let program = system.kind.external();
+    if let Some(program) = program.filter(|program| program.refusals().is_some())
+        && !matches!(kind, FaultKind::Custom(_))
+    {
+        // The capabilities of the world decide about all other built-in faults.
+        let is_replaced = program.custom_faults().iter().any(|own| own.name() == kind.name());
+        return if is_replaced {
+            Err(format!("[faults.{kind}] replaces the built-in fault"))
+        } else {
+            Ok(())
+        };
+    }
     if system.roles.iter().any(|role| role.operational_faults.contains(&kind)) {
         if kind == FaultKind::RollingUpgrade
             && let Some(upgrade) = program.and_then(ExternalProgram::upgrade)
@@ -134,8 +145,19 @@ pub(super) fn supports(kind: FaultKind, system: &System) -> Result<(), String> {
     }
 }
 
+/// Refuses a test of pods whose cluster allows none of the wanted faults.
+pub(super) fn check_any_fault(plan: &Plan) -> Result<(), PlanError> {
+    let has_pods = plan.system.kind.external().is_some_and(ExternalProgram::has_pods);
+    match plan.impossible_faults.first() {
+        Some(fault) if has_pods && plan.kinds().is_empty() => {
+            Err(PlanError::of_flags(format!("no fault can be injected. {}: {}", fault.kind, fault.reason)))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn only_custom(kind: FaultKind) -> String {
-    format!("{kind} cannot be injected: the only faults of `hosts` are those in [faults]")
+    format!("{kind} cannot be injected: without `find` and `start`, `hosts` have only the faults in [faults]")
 }
 
 /// Checks that each node that a fault names supports this kind of fault. Only the roles of programs differ in
@@ -156,10 +178,9 @@ pub(super) fn supports_at(
         _ => Vec::new(),
     };
     named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
-        FaultKind::Custom(_) if role.operational_faults.contains(&kind) => Ok(()),
+        _ if role.operational_faults.contains(&kind) => Ok(()),
         FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
-        // A role supports `stop` exactly if the harness starts its processes. Built-in faults need such a
-        // role.
+        // A role whose processes the harness starts supports `stop`, and all other built-in faults.
         _ if role.operational_faults.contains(&FaultKind::Stop) => Ok(()),
         _ => Err(only_custom(kind)),
     })

@@ -13,6 +13,7 @@ impl Plan {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities::of(
+            &self.system,
             Environment::Processes,
             self.fabric,
             self.system.kind.is_program().then_some(self.disk),

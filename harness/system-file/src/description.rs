@@ -21,7 +21,8 @@ impl Program {
                 if is_started && self.roles.len() == 1 { (1, u16::MAX) } else { (role.count, role.count) };
             let builtin = FaultKind::builtin()
                 .filter(|kind| kind.is_operational())
-                .filter(|kind| is_started && (*kind != FaultKind::RollingUpgrade || self.upgrade.is_some()));
+                .filter(|kind| is_started && (*kind != FaultKind::RollingUpgrade || self.upgrade.is_some()))
+                .chain(role.launch.remote_faults().iter().copied());
             let custom = self
                 .faults
                 .iter()
@@ -40,7 +41,7 @@ impl Program {
                     None if role.clients => Serves::Everything,
                     None => Serves::Nothing,
                 },
-                faults: is_started && role.faults,
+                faults: role.gets_faults(),
                 survives_wipes: target.map_or(Wipes::UpTo(0), |process| process.survives_wipes),
                 operational_faults: builtin.chain(custom).chain(membership).collect(),
             }
@@ -87,6 +88,35 @@ impl Program {
             tun: roles().all(|role| role.tun),
             loopback: roles().all(|role| role.loopback),
         }
+    }
+
+    /// Whether a role has the key `pods`.
+    pub fn has_pods(&self) -> bool {
+        self.roles.iter().any(|role| role.launch.pods().is_some())
+    }
+
+    /// Whether agents inject the built-in faults.
+    pub fn has_agents(&self) -> bool {
+        self.roles.iter().any(|role| role.launch.has_agent())
+    }
+
+    /// Why a fault cannot be injected into the pods or hosts that have agents.
+    pub fn refusal(&self, kind: FaultKind) -> Option<&str> {
+        let mut targets = self.roles.iter().filter(|role| role.faults && role.launch.has_agent());
+        targets.find_map(|role| match kind {
+            FaultKind::Custom(_) => None,
+            _ if role.launch.remote_faults().contains(&kind) => {
+                role.launch.pods()?.permissions.refusals.get(&kind).map(String::as_str)
+            }
+            _ if role.launch.pods().is_some() => Some("pods do not support it"),
+            _ => Some("hosts do not support it"),
+        })
+    }
+
+    /// Whether a placeholder for one node may contain the address of another.
+    pub fn names_other_nodes(&self) -> bool {
+        let mut names = self.strings.iter().flat_map(rashomon_adapters::Template::placeholders);
+        names.any(|name| name.contains('.') || ["all", "peers", "first"].contains(&name))
     }
 
     /// Whether a role has the key `after`.
@@ -142,7 +172,7 @@ impl Program {
             return Some("no role has `first-start-faults = true`, which is not the default with an image");
         }
         self.roles.iter().find_map(|role| match role.launch.process() {
-            None => Some("the first start of existing hosts cannot be repeated"),
+            None => Some("the first start of hosts and pods cannot be repeated"),
             Some(process) if process.first_command.is_some() || process.restart_command.is_some() => Some(
                 "with `first-command` or `restart-command`, no command is known to continue a first start",
             ),
@@ -175,8 +205,8 @@ impl Program {
         let (_, pattern) = self
             .roles
             .iter()
-            .filter_map(|role| role.launch.process())
-            .flat_map(|process| &process.events)
+            .filter_map(|role| role.launch.log())
+            .flat_map(|log| &log.events)
             .find(|(name, _)| *name == event)?;
         Some(pattern.example.capture_names().flatten().collect())
     }

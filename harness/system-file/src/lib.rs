@@ -31,7 +31,8 @@ pub use definition::{Durable, PlanDefault, Program, WorkloadRequests};
 pub use exit::{describe, fatal_signal};
 pub use file::commands::{CommandTemplate, CustomFault, NodeCondition, Pattern};
 pub use file::known::{KnownEntry, stored_pattern};
-pub use file::launch::{BackendCapabilities, Launch, MAX_NODES, ProcessSpec, Restart};
+pub use file::launch::{BackendCapabilities, Launch, LogPatterns, MAX_NODES, ProcessSpec, Restart};
+pub use file::remote::{HostControl, PodPermissions, Pods};
 pub use file::roles::Role;
 pub use file::schema::{schema, tables};
 pub use file::suite::TestSuite;
@@ -46,7 +47,7 @@ pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{ValueSize, plain, secrets};
-pub use sources::Sources;
+pub use sources::{Sources, relative};
 pub use templates::{FileTemplate, RenderedFile, example_addresses};
 pub use user::User;
 

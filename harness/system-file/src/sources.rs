@@ -39,6 +39,8 @@ pub struct Sources {
     pub files: BTreeMap<PathBuf, (String, bool)>,
     /// The files and folders that are not copied, each with the reason.
     pub omitted: BTreeMap<PathBuf, String>,
+    /// The system file and the files that it names, whether they are copied or not.
+    pub named: BTreeSet<PathBuf>,
 }
 
 /// Why a file is needed.
@@ -83,6 +85,7 @@ impl Program {
                 continue;
             }
             let name = relative(&path, &sources.folder);
+            sources.named.extend((usage != Usage::Nearby).then(|| name.clone()));
             if !sources.files.contains_key(&name) && !sources.omitted.contains_key(&name) {
                 let content = match ignored.check(&named) {
                     Err(reason) => Err(reason),
@@ -233,7 +236,7 @@ fn read(path: &Path, usage: Usage, mode: u32) -> Result<(String, bool), &'static
 }
 
 /// `path` relative to `folder`. Both must be absolute. Symbolic links are not followed.
-pub(crate) fn relative(path: &Path, folder: &Path) -> PathBuf {
+pub fn relative(path: &Path, folder: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {
         if part == Component::ParentDir {

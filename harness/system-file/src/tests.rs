@@ -123,6 +123,7 @@ fn a_mistake_in_a_deployment_names_its_file_and_line() {
             "files.'../other' = 'broken.j2'",
             "kv.toml:5: `../other`: it must be a relative path",
         ),
+        ("clients = false", "pods = 'app=a'", "kv.toml:6: `command`: a role with `pods`"),
         ("clients = false", "hosts = ['a']", "kv.toml:6: `command`: a role with `hosts`"),
         ("clients = false", "serves = ['by']", "kv.toml:5: `serves`: unknown request `by`"),
         ("init =", "serves = ['buy']\ninit =", "kv.toml:4: `db`: it has both `serves` and"),

@@ -15,7 +15,7 @@ pub enum Incident {
     HarnessFailed { error: String },
     /// A fault could not be healed.
     NotHealed { error: String },
-    /// The harness lost control of the clock or the disk of a node, and ended the node.
+    /// The harness lost control of a node's clock, disk or pod.
     LostControl { node: NodeId },
     /// The nodes could not be stopped.
     ShutdownFailed { error: String },
@@ -102,10 +102,9 @@ impl fmt::Display for Incident {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Incident::HarnessFailed { error } => write!(f, "the harness could not go on: {error}"),
-            Incident::LostControl { node } => write!(
-                f,
-                "the harness lost control of the clock or disk of {node}, and ended it; see its log"
-            ),
+            Incident::LostControl { node } => {
+                write!(f, "the harness lost control of {node}; see its log and the notes")
+            }
             Incident::ShutdownFailed { error } => write!(f, "the nodes did not end in order: {error}"),
             Incident::Overloaded { node } => {
                 write!(f, "{node} does not read its input fast enough, and so misses messages")

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use rashomon_core::rpc::RequestExample;
 
 use super::Etcd;
-use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::adapter::{Adapter, Expand, Login, address};
+use crate::address::Address;
 use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
@@ -75,7 +76,7 @@ impl Adapter for EtcdClient {
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
         let host = expand(&self.address);
         let (address, tls) =
-            (socket_address(&host)?, self.tls.as_ref().map(|tls| tls.of_node(&host, expand)));
+            (Address::parse(&host)?, self.tls.as_ref().map(|tls| tls.of_node(&host, expand)));
         let etcd =
             Etcd { host, tls, login: self.login.clone(), options: self.options, shared: shared.clone() };
         Ok(Box::new(Server::new(address, etcd)))

@@ -13,7 +13,8 @@ use super::error_body::ErrorRules;
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::pages::PageEndpoint;
 use super::selector::Selector;
-use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT, socket_address};
+use crate::adapter::{Adapter, Expand, HTTP_HOST, HTTP_PORT};
+use crate::address::Address;
 use crate::client_keys::{HTTP, HTTP_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, NODE_PLACEHOLDERS, ProgramError, Table};
@@ -321,11 +322,12 @@ impl Adapter for HttpClient {
         let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let port = if self.tls.is_some() { 443 } else { 80 };
         let address =
-            socket_address(&if host.contains(':') { host.to_owned() } else { format!("{host}:{port}") })?;
+            Address::parse(&if host.contains(':') { host.to_owned() } else { format!("{host}:{port}") })?;
         let tls = self.tls.as_ref().map(|tls| tls.of_node(host, expand));
         let session = self.logs_in.then(Session::default);
         let http = Http {
-            address,
+            address: address.initial,
+            node: Template::parse("{node}").map(|node| expand(&node)).unwrap_or_default(),
             host: self.host.as_ref().map_or_else(|| host.to_owned(), expand),
             prefix: prefix.trim_end_matches('/').to_owned(),
             tls,
@@ -334,7 +336,7 @@ impl Adapter for HttpClient {
             shared: shared.clone(),
         };
         if http.client.any_status && session.is_none() {
-            return Ok(Box::new(PageEndpoint::new(http)));
+            return Ok(Box::new(PageEndpoint::new(address, http)));
         }
         let server = Server::new(address, http);
         Ok(match session {

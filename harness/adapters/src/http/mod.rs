@@ -45,6 +45,8 @@ use stream::Stream;
 #[derive(Clone, Debug)]
 pub(crate) struct Http {
     address: SocketAddrV4,
+    /// The name of the node, which stays when its pod is replaced.
+    node: String,
     /// The value of the `Host` header.
     host: String,
     /// The path prefix of each request.

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::Http;
 use super::reply::HttpReply;
+use crate::address::Address;
 use crate::reply::success;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 
@@ -99,7 +100,7 @@ fn without_query(url: &str) -> &str {
 /// How each node has answered each type of request before the first fault.
 #[derive(Debug, Default)]
 pub(crate) struct UsualPages {
-    by_request: BTreeMap<(SocketAddrV4, String), UsualPage>,
+    by_request: BTreeMap<(String, String), UsualPage>,
     /// Whether the faults have begun. From then on the usual pages no longer change, so that an error page
     /// with status 200 cannot become the usual page.
     pub(crate) is_fixed: bool,
@@ -118,7 +119,7 @@ struct UsualPage {
 impl UsualPages {
     /// Whether the server works as before. A proxy may answer 404 when it has lost its backend, and an app
     /// may redirect to its installer when it has lost its database. `target` is the path after all redirects.
-    fn accepts(&mut self, request: (SocketAddrV4, String), status: StatusCode, target: Option<&str>) -> bool {
+    fn accepts(&mut self, request: (String, String), status: StatusCode, target: Option<&str>) -> bool {
         let class = status.as_u16() / 100;
         let usual = self.by_request.entry(request).or_insert(UsualPage { class: 4, target: None, streak: 0 });
         if status == StatusCode::TOO_MANY_REQUESTS || class > usual.class {
@@ -161,7 +162,7 @@ impl Http {
         }
         let url = format!("{scheme}://{}{}", sent.host, without_query(&sent.path));
         let target = (sent.count > 0).then(|| without_query(&sent.path));
-        if !self.shared.pages().accepts((self.address, kind.to_owned()), status, target) {
+        if !self.shared.pages().accepts((self.node.clone(), kind.to_owned()), status, target) {
             return status.is_success().then(|| format!("redirected to {url}, unlike before").into());
         }
         if sent.count > 0 {
@@ -221,8 +222,8 @@ pub(super) struct PageEndpoint {
 }
 
 impl PageEndpoint {
-    pub(super) fn new(http: Http) -> PageEndpoint {
-        PageEndpoint { server: Server::new(http.address, http.clone()), http }
+    pub(super) fn new(address: Address, http: Http) -> PageEndpoint {
+        PageEndpoint { server: Server::new(address, http.clone()), http }
     }
 }
 

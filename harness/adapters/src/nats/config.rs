@@ -6,7 +6,8 @@ use rashomon_core::rpc::RequestExample;
 
 use super::Nats;
 use crate::SharedState;
-use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::adapter::{Adapter, Expand, Login, address};
+use crate::address::Address;
 use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
@@ -51,7 +52,7 @@ impl Adapter for NatsClient {
         expand: Expand<'_>,
         _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
-        let address = socket_address(&expand(&self.address))?;
+        let address = Address::parse(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Nats::new(self))))
     }
 }

@@ -7,7 +7,8 @@ use rashomon_core::rpc::{Body, RequestExample};
 
 use super::Postgres;
 use crate::SharedState;
-use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::adapter::{Adapter, Expand, Login, address};
+use crate::address::Address;
 use crate::client_keys::{POSTGRES, POSTGRES_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
@@ -123,7 +124,7 @@ impl Adapter for PostgresClient {
         expand: Expand<'_>,
         _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
-        let address = socket_address(&expand(&self.address))?;
+        let address = Address::parse(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Postgres(self))))
     }
 }

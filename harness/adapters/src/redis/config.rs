@@ -8,7 +8,8 @@ use rashomon_core::rpc::RequestExample;
 
 use super::Redis;
 use crate::SharedState;
-use crate::adapter::{Adapter, Expand, Login, address, socket_address};
+use crate::adapter::{Adapter, Expand, Login, address};
+use crate::address::Address;
 use crate::client_keys::{REDIS, REDIS_REQUEST};
 use crate::error::AdapterError;
 use crate::fields::{Field, ProgramError, Table};
@@ -93,7 +94,7 @@ impl Adapter for RedisClient {
         expand: Expand<'_>,
         _: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
-        let address = socket_address(&expand(&self.address))?;
+        let address = Address::parse(&expand(&self.address))?;
         Ok(Box::new(Server::new(address, Redis(self))))
     }
 }

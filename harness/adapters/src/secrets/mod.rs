@@ -50,9 +50,18 @@ static PATHS: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 /// The variables of `.env` files. The environment takes precedence.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
+/// The variables that [`read`] has returned.
+static USED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
+
+/// The variables that have been [`read`], which another machine needs for the same system file.
+pub fn variables() -> BTreeMap<String, String> {
+    USED.read().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
 /// Reads an environment variable. Its value is redacted from now on, unless it is clearly not a secret.
 pub fn read(name: &str) -> Result<String, MissingSecret> {
     let value = look_up(name).ok_or_else(|| MissingSecret(name.to_owned()))?;
+    USED.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), value.clone());
     if !detection::is_setting(name, &value) {
         hide(name, &value);
     }

@@ -7,7 +7,8 @@ use rashomon_core::rpc::RequestExample;
 use super::ZooKeeper;
 use super::sessions::Node;
 use crate::SharedState;
-use crate::adapter::{Adapter, Expand, address, socket_address};
+use crate::adapter::{Adapter, Expand, address};
+use crate::address::Address;
 use crate::error::AdapterError;
 use crate::fields::{ProgramError, Table};
 use crate::requests::RequestType;
@@ -55,8 +56,8 @@ impl Adapter for ZooKeeperClient {
         expand: Expand<'_>,
         shared: &SharedState,
     ) -> Result<Box<dyn Endpoint>, AdapterError> {
-        let address = socket_address(&expand(&self.address))?;
-        let registers = Server::new(address, ZooKeeper { read: self.read, shared: shared.clone() });
-        Ok(Box::new(Node { address, registers, sessions: Arc::clone(&shared.sessions) }))
+        let address = Address::parse(&expand(&self.address))?;
+        let registers = Server::new(address.clone(), ZooKeeper { read: self.read, shared: shared.clone() });
+        Ok(Box::new(Node { address: address.initial, registers, sessions: Arc::clone(&shared.sessions) }))
     }
 }

@@ -30,7 +30,9 @@ pub(crate) fn observer(plan: &Plan) -> Box<dyn Observer> {
     let disk = if plan.disk == DiskKind::Default { String::new() } else { format!(", disk {}", plan.disk) };
     let fabric = match plan.fabric {
         FabricKind::Tun => ", fabric tun",
-        FabricKind::Loopback if plan.system.kind.is_program() => ", fabric loopback (without network faults)",
+        FabricKind::Loopback if plan.system.kind.is_program() && !plan.is_exclusive() => {
+            ", fabric loopback (without network faults)"
+        }
         FabricKind::Loopback => "",
     };
     errln!(

@@ -20,8 +20,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Waker};
 
 use rashomon_adapters::{
@@ -163,7 +163,7 @@ struct Shared {
     clock: Clock,
     /// The instant at which the run's clock was zero.
     start: Instant,
-    servers: BTreeMap<NodeId, AnyServer>,
+    servers: BTreeMap<NodeId, Mutex<Arc<AnyServer>>>,
     connector: Connector,
     presence: Arc<BTreeMap<NodeId, Presence>>,
     requests: AtomicU64,
@@ -188,7 +188,7 @@ impl ClientPool {
             diversion: Diversion::default(),
             clock,
             start,
-            servers,
+            servers: servers.into_iter().map(|(node, server)| (node, Mutex::new(Arc::new(server)))).collect(),
             connector,
             presence,
             requests,
@@ -204,9 +204,9 @@ impl ClientPool {
         self
     }
 
-    /// Changes how a node is reached, before the first call.
-    pub(crate) fn replace_server(&mut self, node: NodeId, server: AnyServer) {
-        Arc::get_mut(&mut self.shared).expect("no call is open").servers.insert(node, server);
+    /// Changes how a node is reached. Open attempts keep their connections.
+    pub(crate) fn replace_server(&self, node: NodeId, server: AnyServer) {
+        *self.shared.servers[&node].lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(server);
     }
 
     /// Begins a call and sends its first request.
@@ -230,14 +230,14 @@ impl ClientPool {
 
     /// The last lines of standard error of a node's latest client program.
     pub(crate) fn last_lines(&self, node: NodeId) -> Vec<String> {
-        let AnyServer::Command(client) = &self.shared.servers[&node] else { return Vec::new() };
+        let AnyServer::Command(client) = &*self.shared.server(node) else { return Vec::new() };
         client.last_lines()
     }
 
     /// Ends the client programs. A program that serves an open call ends when the runtime is dropped.
     pub(crate) fn end_processes(&self) {
-        for server in self.shared.servers.values() {
-            if let AnyServer::Command(client) = server {
+        for node in self.shared.servers.keys() {
+            if let AnyServer::Command(client) = &*self.shared.server(*node) {
                 client.end_processes();
             }
         }
@@ -245,11 +245,15 @@ impl ClientPool {
 
     /// Closes the idle connections to a node whose process has ended.
     pub(crate) fn process_ended(&self, node: NodeId) {
-        self.shared.servers[&node].process_ended();
+        self.shared.server(node).process_ended();
     }
 }
 
 impl Shared {
+    fn server(&self, node: NodeId) -> Arc<AnyServer> {
+        Arc::clone(&self.servers[&node].lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Runs a call to its end.
     async fn run(
         self: Arc<Self>,
@@ -273,8 +277,9 @@ impl Shared {
                     let traced = TracedAttempt { tracer: &self.tracer, process, node, attempt: msg_id };
                     traced.request(self.clock.now(), &body);
                     let attempt =
-                        self.servers[&node].request(&self.connector, &body, connection, &mut end).await;
+                        self.server(node).request(&self.connector, &body, connection, &mut end).await;
                     traced.answer(self.clock.now(), &attempt);
+                    presence.record(&attempt);
                     let is_unsent = matches!(
                         attempt,
                         Attempt::Refused | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. })

@@ -2,6 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
+use rashomon_core::ReasonKind;
+use rashomon_core::client::Attempt;
+use rashomon_core::rpc::ErrorCode::{Crash, NodeNotFound, TemporarilyUnavailable, Timeout};
+
 /// Whether a fault has killed or paused the process of a node, and how many messages and requests the node
 /// missed.
 ///
@@ -12,6 +16,19 @@ pub(crate) struct Presence {
     /// Requests in progress.
     pending: AtomicU64,
     missed: AtomicU64,
+    attempts: AtomicU64,
+    errors: AtomicU64,
+    is_failing: AtomicBool,
+}
+
+/// The attempts of clients at a node so far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempts {
+    pub(crate) total: u64,
+    /// The attempts that found the node unavailable.
+    pub(crate) errors: u64,
+    /// Whether the latest attempt was an error.
+    pub(crate) is_failing: bool,
 }
 
 impl Presence {
@@ -40,6 +57,29 @@ impl Presence {
     pub(crate) fn request_begins(&self) {
         self.pending.fetch_add(1, SeqCst);
         self.missed.fetch_add(self.absent.load(SeqCst).into(), SeqCst);
+    }
+
+    /// Counts an attempt that has ended.
+    pub(crate) fn record(&self, attempt: &Attempt) {
+        let is_error = match attempt {
+            Attempt::Refused | Attempt::Indeterminate(_) => true,
+            Attempt::Error(error) => {
+                matches!(error.code, Timeout | NodeNotFound | TemporarilyUnavailable | Crash)
+            }
+            Attempt::Classified(kind, _) => *kind == ReasonKind::Unavailable,
+            Attempt::Reply(_) | Attempt::Malformed(_) => false,
+        };
+        self.attempts.fetch_add(1, SeqCst);
+        self.errors.fetch_add(is_error.into(), SeqCst);
+        self.is_failing.store(is_error, SeqCst);
+    }
+
+    pub(crate) fn attempts(&self) -> Attempts {
+        Attempts {
+            total: self.attempts.load(SeqCst),
+            errors: self.errors.load(SeqCst),
+            is_failing: self.is_failing.load(SeqCst),
+        }
     }
 
     /// A client no longer waits for the node.

@@ -57,7 +57,7 @@ const SIGNALS: [FatalSignal; 3] = [
 
 /// The last fatal signal that the output of one process has reported. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CaughtSignal(Arc<Mutex<Option<(Time, FatalSignal)>>>);
+pub(crate) struct CaughtSignal(Arc<Mutex<Option<(Time, FatalSignal)>>>);
 
 impl CaughtSignal {
     pub(super) fn observe(&self, now: Time, line: &str) {
@@ -69,7 +69,7 @@ impl CaughtSignal {
     }
 
     /// The signal, if it was reported shortly before `now`.
-    pub(super) fn recent(&self, now: Time) -> Option<FatalSignal> {
+    pub(crate) fn recent(&self, now: Time) -> Option<FatalSignal> {
         let (at, signal) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
         (now.since(at) <= MAX_AGE).then_some(signal)
     }

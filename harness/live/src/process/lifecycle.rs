@@ -5,6 +5,7 @@
 //! | `start` | `Killed`, `Exited` | `Running` |
 //! | `attach_external` | `Killed` | `External` |
 //! | `end` | `Running`, `External` | `Killed`, `Crashed`, `Exited` |
+//! | `crash_external` | any state but `Running` | `Crashed` |
 //! | `revive` | `Crashed` | `Exited` |
 //! | `keep_down` | any state but `Running` | `Killed` |
 //! | `shut_down` | any state | `Killed` |
@@ -28,7 +29,7 @@ pub(crate) enum ProcessState<P> {
     Crashed(String),
     /// The process exited in an allowed way, and restarts at this time.
     Exited(Time),
-    /// The process runs on a host listed in the system file, where the harness cannot observe it.
+    /// The process runs on another host, or in a pod.
     External,
 }
 
@@ -71,7 +72,7 @@ impl<P> Lifecycle<P> {
 
     /// Records that a fault has paused the process.
     pub(crate) fn pause(&mut self) {
-        assert!(self.is_alive(), "only a process can be paused");
+        assert!(!self.is_down(), "only a process can be paused");
         self.is_paused = true;
     }
 
@@ -88,6 +89,12 @@ impl<P> Lifecycle<P> {
         let process = self.replace(next);
         assert!(self.is_down(), "a node must be down after its end");
         process
+    }
+
+    /// Takes a node that runs elsewhere out of the run.
+    pub(crate) fn crash_external(&mut self, reason: String) {
+        assert!(!self.is_alive(), "a local process must end instead");
+        self.replace(ProcessState::Crashed(reason));
     }
 
     /// Schedules the restart of a crashed node.
@@ -190,7 +197,7 @@ impl<P> Lifecycle<P> {
     /// Why the node stays out of service unless the harness acts: it is paused, killed or crashed.
     pub(crate) fn problem(&self) -> Option<&str> {
         match &self.state {
-            ProcessState::Running(_) if self.is_paused => Some("is paused"),
+            _ if self.is_paused => Some("is paused"),
             ProcessState::Killed => Some("is not running"),
             ProcessState::Crashed(reason) => Some(reason),
             ProcessState::Running(_) | ProcessState::Exited(_) | ProcessState::External => None,

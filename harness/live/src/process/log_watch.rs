@@ -77,15 +77,15 @@ pub(crate) struct LogWatch {
 impl LogWatch {
     /// Watches for the patterns of a program from now on.
     pub(crate) fn follow(&mut self, context: NodeContext<'_>) {
-        let Some(process) = context.process() else { return };
-        self.fatal = process.fatal_log.as_ref().map(|pattern| context.regex(pattern));
+        let Some(log) = context.role().launch.log() else { return };
+        self.fatal = log.fatal.as_ref().map(|pattern| context.regex(pattern));
         self.leader = if let Some(NodeCondition::Log(pattern)) = &context.role().leader {
             Some(context.regex(pattern))
         } else {
             None
         };
         self.events =
-            process.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
+            log.events.iter().map(|(name, pattern)| (name.clone(), context.regex(pattern))).collect();
     }
 
     /// Extracts leader and event notices from a line of a program's output.

@@ -7,7 +7,7 @@ pub(crate) mod notice;
 
 pub(crate) mod output;
 pub(crate) mod log_watch;
-mod caught_signal;
+pub(crate) mod caught_signal;
 pub(crate) mod sdk;
 
 use std::io::{self, Write};
@@ -96,23 +96,9 @@ impl NodeProcess {
         let sdk = sdk::Output { node, dir, incarnation, watch: launch.watch, clock: launch.clock };
         let sdk =
             program.map(|program| sdk.follow(machine, &program.command, notices.clone())).transpose()?;
-        let watch = watch.clone();
-        let tracer = launch.tracer.clone();
-        let events = notices.clone();
         let caught_signal = CaughtSignal::default();
-        let signals = caught_signal.clone();
-        // Skip the supervisor's own lines. They show the program's command, which may contain a pattern that
-        // is watched for.
-        let watch = move |line: &str| {
-            if !line.starts_with(SUPERVISOR_PREFIX) {
-                tracer.log(clock.now(), node, line);
-                watch.observe(clock.now(), line);
-                signals.observe(clock.now(), line);
-                for notice in watch.notices(node, incarnation, line) {
-                    let _ = events.blocking_send(notice);
-                }
-            }
-        };
+        let (signals, tracer) = (caught_signal.clone(), launch.tracer.clone());
+        let watch = watch_lines(node, incarnation, watch.clone(), signals, tracer, clock, notices.clone());
         let mut command = piped(executable);
         let config = dir.join("config.json");
         if let Some(SupervisedProgram { command: line, .. }) = program {
@@ -280,6 +266,30 @@ impl NodeProcess {
     /// The last lines of its log so far.
     pub(crate) fn last_lines(&self) -> Vec<String> {
         self.stderr.last_lines(Duration::ZERO)
+    }
+}
+
+/// Returns a function that examines each line of a node's log.
+pub(crate) fn watch_lines(
+    node: NodeId,
+    incarnation: u32,
+    watch: LogWatch,
+    signals: CaughtSignal,
+    tracer: Tracer,
+    clock: Clock,
+    notices: Notices,
+) -> impl Fn(&str) + Send {
+    // Skip the supervisor's own lines. They show the program's command, which may contain a pattern that is
+    // watched for.
+    move |line| {
+        if !line.starts_with(SUPERVISOR_PREFIX) {
+            tracer.log(clock.now(), node, line);
+            watch.observe(clock.now(), line);
+            signals.observe(clock.now(), line);
+            for notice in watch.notices(node, incarnation, line) {
+                let _ = notices.blocking_send(notice);
+            }
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The two ways to run a node: as a local process, or on an existing host. [`NodeBackend`] hides the
+//! The two ways to run a node: as a local process, or on a host or in a pod. [`NodeBackend`] hides the
 //! difference from the rest of the world.
 
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(super) struct StartContext<'a> {
     role: Option<&'a Role>,
     /// The program for the node's supervisor, if it has one.
     supervised: Option<SupervisedProgram>,
-    /// How long a local process may take to get ready.
+    /// How long the node may take to get ready.
     timeout: Duration,
     /// The number of the last order to any node.
     last_order: u64,
@@ -58,7 +58,7 @@ impl LiveWorld {
     pub(super) fn backend(&self, node: NodeId) -> &'static dyn NodeBackend {
         match self.context(node).map(|context| &context.role().launch) {
             None | Some(Launch::Command(_) | Launch::Image(..)) => &LocalProcess,
-            Some(Launch::Hosts(_)) => &ExistingHost,
+            Some(Launch::Hosts(..) | Launch::Pods(_)) => &Remote,
         }
     }
 
@@ -189,22 +189,21 @@ impl NodeBackend for LocalProcess {
     }
 }
 
-/// A node that is already running on another host. The harness reaches it only through requests and the
-/// commands of the system file.
-struct ExistingHost;
+/// A node on another host or in a pod. Starting it only records that it runs; see [`super::remote`].
+struct Remote;
 
-impl NodeBackend for ExistingHost {
+impl NodeBackend for Remote {
     fn capabilities(&self) -> BackendCapabilities {
-        BackendCapabilities::HOSTS
+        BackendCapabilities::REMOTE
     }
 
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
         let role = context.role.expect("only programs have hosts");
         let now = context.clock.now();
-        state.lifecycle.attach_external(now + role.timeout);
+        state.lifecycle.attach_external(now + context.timeout);
         state.startup.next_incarnation();
         state.startup.begin(now);
-        if role.ready.is_none() {
+        if role.ready.is_none() && role.launch.pods().is_none() {
             state.mark_ready(now);
         }
         Ok(())
@@ -214,7 +213,10 @@ impl NodeBackend for ExistingHost {
         unreachable!("{} is not supervised, so no fault signals it", state.node);
     }
 
-    fn execute_at(&self, _: &NodeState, _: FabricKind, task: &mut Task) {
+    fn execute_at(&self, state: &NodeState, _: FabricKind, task: &mut Task) {
+        task.line
+            .env
+            .extend(state.pod.pod.iter().map(|pod| ("RASHOMON_POD".to_owned(), pod.name().to_owned())));
         task.processes = Processes::External;
     }
 }

@@ -9,6 +9,7 @@ use rashomon_core::{
 };
 
 use super::{LiveWorld, doing, processes};
+use crate::process::NodeProcess;
 use crate::process::lifecycle::ProcessState;
 
 impl Breakpoints for LiveWorld {
@@ -52,6 +53,11 @@ impl Supervision for LiveWorld {
     }
 
     fn revive(&mut self, node: NodeId) -> bool {
+        if self.pods_of(node).is_some() {
+            // Kubernetes restarts the container.
+            self.pods.unexcused_exits -= 1;
+            return true;
+        }
         let at = self.clock.now() + processes::RESTART_DELAY;
         let state = self.state_mut(node);
         if let ProcessState::Crashed(_) = state.lifecycle.state() {
@@ -85,8 +91,10 @@ impl Supervision for LiveWorld {
 impl Diagnostics for LiveWorld {
     fn last_output(&self, node: NodeId) -> String {
         let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
-        let Some(process) = self.states[&node].lifecycle.process() else { return client };
-        client + &excerpt(&format!("the end of the log of {node}"), &process.last_lines())
+        let state = &self.states[&node];
+        let of_pod = state.pod.log.as_ref().map(|log| log.reader.last_lines(Duration::ZERO));
+        let lines = state.lifecycle.process().map(NodeProcess::last_lines).or(of_pod).unwrap_or_default();
+        client + &excerpt(&format!("the end of the log of {node}"), &lines)
     }
 
     fn damaged(&self) -> Vec<NodeId> {

@@ -102,9 +102,14 @@ impl LiveWorld {
             _ => None,
         };
         let task = self.fault_task(fault, &fault.start, node);
+        let confirm = fault.confirm.as_ref().map(|confirm| self.fault_task(fault, confirm, node));
         let timeout = fault.timeout;
         let stage = Stage::Starting(Job::start(&self.states[&node].machine, move |cancelled| {
-            task.run(timeout, cancelled).map_err(|error| error.to_string())
+            let output = task.run(timeout, cancelled).map_err(|error| error.to_string())?;
+            if let Some(confirm) = confirm {
+                confirm.repeat(timeout, cancelled).map_err(|error| error.to_string())?;
+            }
+            Ok(output)
         }));
         self.commands.faults.push(ActiveCommand {
             id,

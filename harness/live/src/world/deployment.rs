@@ -110,7 +110,10 @@ impl LiveWorld {
     /// Whether a node is starting or about to start, so that it will get ready without any further healing.
     pub(super) fn is_coming_back(&self, node: NodeId) -> bool {
         let state = &self.states[&node];
-        state.is_starting() || state.lifecycle.restart_at().is_some() || self.returning.contains(&node)
+        state.is_starting()
+            || state.lifecycle.restart_at().is_some()
+            || self.returning.contains(&node)
+            || self.awaits_kubernetes(node)
     }
 
     /// Restarts the nodes whose fault was healed, once none of their dependencies is still starting. A
@@ -173,7 +176,7 @@ impl LiveWorld {
         Ok(Some(SupervisedProgram { syncs, is_fuse, traps: self.config.traps, ..supervised }))
     }
 
-    fn check(&self, context: NodeContext<'_>, condition: &NodeCondition) -> Option<Check> {
+    pub(super) fn check(&self, context: NodeContext<'_>, condition: &NodeCondition) -> Option<Check> {
         let (url, tls) = match condition {
             NodeCondition::Log(_) => return None,
             NodeCondition::Command(command) => {
@@ -278,6 +281,13 @@ impl LiveWorld {
         for &node in &nodes {
             if self.state_mut(node).health_check.as_mut().is_none_or(|job| job.result().is_some()) {
                 self.state_mut(node).health_check = self.start_health_check(node);
+            }
+        }
+        for node in self.ready() {
+            if let Some(result) = self.pod_health(node) {
+                let result = result.map_err(Reason::from);
+                self.events.push_back(Event::Health { node, started: self.clock.now(), result });
+                nodes.push(node);
             }
         }
         nodes

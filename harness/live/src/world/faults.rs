@@ -27,7 +27,7 @@ impl FaultActions for LiveWorld {
     }
 
     fn remove_rule(&mut self, id: FaultId) -> u64 {
-        self.fabric.remove(id)
+        self.fabric.remove(id) + self.partitions.remove(&id).map_or(0, |partition| partition.dropped)
     }
 
     fn freeze_processes(&mut self, nodes: &[NodeId]) -> Result<(), WorldError> {
@@ -35,7 +35,9 @@ impl FaultActions for LiveWorld {
         let roots: Vec<i32> = nodes.iter().filter_map(|node| pids.get(node).copied()).collect();
         tree::freeze(&roots).map_err(doing("stopping the nodes that crash"))?;
         for node in nodes {
-            if let Some(process) = self.state_mut(*node).process() {
+            if self.has_agent(*node) {
+                self.hold(*node, true)?;
+            } else if let Some(process) = self.state_mut(*node).process() {
                 // A failed disk is reported at the end of the run.
                 process.stop_disk().or_log("interrupting a request to a disk");
             }
@@ -44,6 +46,9 @@ impl FaultActions for LiveWorld {
     }
 
     fn kill_process(&mut self, node: NodeId, power_fails: bool) -> Result<Killed, WorldError> {
+        if self.has_agent(node) {
+            return Ok(Killed { process: self.kill_remote(node)?, lost_bytes: 0 });
+        }
         let state = &self.states[&node];
         let log = state.dir.join("wal");
         let was_paused = state.lifecycle.is_paused();
@@ -95,6 +100,9 @@ impl FaultActions for LiveWorld {
         if !self.states[&node].lifecycle.is_killed() {
             return Ok(());
         }
+        if self.has_agent(node) {
+            return self.start_remote(node);
+        }
         if self.starts_after(node).is_empty() {
             return self.launch(node);
         }
@@ -104,8 +112,13 @@ impl FaultActions for LiveWorld {
     }
 
     fn pause_process(&mut self, node: NodeId) -> Result<bool, WorldError> {
-        let Some(process) = self.state_mut(node).process() else { return Ok(false) };
-        process.stop().map_err(doing(format!("pausing {node}")))?;
+        if let Some(process) = self.state_mut(node).process() {
+            process.stop().map_err(doing(format!("pausing {node}")))?;
+        } else if self.hold(node, false)? {
+            self.mark_absent(node);
+        } else {
+            return Ok(false);
+        }
         self.state_mut(node).lifecycle.pause();
         self.config.tracer.record(TraceEvent::Paused { at: self.clock.now(), node });
         self.presence[&node].set_absent(true);
@@ -116,6 +129,9 @@ impl FaultActions for LiveWorld {
         let ready_by = self.clock.now() + self.restart_timeout;
         if !self.states[&node].lifecycle.is_paused() {
             return Ok(());
+        }
+        if self.has_agent(node) {
+            self.release(node)?;
         }
         self.config.tracer.record(TraceEvent::Resumed { at: self.clock.now(), node });
         let state = self.state_mut(node);
@@ -254,7 +270,9 @@ impl LiveWorld {
             starting.retain(|node| self.is_coming_back(*node));
             // Return early, so that the interpreter can restart the program that has exited. The other nodes
             // may need it to get ready.
-            if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts)) {
+            if self.events.iter().any(|event| matches!(event, Event::Exit { exit, .. } if !exit.restarts))
+                || self.pods.unexcused_exits > 0
+            {
                 return not_healed("a program has exited".to_owned());
             }
             if starting.is_empty() {

@@ -64,7 +64,7 @@ impl LiveWorld {
         loop {
             self.launch_unblocked()?;
             self.check_start(interrupted)?;
-            if self.states.values().all(|state| state.lifecycle.is_ready()) {
+            if self.states.values().all(|state| state.lifecycle.is_ready() && !state.pod.is_leaving()) {
                 return Ok(());
             }
             self.observe_start(&mut progress, &[]);

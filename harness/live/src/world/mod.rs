@@ -21,6 +21,7 @@ mod deployment;
 mod job;
 mod operational;
 mod published;
+mod remote;
 mod suite;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -124,6 +125,10 @@ pub struct LiveWorld {
     redactor: Option<Redactor>,
     operational: operational::OperationalFaults,
     commands: commands::Commands,
+    pods: remote::WatchedPods,
+    /// The partitions that agents carry out.
+    partitions: BTreeMap<FaultId, remote::Partition>,
+    witnesses: remote::Witnesses,
     /// The nodes of a program that claim to lead, the latest last.
     claims: Vec<NodeId>,
     /// The latest leader of a program. `term` counts the leaders so far.
@@ -187,6 +192,7 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
+        world.watch_pods()?;
         let mut started = world
             .await_ready(interrupted)
             .and_then(|()| world.await_ports(interrupted))
@@ -195,6 +201,11 @@ impl LiveWorld {
             started = started.and_then(|()| world.run_setup(interrupted));
         }
         world.check_disks().and(started)?;
+        if world.config.program.as_ref().is_some_and(|program| program.has_agents()) {
+            // The setup may have replaced pods.
+            world.await_ready(interrupted)?;
+            world.await_agents(interrupted)?;
+        }
         world.has_started = true;
         Ok(world)
     }
@@ -271,6 +282,9 @@ impl LiveWorld {
             next_order: 1,
             operational: operational::OperationalFaults::default(),
             commands: commands::Commands::default(),
+            pods: remote::WatchedPods::default(),
+            partitions: BTreeMap::new(),
+            witnesses: remote::Witnesses::default(),
             claims: Vec::new(),
             leader: None,
             term: 0,
@@ -380,6 +394,7 @@ impl LiveWorld {
             .filter_map(|state| state.lifecycle.restart_at())
             .chain(self.next_ready_by())
             .chain(self.needs_polling().then(|| self.clock.now() + POLL))
+            .chain((!self.pods.watches.is_empty()).then(|| self.clock.now() + POLL * 10))
             .fold(until, Time::min);
         let next = next_notice(&mut self.notices, self.clock, until);
         if let Some(notice) = self.runtime.block_on(next) {
@@ -389,6 +404,8 @@ impl LiveWorld {
         for node in std::mem::take(&mut self.exited) {
             self.process_exited(node);
         }
+        self.follow_pods();
+        self.update_partitions();
         self.end_late_starters();
         self.restart_exited();
         if self.needs_polling() {
@@ -453,9 +470,12 @@ impl World for LiveWorld {
         // after the fault.
         self.states.values_mut().for_each(|state| state.health_check = None);
         self.change_faults(|world| {
+            world.prepare_remote_fault(disruption)?;
+            world.begin_witness(id, disruption);
             world.latest_fault = id;
             world.interrupt_commands(disruption.kind());
-            FaultRecord::inject(world, id, disruption)
+            FaultRecord::inject(world, id, disruption)?;
+            world.begin_partition(id, disruption)
         })?;
         self.fabric
             .track(|tracker| tracker.inject(self.clock.now(), id, disruption.kind(), disruption.nodes()));
@@ -468,7 +488,8 @@ impl World for LiveWorld {
     }
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
-        let impact = self.change_faults(|world| FaultRecord::heal(world, id));
+        let impact =
+            self.change_faults(|world| world.end_partition(id).and_then(|()| FaultRecord::heal(world, id)));
         let ready_by = self.clock.now() + self.restart_timeout;
         self.states.values_mut().for_each(|state| state.lifecycle.set_deadline(ready_by));
         impact

@@ -28,13 +28,16 @@ const ROLLING_PAUSE: Duration = Duration::from_millis(500);
 /// How long a program may take to stop if its system file sets no `stop-timeout`. This is Docker's default.
 const GRACE: Duration = Duration::from_secs(10);
 
+const UNNOTICED: &str = "`start` succeeded, but no request, health check or pod showed an effect of this fault \
+                         alone. If the system hides the fault, add a `confirm` command";
+
 /// The operational faults that are active.
 #[derive(Debug, Default)]
 pub(super) struct OperationalFaults {
     /// The impact of each fault so far.
     pub(super) impacts: BTreeMap<FaultId, Impact>,
     /// The nodes that wait for their rolling restart.
-    waiting: VecDeque<(FaultId, NodeId)>,
+    pub(super) waiting: VecDeque<(FaultId, NodeId)>,
     /// The restart that a rolling restart is carrying out now.
     turn: Option<Turn>,
 }
@@ -95,6 +98,7 @@ impl LiveWorld {
     /// Whether a fault still stops or restarts nodes.
     pub(super) fn is_in_progress(&self, id: FaultId) -> bool {
         self.operational.waiting.iter().any(|(fault, _)| *fault == id)
+            || self.awaits_pods(id)
             || self.operational.turn.is_some_and(|turn| turn.fault == id)
             || self.states.values().any(|state| state.stopping.is_some_and(|stopping| stopping.fault == id))
     }
@@ -107,6 +111,10 @@ impl LiveWorld {
     ) -> Result<Impact, WorldError> {
         self.finish_start_commands(id);
         let mut impact = self.operational.impacts.remove(&id).unwrap_or_default();
+        if self.went_unnoticed(id) && impact.counts.get(Counter::Commands) > 0 {
+            impact.details.push(UNNOTICED.to_owned());
+            return Ok(impact);
+        }
         if kind.is_connection() {
             let hit = self.fabric.track(|tracker| tracker.heal(self.clock.now(), id));
             return Ok(Impact::new(kind, [(Counter::Connections, hit.into())]));
@@ -146,6 +154,9 @@ impl LiveWorld {
     }
 
     fn ask_to_stop(&mut self, fault: FaultId, node: NodeId) {
+        if self.pods_of(node).is_some() {
+            return self.evict(fault, node);
+        }
         if !self.states[&node].lifecycle.is_alive() {
             return;
         }
@@ -211,6 +222,9 @@ impl LiveWorld {
             }
         }
         self.operational.turn = None;
+        if self.roll_out() {
+            return;
+        }
         let Some((id, node)) =
             self.operational.waiting.pop_front_if(|(_, node)| self.states[node].is_serving())
         else {

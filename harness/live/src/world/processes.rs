@@ -6,8 +6,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, EndCause, Event, JobsDone, NodeId, Outcome, Point, ProbeKind, ProbeRecord, ProcessExit, Time,
-    TraceEvent, WorldError,
+    AnyProbe, Diagnostics, EndCause, Event, JobsDone, NodeId, Outcome, Point, ProbeKind, ProbeRecord,
+    ProcessExit, Time, TraceEvent, WorldError,
 };
 use rashomon_disk::Control;
 use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
@@ -93,6 +93,7 @@ impl LiveWorld {
                 format!("{:?}", self.restart_timeout)
             };
             let missing = self.state_mut(node).checks.take().and_then(|mut checks| checks.finish().err());
+            let missing = missing.or_else(|| self.pod_health(node)?.err());
             let mut report = format!(
                 "was not ready within {limit}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
@@ -101,6 +102,8 @@ impl LiveWorld {
                 // The node stays down either way.
                 process.kill().or_log("killing a node");
                 report = process.exit_report(&report);
+            } else {
+                report += &self.last_output(node);
             }
             self.trace_end(node, EndCause::Crashed(format!("was not ready within {limit}")));
             self.remove_process(node, ProcessState::Crashed(report.clone()));
@@ -251,12 +254,12 @@ impl LiveWorld {
         }
     }
 
-    fn trace_end(&self, node: NodeId, cause: EndCause) {
+    pub(super) fn trace_end(&self, node: NodeId, cause: EndCause) {
         self.config.tracer.record(TraceEvent::End { at: self.clock.now(), node, cause });
     }
 
     /// Cleans up after a process has ended.
-    fn remove_process(&mut self, node: NodeId, next: ProcessState<NodeProcess>) {
+    pub(super) fn remove_process(&mut self, node: NodeId, next: ProcessState<NodeProcess>) {
         self.states[&node].storage.notify(Control::mark_down);
         // Handle the process's last output before its exit event.
         self.handle_notices();
@@ -347,7 +350,7 @@ impl LiveWorld {
         self.events.push_back(Event::Probe { at: self.clock.now(), node, probe: AnyProbe::event(event) });
     }
 
-    fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
+    pub(super) fn handle_report(&mut self, node: NodeId, incarnation: u32, report: Report) {
         let now = self.clock.now();
         let runs_once =
             self.context(node).and_then(NodeContext::process).is_some_and(|process| process.runs_once);
@@ -456,7 +459,11 @@ impl LiveWorld {
         self.clients.end_processes();
         self.suite.stop();
         self.port_forwarder = None;
+        self.pods.watches.clear();
+        self.pods.closing.clear();
         for state in self.states.values_mut() {
+            state.agents = super::remote::Agents::default();
+            self.threads.extend(state.pod.log.take().map(|log| log.reader.into_thread()));
             if let Some(mut check) = state.health_check.take() {
                 check.finish().or_log("ending a health check");
             }

@@ -33,8 +33,14 @@ pub trait ExternalProgram {
     /// Whether its nodes can be on the `tun` fabric.
     fn supports_tun(&self) -> bool;
 
-    /// Whether some nodes run elsewhere, so that the harness does not see their processes.
-    fn has_remote_nodes(&self) -> bool;
+    /// Whether some nodes run on other hosts, where the harness does not see them crash.
+    fn has_hosts(&self) -> bool;
+
+    /// Whether some nodes are pods.
+    fn has_pods(&self) -> bool;
+
+    /// The built-in faults that cannot be injected, with the reasons. `None` unless the nodes have agents.
+    fn refusals(&self) -> Option<BTreeMap<FaultKind, String>>;
 
     /// Whether all runs use the same cluster.
     fn is_exclusive(&self) -> bool;

@@ -35,8 +35,17 @@ impl ExternalProgram for Program {
         self.capabilities().tun
     }
 
-    fn has_remote_nodes(&self) -> bool {
-        self.roles.iter().any(|role| role.launch.process().is_none())
+    fn has_hosts(&self) -> bool {
+        self.roles.iter().any(|role| !role.launch.addresses().is_empty())
+    }
+
+    fn has_pods(&self) -> bool {
+        Program::has_pods(self)
+    }
+
+    fn refusals(&self) -> Option<BTreeMap<FaultKind, String>> {
+        let refusal = |kind| Some((kind, self.refusal(kind)?.to_owned()));
+        self.has_agents().then(|| FaultKind::builtin().filter_map(refusal).collect())
     }
 
     fn is_exclusive(&self) -> bool {

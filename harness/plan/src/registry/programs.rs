@@ -103,7 +103,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
             needs_settle: info.needs_settle,
         })
         .collect();
-    let program = if is_compose(path) {
+    let mut program = if is_compose(path) {
         let files = split_files(path);
         Program::of_compose(&files, &name_of_project(&files[0]), &selection, cache::files)
     } else if is_path(path) {
@@ -114,6 +114,7 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     }?;
     check_process_crash(&program)?;
     crate::check_value_size(&program)?;
+    rashomon_live::survey_pods(&mut program)?;
     let program = Arc::new(program);
     let wrong = |reason: String| ProgramError { origin: file.to_owned(), line: None, reason };
     let name = program.name.as_str();
@@ -132,9 +133,10 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
         leads: program.has_leader().then_some(leads),
         membership: roles.iter().any(|role| role.operational_faults.contains(&FaultKind::Membership)),
         roles,
-        // Nodes that the harness does not start support only custom faults.
         extra_faults: if program.capabilities().supervised {
             crate::PROGRAM_KINDS.to_vec()
+        } else if program.has_pods() {
+            [program.custom_faults(), vec![FaultKind::Stop, FaultKind::RollingRestart]].concat()
         } else {
             // `reset` and `stall` are listed only so that the verdict reports them as impossible to inject.
             [program.custom_faults(), vec![FaultKind::Reset, FaultKind::Stall]].concat()

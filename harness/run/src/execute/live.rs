@@ -92,6 +92,7 @@ pub(super) fn run(
                 program: program.cloned(),
                 disk,
                 traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
+                kinds: kinds.iter().copied().collect(),
                 copies_crashes: plan.measure.is_none(),
                 policy,
                 ready_timeout,

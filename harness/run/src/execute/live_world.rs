@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_core::{DataOutside, NodeId, WorldError};
 use rashomon_live::maelstrom::MaelstromWorld;
 use rashomon_live::{LiveWorld, LogFindings};
-use rashomon_results::{Network, NodeReport};
+use rashomon_results::{Network, NodeReport, Note, NoteKind};
 use rashomon_verdict::Record;
 
 use super::{Finished, RunWorld, assertions, log_matches};
@@ -31,6 +31,7 @@ impl RunWorld for LiveWorld {
 
     fn add_facts(&self, record: &mut Record) {
         add_log_findings(self.logs(), record);
+        record.notes.extend(self.pod_notes().map(|text| Note::new(NoteKind::Scope, text.clone())));
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {

@@ -402,6 +402,8 @@ fn perform(
         record.notes.extend(program.unused_keys(&plan.workload));
     }
     record_end(finished, &node_roles, folder, &mut record)?;
+    // The messages of pods and hosts do not pass the harness.
+    record.messages.take_if(|_| plan.is_exclusive());
     notes::little_tested(&plan, &mut record);
     let info = RunInfo {
         command: Some(command),

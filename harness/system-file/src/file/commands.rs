@@ -126,6 +126,8 @@ pub struct CustomFault {
     pub role: Option<usize>,
     /// The command that begins the fault.
     pub start: CommandTemplate,
+    /// The command that succeeds once the fault has taken effect.
+    pub confirm: Option<CommandTemplate>,
     /// The command that ends the fault.
     pub heal: Option<CommandTemplate>,
     /// Replaces the user of the role.
@@ -151,7 +153,7 @@ impl CustomFault {
 
     pub(super) fn read(field: &Field, all: &[Role]) -> Result<CustomFault, ProgramError> {
         let name = super::plain_name(field, &field.name)?;
-        // Externally started nodes have no built-in faults, so custom faults may reuse the built-in names.
+        // For nodes that run elsewhere, a custom fault may replace a built-in one.
         let is_taken =
             name.parse::<FaultKind>().is_ok() && all.iter().any(|role| role.launch.capabilities().supervised);
         if is_taken || ["none", "default", "packet", "all"].contains(&name.as_str()) {
@@ -172,6 +174,7 @@ impl CustomFault {
             kind: FaultKind::custom(&name).map_err(|error| field.error(error.to_string()))?,
             role,
             start: CommandTemplate::read(&table.need("start")?)?,
+            confirm: table.read("confirm", CommandTemplate::read)?,
             heal: table.read("heal", CommandTemplate::read)?,
             user: table.read("user", read_user)?,
             timeout: table.need("timeout")?.duration()?,

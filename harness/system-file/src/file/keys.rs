@@ -92,7 +92,15 @@ keys! {
     pub(crate) ROLE: PROCESS, CONTAINER {
         "count": Number, "how many nodes have this role [1; for a single role, `nodes`]";
         "hosts": TEXTS, "instead of `command`: the names or addresses of nodes that run already",
-            link "nodes that run already" => "../guide/clusters.md";
+            link "nodes that run already" => "remote.md#hosts";
+        "find": Text, "with `hosts`: a shell command for the host that prints the ids of the node's processes";
+        "start": Text, "with `find`: a shell command for the host that starts the node after a kill";
+        "agent": Text => "ssh -o BatchMode=yes {ip} rashomon", "with `find`: the command that runs Rashomon \
+            as root on the host";
+        "pods": Text, "instead of `command`: the label selector of pods that run already, such as \
+            `\"app=etcd\"`",
+            link "pods that run already" => "remote.md#pods";
+        "container": Text, "with `pods`: the container that is the node [the pod's default container]";
         "clients": Flag, "`false` if clients send no requests to these nodes [true]";
         "serves": TEXTS, "the types of the requests that these nodes get, such as `[\"ledger\"]` [all]";
         "after": TEXTS, "the roles that must be ready before these nodes start. This applies to the first \
@@ -200,12 +208,15 @@ keys! {
 
     pub(crate) FAULT {
         "role": Text, "the role whose nodes the fault targets [all]";
-        "start": Text, "the command that injects the fault. The fault has taken effect if this command \
-            exits with 0";
+        "start": Text, "the command that injects the fault. It must exit with 0. On hosts and pods, the fault \
+            must also show an effect",
+            link "show an effect" => "remote.md#your-own-faults";
+        "confirm": Text, "a command that exits with 0 once the fault has taken effect. It is repeated after \
+            `start`";
         "heal": Text, "the command that ends the fault, if one is needed. It is repeated until it exits \
             with 0";
         "user": Text, "the user who runs these commands, instead of the role's `user`";
-        "timeout": Text => "30s", "how long `start` and `heal` may each take";
+        "timeout": Text => "30s", "how long each command may take";
     }
 
     pub(crate) WORKLOAD {

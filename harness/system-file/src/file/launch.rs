@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
-use rashomon_core::{Wipes, unknown};
+use rashomon_core::{FaultKind, Wipes, unknown};
 
 use super::commands::{CommandTemplate, Pattern};
-use super::keys::{CONTAINER, PROCESS};
+use super::keys::CONTAINER;
 use super::layers::Folder;
+use super::remote::{self, HostControl, Pods};
 use crate::image::ExportImage;
 use crate::image::container::{Container, Options};
 use crate::templates::FileTemplate;
@@ -40,14 +41,16 @@ pub enum Launch {
     /// The harness runs a command in the files of an image.
     Image(Box<ProcessSpec>, Box<Container>),
     /// The nodes are already running at these addresses.
-    Hosts(Vec<String>),
+    Hosts(Vec<String>, Option<Box<HostControl>>),
+    /// The nodes are already running in Kubernetes.
+    Pods(Box<Pods>),
 }
 
 /// What the harness can do with a role's nodes. This depends on how the nodes are started.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent properties")]
 pub struct BackendCapabilities {
-    /// The harness reads the nodes' output and resource usage, and can inject built-in faults.
+    /// The harness starts the nodes, reads their resource usage, and can inject all built-in faults.
     pub supervised: bool,
     /// The nodes outlive a run and all runs share them, so runs must not overlap or leave a fault active.
     pub exclusive: bool,
@@ -61,11 +64,15 @@ impl BackendCapabilities {
     /// The capabilities of nodes that run as commands on this machine.
     pub const LOCAL: Self = Self { supervised: true, exclusive: false, tun: true, loopback: true };
     pub(crate) const IMAGE: Self = Self { loopback: false, ..Self::LOCAL };
-    /// The capabilities of existing hosts, which the harness does not start.
-    pub const HOSTS: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
+    /// The capabilities of existing hosts and pods, which the harness does not start.
+    pub const REMOTE: Self = Self { supervised: false, exclusive: true, tun: false, loopback: true };
 }
 
 impl Launch {
+    /// The built-in faults of pods.
+    pub const POD_FAULTS: [FaultKind; 5] =
+        [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::Stop, FaultKind::RollingRestart];
+
     /// Reads from a role's table how its nodes are started, and how many there are. `service` has the
     /// settings of the role's Compose service.
     pub(super) fn read(
@@ -74,40 +81,57 @@ impl Launch {
         folder: &Folder,
         service: Options,
     ) -> Result<(Launch, u16), ProgramError> {
-        let hosts = table.read("hosts", hosts)?;
-        check_keys(table.clone(), hosts.is_some())?;
-        let Some(hosts) = hosts else {
-            let count = table.read("count", count)?.unwrap_or(common.count);
-            let Some(image) = table.take("image") else {
-                let command = CommandTemplate::read(&table.need("command")?)?;
-                let process = ProcessSpec::read(table, command, libc::SIGTERM, count, common, folder)?;
-                return Ok((Launch::Command(Box::new(process)), count));
-            };
-            let container = Container::read(&image, table, service, common.export)?;
-            let command = container.start_command(&image, table.take("command").as_ref())?;
-            let of_image = container
-                .image
-                .config
-                .stop_signal
-                .as_deref()
-                .filter(|name| !name.is_empty() && !table.has("stop-signal"));
-            let stop_signal = of_image
-                .map_or(Ok(libc::SIGTERM), signal)
-                .map_err(|reason| image.error(format!("its stop signal: {reason}")))?;
-            let mut process = ProcessSpec::read(table, command, stop_signal, count, common, folder)?;
-            // Like `command`, `first-command` and `restart-command` are arguments to the entrypoint.
-            for other in process.first_command.iter_mut().chain(&mut process.restart_command) {
-                other.words.splice(..0, container.entrypoint());
-            }
-            return Ok((Launch::Image(Box::new(process), Box::new(container)), count));
-        };
-        let nodes = hosts.len() as u16;
-        if let Some(field) = table.take("count")
-            && count(&field)? != nodes
-        {
-            return Err(field.error(format!("the role has {nodes} `hosts`")));
+        if let Some(remote) = remote::read(table, common)? {
+            return Ok(remote);
         }
-        Ok((Launch::Hosts(hosts), nodes))
+        check_keys(table.clone())?;
+        let count = table.read("count", count)?.unwrap_or(common.count);
+        let Some(image) = table.take("image") else {
+            let command = CommandTemplate::read(&table.need("command")?)?;
+            let process = ProcessSpec::read(table, command, libc::SIGTERM, count, common, folder)?;
+            return Ok((Launch::Command(Box::new(process)), count));
+        };
+        let container = Container::read(&image, table, service, common.export)?;
+        let command = container.start_command(&image, table.take("command").as_ref())?;
+        let of_image = container
+            .image
+            .config
+            .stop_signal
+            .as_deref()
+            .filter(|name| !name.is_empty() && !table.has("stop-signal"));
+        let stop_signal = of_image
+            .map_or(Ok(libc::SIGTERM), signal)
+            .map_err(|reason| image.error(format!("its stop signal: {reason}")))?;
+        let mut process = ProcessSpec::read(table, command, stop_signal, count, common, folder)?;
+        // Like `command`, `first-command` and `restart-command` are arguments to the entrypoint.
+        for other in process.first_command.iter_mut().chain(&mut process.restart_command) {
+            other.words.splice(..0, container.entrypoint());
+        }
+        Ok((Launch::Image(Box::new(process), Box::new(container)), count))
+    }
+
+    /// The pods, if the role has them.
+    pub fn pods(&self) -> Option<&Pods> {
+        if let Launch::Pods(pods) = self { Some(pods) } else { None }
+    }
+
+    /// The built-in faults of nodes that run elsewhere.
+    pub(crate) fn remote_faults(&self) -> &'static [FaultKind] {
+        match self {
+            Launch::Pods(_) => &Launch::POD_FAULTS,
+            Launch::Hosts(_, Some(_)) => &[FaultKind::Kill, FaultKind::Pause, FaultKind::Partition],
+            Launch::Hosts(_, None) | Launch::Command(_) | Launch::Image(..) => &[],
+        }
+    }
+
+    /// Whether the nodes run elsewhere, and get faults through an agent.
+    pub fn has_agent(&self) -> bool {
+        !self.remote_faults().is_empty()
+    }
+
+    /// The patterns for the output of the nodes, if the harness reads it.
+    pub fn log(&self) -> Option<&LogPatterns> {
+        self.process().map(|process| &process.log).or(self.pods().map(|pods| &pods.log))
     }
 
     /// The capabilities of its backend.
@@ -115,7 +139,7 @@ impl Launch {
         match self {
             Launch::Command(_) => BackendCapabilities::LOCAL,
             Launch::Image(..) => BackendCapabilities::IMAGE,
-            Launch::Hosts(_) => BackendCapabilities::HOSTS,
+            Launch::Hosts(..) | Launch::Pods(_) => BackendCapabilities::REMOTE,
         }
     }
 
@@ -123,7 +147,7 @@ impl Launch {
     pub fn process(&self) -> Option<&ProcessSpec> {
         match self {
             Launch::Command(process) | Launch::Image(process, _) => Some(process),
-            Launch::Hosts(_) => None,
+            Launch::Hosts(..) | Launch::Pods(_) => None,
         }
     }
 
@@ -131,15 +155,15 @@ impl Launch {
     pub fn container(&self) -> Option<&Container> {
         match self {
             Launch::Image(_, container) => Some(container),
-            Launch::Command(_) | Launch::Hosts(_) => None,
+            Launch::Command(_) | Launch::Hosts(..) | Launch::Pods(_) => None,
         }
     }
 
-    /// The fixed addresses of the nodes. Empty if the fabric assigns them.
+    /// The fixed addresses of the nodes. Empty if the fabric or Kubernetes assigns them.
     pub fn addresses(&self) -> &[String] {
         match self {
-            Launch::Command(_) | Launch::Image(..) => &[],
-            Launch::Hosts(hosts) => hosts,
+            Launch::Command(_) | Launch::Image(..) | Launch::Pods(_) => &[],
+            Launch::Hosts(hosts, _) => hosts,
         }
     }
 }
@@ -155,15 +179,33 @@ pub struct ProcessSpec {
     pub init: Vec<CommandTemplate>,
     pub files: Vec<FileTemplate>,
     pub user: Option<User>,
-    pub events: Vec<(String, Pattern)>,
+    log: LogPatterns,
     pub restart: Restart,
-    pub fatal_log: Option<Pattern>,
     pub stop_signal: i32,
     pub stop_timeout: Option<Duration>,
     pub join: Option<CommandTemplate>,
     pub leave: Option<CommandTemplate>,
     pub(crate) survives_wipes: Wipes,
     pub data_files: Option<Pattern>,
+}
+
+/// The lines to look for in the output of a node.
+#[derive(Clone, Debug)]
+pub struct LogPatterns {
+    /// The key `events`.
+    pub events: Vec<(String, Pattern)>,
+    /// The key `fatal-log`.
+    pub fatal: Option<Pattern>,
+}
+
+impl LogPatterns {
+    pub(super) fn read(table: &mut Table, common: &Common) -> Result<LogPatterns, ProgramError> {
+        let event = |event: &Field| Ok((event.name.clone(), Pattern::read(event)?));
+        Ok(LogPatterns {
+            events: table.entries("events")?.iter().map(event).collect::<Result<_, _>>()?,
+            fatal: table.read("fatal-log", Pattern::read)?.or_else(|| common.fatal_log.clone()),
+        })
+    }
 }
 
 /// The restart policy of a node. An exit that the policy does not cover is reported as a crash.
@@ -207,13 +249,8 @@ impl ProcessSpec {
                 .map(|file| FileTemplate::read(file, folder))
                 .collect::<Result<_, _>>()?,
             user: table.read("user", User::read)?,
-            events: table
-                .entries("events")?
-                .iter()
-                .map(|event| Ok((event.name.clone(), Pattern::read(event)?)))
-                .collect::<Result<_, _>>()?,
+            log: LogPatterns::read(table, common)?,
             restart: table.read("restart", restart)?.unwrap_or(common.restart),
-            fatal_log: table.read("fatal-log", Pattern::read)?.or_else(|| common.fatal_log.clone()),
             stop_signal: table
                 .read("stop-signal", |field| signal(&field.text()?).map_err(|reason| field.error(reason)))?
                 .unwrap_or(stop_signal),
@@ -236,13 +273,7 @@ impl ProcessSpec {
 }
 
 /// Checks the keys that need or exclude each other.
-fn check_keys(mut table: Table, has_hosts: bool) -> Result<(), ProgramError> {
-    if has_hosts {
-        let field = PROCESS.own.iter().chain(CONTAINER.own).find_map(|key| table.take(key.name));
-        return field.map_or(Ok(()), |field| {
-            Err(field.error("a role with `hosts` runs already, so it cannot have this"))
-        });
-    }
+fn check_keys(mut table: Table) -> Result<(), ProgramError> {
     let has_image = table.has("image");
     if !has_image && let Some(field) = CONTAINER.own.iter().find_map(|key| table.take(key.name)) {
         return Err(field.error("only a role with `image` can have this"));
@@ -284,16 +315,6 @@ fn signal(text: &str) -> Result<i32, String> {
 
 pub(super) fn restart(field: &Field) -> Result<Restart, ProgramError> {
     field.choice("restart policy", RESTARTS)
-}
-
-/// Reads `hosts`. An element may be a comma-separated list, so that one setting can name all hosts.
-fn hosts(field: &Field) -> Result<Vec<String>, ProgramError> {
-    let elements: Vec<String> = field.list()?.iter().map(Field::checked_text).collect::<Result<_, _>>()?;
-    let hosts: Vec<String> = elements.join(",").split(',').map(|host| host.trim().to_owned()).collect();
-    if hosts.iter().any(String::is_empty) || hosts.len() > MAX_NODES.into() {
-        return Err(field.error(format!("it needs 1 to {MAX_NODES} names or addresses")));
-    }
-    Ok(hosts)
 }
 
 pub(super) fn count(field: &Field) -> Result<u16, ProgramError> {

@@ -5,6 +5,7 @@ pub(crate) mod keys;
 pub(super) mod known;
 pub(crate) mod launch;
 mod layers;
+pub(crate) mod remote;
 pub(crate) mod roles;
 pub(super) mod schema;
 pub(super) mod suite;

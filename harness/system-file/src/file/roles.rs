@@ -96,7 +96,7 @@ pub(super) fn read(
             return Err(field.error("it has both `serves` and `clients = false`"));
         }
         if role.clients && matches!(client, ClientProtocol::Stdio) && role.launch.process().is_none() {
-            return Err(field.error("[client.stdio] needs nodes that the harness starts, not `hosts`"));
+            return Err(field.error("[client.stdio] needs nodes that the harness starts"));
         }
         if role.clients && client.needs_http_port() && role.launch.container().is_none() {
             return Err(field.error("`{http-port}` needs an `image` in each role that gets requests"));
@@ -124,15 +124,18 @@ pub(super) fn read(
     if let Some(request) = requests.iter().find(|request| !roles.iter().any(|role| role.gets(request))) {
         return Err(fields[0].error(format!("no role serves the request `{request}`")));
     }
-    if roles.iter().any(|role| !role.faults)
-        && !roles.iter().any(|role| role.faults && role.launch.capabilities().supervised)
-    {
+    if roles.iter().any(|role| !role.faults) && !roles.iter().any(Role::gets_faults) {
         return Err(fields[0].error("`faults = false` leaves no node for faults"));
     }
     if let Some(position) = roles.iter().position(|role| !role.launch.capabilities().tun)
         && roles.iter().any(|role| !role.launch.capabilities().loopback)
     {
         return Err(fields[position].error("`hosts` cannot be reached from the network in which images run"));
+    }
+    if let Some(position) = roles.iter().position(|role| role.launch.has_agent())
+        && roles.iter().any(|role| role.launch.process().is_some())
+    {
+        return Err(fields[position].error("with `pods` or `find`, all roles need `pods` or `hosts`"));
     }
     Ok(roles)
 }
@@ -205,7 +208,7 @@ impl Role {
         let (faults, clients) = (flag("faults")?, flag("clients")?);
         let condition = |field: &Field| match NodeCondition::read(field, client)? {
             NodeCondition::Log(_) if !launch.capabilities().supervised => {
-                Err(field.error("the harness has no log of `hosts`"))
+                Err(field.error("a node that runs already may have printed this line before the test"))
             }
             condition => Ok(condition),
         };
@@ -251,6 +254,11 @@ impl Role {
     /// The mounts of its container.
     pub fn mounts(&self) -> &[Mount] {
         self.launch.container().map_or(&[], |container| &container.options.mounts)
+    }
+
+    /// Whether built-in faults target the role's nodes.
+    pub(crate) fn gets_faults(&self) -> bool {
+        self.faults && (self.launch.capabilities().supervised || self.launch.has_agent())
     }
 
     fn gets(&self, request: &String) -> bool {

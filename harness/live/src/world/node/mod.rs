@@ -16,6 +16,7 @@ use rashomon_system_file::Program;
 use super::evidence::Evidence;
 use super::job::Job;
 use super::operational::Stopping;
+use super::remote::{Agents, PodNode};
 use crate::process::NodeProcess;
 use crate::process::control::Order;
 use crate::process::lifecycle::Lifecycle;
@@ -57,6 +58,9 @@ pub(super) struct NodeState {
     pub(super) evidence: Evidence,
     pub(super) syncs: Syncs,
     pub(super) throttle: Throttle,
+    /// Empty unless the node is a pod.
+    pub(super) pod: PodNode,
+    pub(super) agents: Agents,
 }
 
 impl NodeState {
@@ -86,6 +90,8 @@ impl NodeState {
             evidence: Evidence::default(),
             syncs: Syncs::default(),
             throttle: Throttle::default(),
+            pod: PodNode::default(),
+            agents: Agents::default(),
         }
     }
 
@@ -125,16 +131,22 @@ impl NodeState {
 
     /// Whether there is a process that is neither paused nor ready.
     pub(super) fn is_starting(&self) -> bool {
-        self.lifecycle.is_starting() && !self.membership.has_left() && self.stopping.is_none()
+        self.lifecycle.is_starting()
+            && !self.membership.has_left()
+            && self.stopping.is_none()
+            && !self.pod.is_leaving()
     }
 
     /// Whether there is a process that is ready, and neither paused nor about to stop.
     pub(super) fn is_serving(&self) -> bool {
-        self.lifecycle.is_running() && self.lifecycle.is_ready() && self.stopping.is_none()
+        self.is_up() && self.lifecycle.is_ready()
     }
 
     /// Whether the node runs, and is neither paused nor about to stop.
     pub(super) fn is_up(&self) -> bool {
-        self.lifecycle.is_running() && self.stopping.is_none() || self.lifecycle.is_external()
+        !self.lifecycle.is_down()
+            && !self.lifecycle.is_paused()
+            && self.stopping.is_none()
+            && !self.pod.is_leaving()
     }
 }

@@ -190,6 +190,10 @@ impl<'a> Interpreter<'a> {
             self.carry_out(FaultCommand::Heal { id })?;
         }
         assert!(self.faults.active.is_empty(), "a fault is still active after all were healed");
+        if self.plan.system.kind.external().is_some_and(rashomon_plan::ExternalProgram::has_pods) {
+            // Kubernetes restarts the containers by itself, which can take minutes.
+            self.check_interruption()?;
+        }
         while let Err(error) = self.world.verify_healed() {
             // If a node is down, a pending event says why. Handling a tolerated exit restarts the node, so
             // verify again then.

@@ -98,6 +98,7 @@ impl Interpreter<'_> {
     fn warm_up(&mut self) -> Step {
         let is_black_box = self.plan.system.kind.is_black_box();
         self.enter(Phase::WarmingUp);
+        health::check_empty(self)?;
         if self.is_by_hand {
             self.observation.trust_one_write();
             health::await_first_read(self)?;

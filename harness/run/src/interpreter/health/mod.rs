@@ -5,6 +5,7 @@
 //! limits. A check keeps no state in the run, so it can also take place in the middle of one.
 
 pub(super) mod selectors;
+mod old_data;
 mod warm_up;
 mod reach;
 mod final_reads;
@@ -22,6 +23,7 @@ use rashomon_verdict::{Failure, Incident};
 use super::record::failure::node_of;
 use crate::interpreter::{Halt, Interpreter, Load, Report, Step, TICK, names};
 pub(super) use final_reads::{count_final_reads, final_reads};
+pub(super) use old_data::check_empty;
 use selectors::Selectors;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 use writes::Writes;
@@ -98,7 +100,7 @@ pub(super) fn check<'a>(
     await_answers(run, run.plan().system.deadline(RECOVERY))?;
     let kind = &run.plan().system.kind;
     let is_unobserved =
-        matches!(kind, SystemKind::Service) || kind.external().is_some_and(ExternalProgram::has_remote_nodes);
+        matches!(kind, SystemKind::Service) || kind.external().is_some_and(ExternalProgram::has_hosts);
     let nodes = if is_unobserved { "processes were not observed" } else { "every node runs" };
     if !run.plan().has_clients() {
         return Ok(nodes.to_owned());

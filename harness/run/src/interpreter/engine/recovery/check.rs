@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, SampleResult, Signal, Tally};
 use rashomon_core::{TestCommand, Time};
-use rashomon_nemesis::{Observation, TrialState};
+use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_verdict::{RECOVERY_CHECK, Symptom};
 
 use super::backlog::ClientState;
@@ -72,8 +72,25 @@ impl Interpreter<'_> {
         }
         self.faults.stop();
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
+        if self.plan.is_exclusive() {
+            self.finish_remote_faults()?;
+        }
         self.heal_all()?;
         self.while_checking(Self::check_under_load)
+    }
+
+    /// Heals each fault when it is over, while the clients run. A rollout cannot be cut short, and only
+    /// requests show the effect of some commands.
+    fn finish_remote_faults(&mut self) -> Step {
+        while !self.faults.active().is_empty() && self.check_nodes().is_ok() {
+            for id in self.faults.active() {
+                if self.world.prepare_heal(id) {
+                    self.carry_out(FaultCommand::Heal { id })?;
+                }
+            }
+            self.run_clients(POLL, &mut ())?;
+        }
+        Ok(())
     }
 
     fn check_under_load(&mut self) -> Step {

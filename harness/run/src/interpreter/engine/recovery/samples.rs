@@ -144,6 +144,13 @@ impl Interpreter<'_> {
         let Some(timeline) = &mut self.recovery.timeline else { return };
         let now = self.world.now();
         timeline.until = now;
+        // A recovery begins when all containers run. The kubelet's back-off is not the system's time.
+        let has_pods = self.plan.system.kind.external().is_some_and(rashomon_plan::ExternalProgram::has_pods);
+        if has_pods && self.world.running().len() + self.reporter.record.crashed.len() < self.nodes.len() {
+            self.faults.disturb(now);
+            timeline.healed = now;
+            self.recovery.judgement = None;
+        }
         let healed = self.faults.calm_since().unwrap_or(Time::MAX);
         if !timeline.faults.is_empty() && timeline.healed != healed {
             timeline.healed = healed;

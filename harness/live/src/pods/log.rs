@@ -1,0 +1,37 @@
+//! Copies the output of a container into the log of its node, before Kubernetes discards it.
+
+use std::io;
+use std::path::Path;
+use std::process::Stdio;
+
+use super::requests;
+use crate::clock::Clock;
+use crate::command::task::TaskProcess;
+use crate::process::output::PipeReader;
+
+/// A running `kubectl logs`.
+#[derive(Debug)]
+pub(crate) struct PodLog {
+    process: TaskProcess,
+    pub(crate) reader: PipeReader,
+}
+
+impl PodLog {
+    /// Appends the output that `arguments` select to `file`, and passes each line to `watch`.
+    pub(crate) fn start(
+        arguments: &[&str],
+        executable: &Path,
+        file: &Path,
+        clock: Clock,
+        watch: impl Fn(&str) + Send + 'static,
+    ) -> io::Result<PodLog> {
+        let task = requests::task(&[&["logs"], arguments].concat(), executable);
+        let mut process = task.spawn(Stdio::null(), Stdio::piped())?;
+        let output = process.child.stdout.take().expect("the command has a pipe");
+        Ok(PodLog { process, reader: PipeReader::watched(output, file, Some(clock), watch)? })
+    }
+
+    pub(crate) fn has_ended(&mut self) -> bool {
+        !matches!(self.process.child.try_wait(), Ok(None))
+    }
+}

@@ -1,0 +1,16 @@
+//! Observes and changes the pods of a system through `kubectl`, in its current namespace.
+
+mod pod;
+mod watch;
+mod log;
+mod requests;
+mod ephemeral;
+mod survey;
+
+pub use ephemeral::set_agent_image;
+pub(crate) use ephemeral::{network_agent, process_agent};
+pub(crate) use log::PodLog;
+pub(crate) use pod::{Ended, Pod};
+pub(crate) use requests::{evict, roll_out};
+pub use survey::survey_pods;
+pub(crate) use watch::{Latest, Watch};

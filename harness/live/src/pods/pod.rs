@@ -1,0 +1,170 @@
+//! The state of a pod, as the Kubernetes API describes it.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+/// A pod at one moment.
+#[derive(Clone, Debug)]
+pub(crate) struct Pod {
+    pub(super) json: Arc<Value>,
+    /// The name of the container that is the node. The others are sidecars.
+    pub(crate) main: String,
+}
+
+/// One run of a container that has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Ended {
+    pub(crate) id: String,
+    pub(crate) container: String,
+    /// `None` if Kubernetes no longer knows it.
+    pub(crate) status: Option<ExitStatus>,
+    pub(crate) is_out_of_memory: bool,
+}
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+impl Pod {
+    /// Without a `container`, the main container is the one that `kubectl` would choose.
+    pub(super) fn new(json: Value, container: Option<&str>) -> Pod {
+        let default = json["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
+        let main = container.or(default).unwrap_or(text(&json["spec"]["containers"][0]["name"])).to_owned();
+        Pod { json: Arc::new(json), main }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        text(&self.json["metadata"]["name"])
+    }
+
+    pub(crate) fn uid(&self) -> &str {
+        text(&self.json["metadata"]["uid"])
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        text(&self.json["metadata"]["namespace"])
+    }
+
+    /// Whether the pod is being deleted.
+    pub(crate) fn is_deleted(&self) -> bool {
+        !self.json["metadata"]["deletionTimestamp"].is_null()
+    }
+
+    /// Whether the containers of the pod may start again.
+    pub(crate) fn is_active(&self) -> bool {
+        !self.is_deleted() && !["Succeeded", "Failed"].contains(&text(&self.json["status"]["phase"]))
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        let mut conditions = elements(&self.json["status"]["conditions"]);
+        conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        elements(&self.json["status"]["podIPs"]).filter_map(|entry| text(&entry["ip"]).parse().ok()).collect()
+    }
+
+    pub(crate) fn ipv4(&self) -> Option<Ipv4Addr> {
+        self.addresses().into_iter().find_map(|ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None })
+    }
+
+    /// The kind and name of the object that replaces the pod.
+    pub(super) fn owner(&self) -> Option<(&str, &str)> {
+        let metadata = &self.json["metadata"];
+        let owner = elements(&metadata["ownerReferences"]).find(|owner| owner["controller"] == true)?;
+        let (kind, name) = (text(&owner["kind"]), text(&owner["name"]));
+        let hash = format!("-{}", text(&metadata["labels"]["pod-template-hash"]));
+        let deployment = name.strip_suffix(&hash).filter(|_| kind == "ReplicaSet");
+        Some(deployment.map_or((kind, name), |name| ("Deployment", name)))
+    }
+
+    /// Whether this pod can take the place of a `former` one.
+    pub(crate) fn succeeds(&self, former: &Pod) -> bool {
+        let keeps_name = |pod: &Pod| pod.owner().is_some_and(|(kind, _)| kind == "StatefulSet");
+        self.name() == former.name() || !keeps_name(self) && !keeps_name(former)
+    }
+
+    /// The specification of the main container.
+    pub(super) fn container(&self) -> Option<&Value> {
+        elements(&self.json["spec"]["containers"]).find(|container| container["name"] == *self.main)
+    }
+
+    fn statuses(&self) -> impl Iterator<Item = &Value> {
+        let status = &self.json["status"];
+        elements(&status["initContainerStatuses"]).chain(elements(&status["containerStatuses"]))
+    }
+
+    /// The id of a container, if it runs. Each restart has a new id.
+    pub(crate) fn running(&self, container: &str) -> Option<&str> {
+        let status = self.statuses().find(|status| status["name"] == container)?;
+        status["state"].get("running").and(status["containerID"].as_str())
+    }
+
+    /// The ends of containers that Kubernetes still remembers.
+    pub(crate) fn ended(&self) -> Vec<Ended> {
+        let of_state = |status: &Value, state: &str| {
+            let end = &status[state]["terminated"];
+            Some(Ended {
+                id: end["containerID"].as_str()?.to_owned(),
+                container: text(&status["name"]).to_owned(),
+                status: end["exitCode"].as_i64().map(|code| ExitStatus::from_raw(i32::from(code as u8) << 8)),
+                is_out_of_memory: end["reason"] == "OOMKilled",
+            })
+        };
+        let all =
+            self.statuses().flat_map(|status| ["lastState", "state"].map(|state| of_state(status, state)));
+        all.flatten().collect()
+    }
+
+    /// Describes the pod and what it waits for.
+    pub(crate) fn describe(&self) -> String {
+        let status = &self.json["status"];
+        let waiting = self.statuses().filter_map(|status| status["state"].get("waiting"));
+        let unmet = elements(&status["conditions"]).filter(|condition| condition["status"] == "False");
+        let reason = waiting
+            .chain(unmet)
+            .next()
+            .map(|why| format!(": {} {}", text(&why["reason"]), text(&why["message"])));
+        let phase = if self.is_deleted() { "Terminating" } else { text(&status["phase"]) };
+        format!("the pod {} is {phase}{}", self.name(), reason.unwrap_or_default().trim_end())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_stateful_set_keeps_the_names_of_its_pods() {
+        let pod = |name: &str, kind: &str| {
+            let owners = json!([{"controller": true, "kind": kind, "name": "db-5f"}]);
+            let labels = json!({"pod-template-hash": "5f"});
+            Pod::new(json!({"metadata": {"name": name, "ownerReferences": owners, "labels": labels}}), None)
+        };
+        assert!(pod("a", "StatefulSet").succeeds(&pod("a", "StatefulSet")));
+        assert!(!pod("b", "StatefulSet").succeeds(&pod("a", "StatefulSet")));
+        assert!(pod("b", "ReplicaSet").succeeds(&pod("a", "ReplicaSet")));
+        assert_eq!(pod("a", "ReplicaSet").owner(), Some(("Deployment", "db")));
+    }
+
+    #[test]
+    fn a_crash_is_seen_although_the_container_runs_again() {
+        let status = json!({
+            "name": "db", "containerID": "new", "state": {"running": {}},
+            "lastState": {"terminated": {"containerID": "old", "exitCode": 139}},
+        });
+        let pod = Pod::new(json!({"status": {"containerStatuses": [status]}}), Some("db"));
+        assert_eq!(pod.running("db"), Some("new"));
+        assert_eq!(pod.ended()[0].status.and_then(rashomon_system_file::fatal_signal), Some(libc::SIGSEGV));
+    }
+}
