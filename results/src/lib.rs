@@ -17,7 +17,8 @@ pub use html::{index, report};
 pub use model::blame::Blame;
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use model::points::{PointCoverage, Tries};
-pub use model::suite::{Case, SearchSpace, Shard, Suite};
+pub use model::shard::Shard;
+pub use model::suite::{Case, SearchSpace, Suite};
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{
     Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, ToleratedFailure, Totals,

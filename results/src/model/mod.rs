@@ -12,6 +12,7 @@ pub(crate) mod losses;
 pub mod measurement;
 pub(crate) mod plan;
 pub(crate) mod suite;
+pub(crate) mod shard;
 pub mod services;
 pub mod trials;
 pub mod untested;

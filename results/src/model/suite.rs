@@ -5,17 +5,17 @@
 //! joined by [`Suite::merge`], which also notices a shard that is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::SystemTime;
 
-use rashomon_core::{Assertion, FaultKind, Map, ParseError, Validity, Value};
+use rashomon_core::{Assertion, FaultKind, Map, Validity, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::model::services::ServiceTable;
+use crate::model::shard::{Shard, missing_shards};
 use crate::model::trials::TrialResult;
 use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
@@ -24,76 +24,6 @@ use crate::{
     CaseFaults, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder, RunInfo, RunVerdict,
     Status, StoreError, UntestedFault,
 };
-
-/// One of several parts of the same work, such as `2/4`. Each item belongs to exactly one shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Shard {
-    /// The 1-based index.
-    index: u64,
-    /// Number of shards.
-    of: u64,
-}
-
-impl Shard {
-    /// All of the work.
-    pub const WHOLE: Shard = Shard { index: 1, of: 1 };
-
-    /// Returns `None` for [`Shard::WHOLE`], and otherwise this shard.
-    pub fn part(self) -> Option<Shard> {
-        (self != Shard::WHOLE).then_some(self)
-    }
-
-    /// The positions in `0..items` that belong to this shard.
-    pub fn positions(self, items: u64) -> impl Iterator<Item = u64> + Send {
-        (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
-    }
-
-    /// Rounds a first seed down, so that shards with different first seeds still have no seed in common.
-    pub fn align(self, seed: u64) -> u64 {
-        seed - seed % self.of
-    }
-
-    /// Number of positions in `0..items` that belong to this shard.
-    pub fn count(self, items: u64) -> u64 {
-        (items + self.of - self.index) / self.of
-    }
-}
-
-impl FromStr for Shard {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<Shard, ParseError> {
-        let parts =
-            text.split_once('/').and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
-        match parts {
-            Some((index, of)) if (1..=of).contains(&index) => Ok(Shard { index, of }),
-            Some(_) | None => {
-                Err(ParseError(format!("`{text}` is not a shard such as 2/4, from 1/4 to 4/4")))
-            }
-        }
-    }
-}
-
-impl fmt::Display for Shard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.index, self.of)
-    }
-}
-
-impl TryFrom<String> for Shard {
-    type Error = ParseError;
-
-    fn try_from(text: String) -> Result<Shard, ParseError> {
-        text.parse()
-    }
-}
-
-impl From<Shard> for String {
-    fn from(shard: Shard) -> String {
-        shard.to_string()
-    }
-}
 
 /// The workloads and faults from which a search chooses randomly. Results use it to show which were never
 /// tested.
@@ -195,6 +125,9 @@ pub struct Suite {
     /// Which part of the work this is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
+    /// The name of the job, which all its shards share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
     /// Expected number of cases.
     pub expected: u64,
     /// Why the results are incomplete.
@@ -258,6 +191,9 @@ fn untested_workload(cases: &[Case], is_wasted: impl Fn(&&Case) -> bool) -> Opti
 }
 
 impl Suite {
+    /// The environment variable that names the job.
+    pub const JOB_VARIABLE: &str = "RASHOMON_JOB";
+
     /// Combines the verdicts on cases.
     pub fn new(
         name: impl Into<String>,
@@ -307,6 +243,7 @@ impl Suite {
             spaces: Vec::new(),
             notes: Vec::new(),
             shard: None,
+            job: None,
             never_held: assertions::never_held(&cases),
             untested_faults: untested::of_cases(&cases, &[]),
             expected,
@@ -314,6 +251,12 @@ impl Suite {
             errors,
             cases,
         }
+    }
+
+    /// Records which part of the work this is, and the job of this process.
+    pub fn with_shard(self, shard: Shard) -> Suite {
+        let job = std::env::var(Suite::JOB_VARIABLE).ok().filter(|name| !name.is_empty());
+        Suite { shard: shard.part(), job, ..self }
     }
 
     /// Records the workloads and faults from which the searches could choose, and updates the list of
@@ -343,20 +286,7 @@ impl Suite {
 
     /// Joins the results of shards, or of different commands. A shard that is missing is a problem.
     pub fn merge(suites: Vec<Suite>) -> Suite {
-        let mut shards: BTreeMap<(Option<String>, u64), BTreeSet<u64>> = BTreeMap::new();
-        for suite in &suites {
-            if let Some(shard) = suite.shard {
-                shards.entry((suite.info.command.clone(), shard.of)).or_default().insert(shard.index);
-            }
-        }
-        let missing = shards.iter().flat_map(|((command, of), there)| {
-            let missing = (1..=*of).filter(|index| !there.contains(index));
-            missing.map(move |index| match command {
-                Some(command) => format!("shard {index}/{of} is missing: {command}"),
-                None => format!("shard {index}/{of} is missing"),
-            })
-        });
-        let mut problems: Vec<String> = missing.collect();
+        let mut problems = missing_shards(&suites);
         let info = RunInfo {
             system: common(&suites, |suite| suite.info.system.clone()).flatten(),
             system_version: common(&suites, |suite| suite.info.system_version.clone()).flatten(),
@@ -480,22 +410,6 @@ mod tests {
         Suite {
             shard: Some(shard.parse().unwrap()),
             ..Suite::new("test raft", info, expected, cases, vec![])
-        }
-    }
-
-    #[test]
-    fn shards_do_each_item_once() {
-        for (items, shards) in [(0, 3), (7, 3), (9, 3), (2, 5)] {
-            let shard = |index| Shard { index, of: shards };
-            let mut all: Vec<u64> = (1..=shards).flat_map(|index| shard(index).positions(items)).collect();
-            all.sort_unstable();
-            assert_eq!(all, (0..items).collect::<Vec<_>>());
-            for index in 1..=shards {
-                assert_eq!(shard(index).count(items), shard(index).positions(items).count() as u64);
-            }
-        }
-        for wrong in ["0/4", "5/4", "1", "1/0", "a/b", "/"] {
-            assert!(wrong.parse::<Shard>().unwrap_err().0.contains("is not a shard such as 2/4"), "{wrong}");
         }
     }
 

@@ -23,6 +23,10 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
+    /// The environment variable with an ending for the names of new runs. Runs refer to each other by name, so
+    /// those of shards that start in the same second must differ.
+    pub const SUFFIX_VARIABLE: &str = "RASHOMON_RUN_SUFFIX";
+
     /// The name of a run that begins now, such as `raft-20261120T153324Z`. Names sort by time and need no
     /// quoting.
     ///
@@ -51,7 +55,8 @@ impl RunFolder {
     /// Makes a folder for a run of `system` that begins now. Other runs of the same second get a number at
     /// the end.
     pub fn create_fresh(out: &Path, system: &str) -> Result<RunFolder, StoreError> {
-        let name = RunFolder::name(system, SystemTime::now());
+        let suffix = std::env::var(RunFolder::SUFFIX_VARIABLE).unwrap_or_default();
+        let name = RunFolder::name(system, SystemTime::now()) + &suffix;
         let mut id = name.clone();
         for number in 2.. {
             match RunFolder::create(out, &id) {

@@ -17,7 +17,8 @@ use crate::output::results::{print_suite, write_files};
 /// Join the results of shards into one folder with one verdict.
 ///
 /// The folder gets the runs, `suite.json`, `junit.xml`, `summary.md` and `index.html`. The verdict is the
-/// worst of all; it is unknown at best when a shard is missing.
+/// worst of all; it is unknown at best when a shard is missing. Shards belong together if they ran with the
+/// same command, version of the system, and variable `RASHOMON_JOB`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -96,18 +97,10 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     if let Ok(run) = RunFolder::open(path) {
         return Ok(vec![suite_of(&run)?]);
     }
-    let mut suites = Suite::read_all(path)?;
-    let mut listed = BTreeSet::new();
-    for Suite { cases, errors, .. } in &mut suites {
-        for case in cases {
-            // The folder was copied from elsewhere, so the stored run paths are stale.
-            let run = case.info.run.as_ref().and_then(|run| Some(path.join(Path::new(run).file_name()?)));
-            let run = run.filter(|run| run.is_dir());
-            errors.extend(run.as_deref().and_then(damage));
-            case.info.run = run.as_ref().map(|run| run.display().to_string());
-            listed.extend(run);
-        }
-    }
+    let mut suites = stored_suites(path)?;
+    let cases = suites.iter().flat_map(|suite| &suite.cases);
+    let listed: BTreeSet<PathBuf> =
+        cases.filter_map(|case| case.info.run.as_ref().map(PathBuf::from)).collect();
     // Runs of single commands, and of a command that was killed, are in no suite.
     for run in main_runs(RunFolder::all(path)?).iter().filter(|run| !listed.contains(run.path())) {
         suites.push(suite_of(run)?);
@@ -115,6 +108,21 @@ fn suites_of(path: &Path) -> Result<Vec<Suite>, StoreError> {
     if suites.is_empty() {
         let reason = "no results: neither a run nor a file suite*.json".to_owned();
         return Err(StoreError::NotARun { path: path.to_owned(), reason });
+    }
+    Ok(suites)
+}
+
+/// Reads the files `suite*.json` of a folder of runs, and verifies the runs that they list.
+pub(crate) fn stored_suites(path: &Path) -> Result<Vec<Suite>, StoreError> {
+    let mut suites = Suite::read_all(path)?;
+    for Suite { cases, errors, .. } in &mut suites {
+        for case in cases {
+            // The folder was copied from elsewhere, so the stored run paths are stale.
+            let run = case.info.run.as_ref().and_then(|run| Some(path.join(Path::new(run).file_name()?)));
+            let run = run.filter(|run| run.is_dir());
+            errors.extend(run.as_deref().and_then(damage));
+            case.info.run = run.as_ref().map(|run| run.display().to_string());
+        }
     }
     Ok(suites)
 }
@@ -129,7 +137,7 @@ fn damage(run: &Path) -> Option<String> {
 }
 
 /// The suite of a single run. A run that was killed before its verdict counts as not run.
-fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
+pub(crate) fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
     if !run.facts_file().exists() {
         let problem = format!("{}: no verdict, since the run was killed", run.path().display());
         return Ok(Suite::new("several commands", RunInfo::default(), 0, Vec::new(), vec![problem]));
@@ -142,7 +150,7 @@ fn suite_of(run: &RunFolder) -> Result<Suite, StoreError> {
 }
 
 /// Copies the folder of a run into `out`. Runs of two machines may have the same name.
-fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
+pub(crate) fn copy_run(run: &Path, out: &Path) -> Result<PathBuf, String> {
     let name = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let failed = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
     fs::create_dir_all(out).map_err(|error| failed(out, error))?;

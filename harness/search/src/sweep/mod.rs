@@ -63,7 +63,7 @@ impl Sweep {
         let ran = self.cases.len() as u64;
         let expected = if self.is_over { ran } else { planned.max(ran) };
         let name = format!("{command} {}", info.system.as_deref().unwrap_or_default());
-        Suite { shard: shard.part(), ..Suite::new(name, info, expected, self.cases, self.errors) }
+        Suite::new(name, info, expected, self.cases, self.errors).with_shard(shard)
     }
 }
 

@@ -240,5 +240,5 @@ fn suite(
     };
     let expected = examined.len() as u64;
     let suite = Suite::new(format!("zoo{of}"), info.timed(driver.elapsed()), expected, cases, problems);
-    Suite { shard: arguments.shard.part(), ..suite }
+    suite.with_shard(arguments.shard)
 }
