@@ -9,7 +9,9 @@ RUN sh /sources/deploy/install.sh /out
 FROM $BASE
 # The clients of Docker build and export the images of a project, through the socket of the engine.
 # Git tells which files of a project must stay out of the results.
-RUN apt-get update && apt-get install -y --no-install-recommends docker-buildx docker-cli docker-compose e2fsprogs git python3 && \
+# kubectl observes `pods`, and injects their faults.
+RUN apt-get update && apt-get install -y --no-install-recommends \
+    curl docker-buildx docker-cli docker-compose e2fsprogs git kubectl python3 && \
     rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/rashomon /usr/local/bin/rashomon
 COPY --from=build /sources/LICENSE /out/LICENSE-* /usr/share/doc/rashomon/

@@ -17,7 +17,7 @@ binary() {
     local share=target/wheel-data/data/share/rashomon
     rm -rf "$share"
     mkdir -p "$share"
-    git archive HEAD examples deploy/collect.py deploy/job.yaml | tar --extract --directory "$share"
+    git archive HEAD examples deploy/collect.py | tar --extract --directory "$share"
     # A static binary runs with either C library, so the wheel has the tags of both.
     RASHOMON_VERSION="$version ($(git describe --always --dirty --exclude='*'))" TARGET_CC=musl-gcc \
         maturin build --locked --profile dist --target "$target" --compatibility manylinux2014 musllinux_1_1 --out "$out"

@@ -2,11 +2,8 @@
 # Searches one shard of SYSTEM, and leaves the results in OUT. The exit code is the verdict.
 set -euf
 : "${SYSTEM:?must name a system file}" "${OUT:=runs}"
-# The pods of an Indexed Job count from 0, and share a volume.
-if [ -z "${SHARD:-}" ] && [ -n "${JOB_COMPLETION_INDEX:-}" ]; then
-    SHARD=$((JOB_COMPLETION_INDEX + 1))/${SHARDS:?must be the number of completions}
-    OUT=$OUT/shard-${SHARD%/*}
-fi
+# `merge` joins only the shards of one job.
+export RASHOMON_JOB="${RASHOMON_JOB:-${GITHUB_RUN_ID:-}}"
 mkdir -p "$OUT"
 
 finish() {

@@ -8,6 +8,7 @@ use crate::commands::{
     check, compare, completions, convert, docs, doctor, exec, explore, generate, heal, list, maelstrom,
     merge, new, node, report, shell, shrink, sim, test, zoo,
 };
+use crate::kubernetes::shard::ShardCommand;
 use crate::output::help;
 
 /// The text of `--version`. For published binaries, `deploy/dist.sh` sets a version that includes the commit.
@@ -120,4 +121,6 @@ pub(crate) enum Command {
     Completions(completions::CompletionsArguments),
     #[command(hide = true)]
     Node(node::NodeArguments),
+    #[command(hide = true, subcommand)]
+    Shard(ShardCommand),
 }

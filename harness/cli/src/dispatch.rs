@@ -8,7 +8,7 @@ use rashomon_live::Subprocess;
 use crate::command_line::{Arguments, Command};
 use crate::commands::maelstrom::flags::MaelstromCommand;
 use crate::exit::{CommandError, Exit, fail};
-use crate::{Extensions, commands, output};
+use crate::{Extensions, commands, kubernetes, output};
 
 /// Runs the `rashomon` command line, with the systems, workloads and checkers of `extensions` added to the
 /// built-in ones.
@@ -60,6 +60,9 @@ fn is_cpu_bound(command: &Command) -> bool {
 }
 
 fn dispatch(command: Command) -> Result<Exit, CommandError> {
+    if let Some(task) = kubernetes::Task::of(&command)? {
+        return kubernetes::run(&task);
+    }
     if cfg!(debug_assertions) && is_cpu_bound(&command) {
         errln!("note: this build is not optimised; `cargo run --release --` is much faster");
     }
@@ -88,5 +91,6 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
         Command::Heal(arguments) => commands::heal::run(&arguments),
         Command::Schema { plans } => commands::schema::run(plans),
         Command::Node(arguments) => commands::node::run(&arguments),
+        Command::Shard(command) => kubernetes::shard::run(&command),
     })
 }

@@ -14,6 +14,7 @@ use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::side_by_side;
 
 use crate::exit::CommandError;
+use crate::kubernetes::REPEAT_WITH;
 use crate::output::flags::OutputArguments;
 
 pub(crate) struct Driver {
@@ -117,12 +118,13 @@ impl Driver {
     }
 
     /// Appends `--no-known` to `command` if these runs ignore the `[[known]]` entries of the system file.
-    /// Without the flag, repeating a run could give another verdict.
+    /// Without the flag, repeating a run could give another verdict. The same holds for `--kubernetes`.
     fn repeating(&self, plan: &Plan, command: &str) -> String {
         let has_entries = plan.system.kind.program().is_some_and(|program| !program.known.is_empty());
         let has_flag = matches!(command.split(' ').nth(1), Some("test" | "explore"));
         let flag = if has_entries && has_flag && !self.shared.use_known { " --no-known" } else { "" };
-        format!("{command}{flag}")
+        let place = std::env::var(REPEAT_WITH).map(|flags| format!(" {flags}")).unwrap_or_default();
+        format!("{command}{flag}{place}")
     }
 
     /// Runs one plan, and writes its folder. Only real processes show their progress to `observer`.

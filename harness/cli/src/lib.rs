@@ -41,6 +41,8 @@ mod exit;
 pub mod functions;
 #[cfg(feature = "cli")]
 mod input;
+#[cfg(feature = "cli")]
+mod kubernetes;
 
 pub use rashomon_plan::registry::{Extensions, ExternalChecker};
 pub use rashomon_search::testing::{

@@ -18,6 +18,7 @@ use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
+use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{Highlights, conclude_suite, print, print_paragraph};
@@ -36,6 +37,7 @@ Examples:
   rashomon explore kv.toml --budget 10m
   rashomon explore kv.toml --budget 1h --keep-going --jobs 2
   rashomon explore kv.toml --shard 1/4 --junit junit.xml
+  rashomon explore kv.toml --kubernetes registry.example/tests --shards 4
   rashomon explore raft --black-box --bug local-read")]
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
@@ -60,6 +62,8 @@ pub(crate) struct ExploreArguments {
     pub(crate) shard: Shard,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
+    #[command(flatten)]
+    pub(crate) kubernetes: KubernetesArguments,
 }
 
 struct Exploration<'a> {
@@ -96,7 +100,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     driver.shared.use_known = !arguments.no_known;
     driver.shared.budget = time;
     let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
-    let limits = if is_limited { " (without network faults)" } else { "" };
+    let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
     progress::list_roles(&first);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));

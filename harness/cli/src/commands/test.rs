@@ -15,6 +15,7 @@ use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
 use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
+use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{Highlights, conclude, conclude_suite, print};
@@ -82,6 +83,8 @@ pub(crate) struct TestArguments {
     pub(crate) shard: ShardArguments,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
+    #[command(flatten)]
+    pub(crate) kubernetes: KubernetesArguments,
 }
 
 /// The runs that the arguments request.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_plan::{Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
+use rashomon_plan::{Demands, Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
 
 use super::flags::PlanArguments;
 
@@ -132,6 +132,20 @@ impl PlanRequest {
     /// Like [`PlanRequest::drawn`], but uses `workload` where the seed would choose a workload randomly.
     pub(crate) fn drawn_with_workload(&self, seed: u64, workload: &str) -> Result<Plan, PlanError> {
         PlanRequest { preferred_workload: Some(workload.to_owned()), ..self.clone() }.drawn(seed)
+    }
+
+    /// The system, if it is a program.
+    pub(crate) fn program(&self) -> Option<&registry::Program> {
+        self.program.as_ref()?.kind.program()
+    }
+
+    /// What the runs need from another machine. Only that machine can check the plan of a program.
+    pub(crate) fn demands(&self) -> Result<Demands, PlanError> {
+        if self.program.is_none() {
+            self.plan(None, 0)?;
+        }
+        let file = self.file.as_ref().map(|(file, ..)| file.clone()).unwrap_or_default();
+        Demands::new(self.flags.clone(), file, self.program.as_deref(), self.faults.clone())
     }
 
     /// The seed that the flags or the file give.

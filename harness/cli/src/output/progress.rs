@@ -11,6 +11,7 @@ use rashomon_results::trials::TrialStatus;
 use rashomon_run::progress::{Event, Observer, Phase};
 
 use super::terminal::is_terminal;
+use crate::kubernetes::shard;
 
 const FRESH_CLUSTER: &str = "a fresh cluster takes over";
 
@@ -186,6 +187,7 @@ struct Log {
 
 impl Observer for Log {
     fn event(&mut self, event: &Event<'_>) {
+        shard::record(event);
         self.status.update(event);
         match event {
             // The other phases are brief.
@@ -235,6 +237,7 @@ impl<'a> TrialLines<'a> {
 
 impl Observer for TrialLines<'_> {
     fn event(&mut self, event: &Event<'_>) {
+        shard::record(event);
         let line = match event {
             // Do not print repeated passes of the same trial: a search has hundreds of short trials at crash
             // points.

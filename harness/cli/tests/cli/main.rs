@@ -22,6 +22,7 @@ mod health;
 mod images;
 mod jepsen;
 mod known;
+mod kubernetes;
 mod machines;
 mod maelstrom;
 mod operations;

@@ -18,6 +18,7 @@ use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::flags::{PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
+use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{conclude, conclude_suite, print};
@@ -61,6 +62,8 @@ pub(crate) struct SimArguments {
     pub(crate) allow_nondeterminism: bool,
     #[command(flatten)]
     pub(crate) output: OutputArguments,
+    #[command(flatten)]
+    pub(crate) kubernetes: KubernetesArguments,
 }
 
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
@@ -114,6 +117,8 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
 
 /// Once a seed has failed, further seeds may use only this share of `--budget`. The rest is for shrinking.
 const SHARE_OF_SEEDS: f64 = 0.75;
+/// How often the progress is printed without a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
 fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64, driver: &Driver) -> Exit {
@@ -129,9 +134,14 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     };
     let mut results = SeedResults::default();
     let mut time_for_seeds = arguments.budget;
+    let mut next_line = PROGRESS_INTERVAL;
     let sweep = Sweep::run(seeds, driver.jobs(), &driver.interrupted, execute, |sweep, run| {
         let case = &run.case;
         bar.inc(1);
+        if bar.is_hidden() && driver.elapsed() >= next_line {
+            next_line = driver.elapsed() + PROGRESS_INTERVAL;
+            errln!("{}/{expected} seeds", bar.position());
+        }
         if case.valid == Validity::Invalid {
             bar.set_message(format!("{}: {}", case.name, case.summary));
         }
