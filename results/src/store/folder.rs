@@ -23,8 +23,8 @@ pub struct RunFolder {
 }
 
 impl RunFolder {
-    /// The environment variable with an ending for the names of new runs. Runs refer to each other by name, so
-    /// those of shards that start in the same second must differ.
+    /// The environment variable with an ending for the names of new runs. Runs refer to each other by name,
+    /// so those of shards that start in the same second must differ.
     pub const SUFFIX_VARIABLE: &str = "RASHOMON_RUN_SUFFIX";
 
     /// The name of a run that begins now, such as `raft-20261120T153324Z`. Names sort by time and need no

@@ -1,4 +1,4 @@
-//! The files that a Job takes along. A pod has them below one folder, by their absolute paths on this machine.
+//! The files that a Job takes along. A pod has them below one folder, by their absolute paths here.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;

@@ -143,6 +143,7 @@ fn print(task: &Task<'_>, suite: &Suite, is_single: bool) -> Result<()> {
             }
         }
     }
+    let text = task.with_local_paths(&text);
     if task.output.json {
         outln!("{json}");
     } else if is_single {

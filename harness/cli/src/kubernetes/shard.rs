@@ -194,7 +194,7 @@ fn send(mut offset: u64) -> io::Result<()> {
     let (output, mut sent) = (&mut io::stdout().lock(), BTreeMap::new());
     while !orders.is_finished() {
         let end: Option<End> = fs::read(state(END)).ok().and_then(|text| serde_json::from_slice(&text).ok());
-        // The progress is read first and sent last, so that each run arrives before the line with its verdict.
+        // The progress is read first and sent last, so each run arrives before the line with its verdict.
         let lines = progress(offset).unwrap_or_default();
         if let Ok(text) = fs::read_to_string(state(VIOLATION)) {
             Message::Violation(text).send(output)?;

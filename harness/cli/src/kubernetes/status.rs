@@ -72,7 +72,7 @@ pub(super) fn of_shard(objects: &Value, index: usize) -> State<'_> {
     }
 }
 
-/// The latest event of an object, if that is a warning. A quota or a policy that refuses pods shows only there.
+/// The latest event of an object, if that is a warning. Only events show that a policy refuses pods.
 pub(super) fn warning(events: &Value, object: &Value) -> Option<String> {
     let own =
         items(&events["items"]).filter(|event| event["involvedObject"]["uid"] == object["metadata"]["uid"]);

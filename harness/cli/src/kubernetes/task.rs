@@ -12,6 +12,7 @@ use rashomon_system_file::{Program, secrets};
 
 use super::files::Files;
 use super::privileges::{self, Privileges, Rule};
+use super::shard::{FILES, RUNS};
 use crate::command_line::{Arguments, Command};
 use crate::exit::CommandError;
 use crate::input::flags::PlanArguments;
@@ -120,6 +121,11 @@ impl Task<'_> {
             privileges: Privileges::needed(environment, program, &demands),
             rules: if needs_role { privileges::rules(&demands.kinds) } else { BTreeSet::new() },
         }))
+    }
+
+    /// Replaces the paths of a pod in a text for the user.
+    pub(super) fn with_local_paths(&self, text: &str) -> String {
+        text.replace(RUNS, &self.output.out.to_string_lossy()).replace(FILES, "")
     }
 }
 

@@ -11,7 +11,6 @@ use serde_json::Value;
 use super::cluster::Job;
 use super::connection::Connection;
 use super::protocol::{End, LEASE, Message, RELEASE, STOP};
-use super::shard::{FILES, RUNS};
 use super::status::{self, State};
 use super::{INTERRUPTS, Task};
 use crate::exit::CommandError;
@@ -135,8 +134,7 @@ impl Watch<'_> {
                 Message::Progress { text, offset } => {
                     // Blocks do not count, or a run that cannot be stored would be fetched forever.
                     (attempt.offset, shard.last_contact) = (offset, Instant::now());
-                    let out = self.task.output.out.to_string_lossy();
-                    self.log(shard, &text.replace(RUNS, &out).replace(FILES, ""));
+                    self.log(shard, &self.task.with_local_paths(&text));
                 }
                 Message::Violation(text) => attempt.violation = Some(text),
                 Message::End(end) => {
