@@ -43,6 +43,12 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
     for run in suite.cases.iter_mut().filter_map(|case| case.info.run.as_mut()) {
         *run = copy_run(Path::new(run), out).map_err(Error::msg)?.display().to_string();
     }
+    for command in suite.cases.iter_mut().filter_map(|case| case.info.command.as_mut()) {
+        *command = task.with_local_paths(command);
+    }
+    // One shard may have found the seeded bug that another has missed.
+    suite.notes.retain(|note| note.kind != NoteKind::Expectation);
+    suite.notes.splice(..0, suite.info.expectation(suite.status));
     if !is_single {
         suite.write_beside_runs(out)?;
     }
