@@ -12,6 +12,7 @@ use rustix::process::{Pid, WaitOptions, WaitStatus, waitpid};
 
 // The requests of `linux/ptrace.h`. Their types in `libc` differ between glibc and musl.
 const POKEUSER: c_long = 6;
+const CONT: c_long = 7;
 const DETACH: c_long = 17;
 const SYSCALL: c_long = 24;
 const GETEVENTMSG: c_long = 0x4201;
@@ -108,6 +109,11 @@ impl Tracee {
     /// Delivers `signal` unless it is 0, and lets the tracee run until a system call begins or ends.
     pub fn resume(self, signal: i32) -> io::Result<()> {
         self.request(SYSCALL, 0, signal as usize)
+    }
+
+    /// Like [`Tracee::resume`], but the tracee does not stop at system calls.
+    pub fn run_freely(self, signal: i32) -> io::Result<()> {
+        self.request(CONT, 0, signal as usize)
     }
 
     /// Delivers `signal` unless it is 0, and ends the tracing. At [`Stop::Entry`], this interrupts the call.

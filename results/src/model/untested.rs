@@ -67,7 +67,9 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
             _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) if verdict.ended == Ended::Budget => return UntestedFault::without_time(fault.kind),
             (0, _) => "never injected; try a longer --time-limit",
-            _ if matches!(fault.kind, FaultKind::Custom(_)) => "its `start` failed; see nodes/*/commands.log",
+            _ if matches!(fault.kind, FaultKind::Custom(_)) => {
+                "its `start` failed or did nothing; see nodes/*/commands.log"
+            }
             (_, true) if fault.kind.is_connection() => {
                 "it needs TCP calls between nodes, and none came; it does not apply to UDP"
             }

@@ -1,4 +1,4 @@
-//! The *agent* injects faults in a pod or on a host. It is our own executable, behind `kubectl exec` or `ssh`.
+//! The *agent* injects faults in a pod or on a host. It is our executable, behind `kubectl exec` or `ssh`.
 //!
 //! The harness sends one order per line, and the agent answers each. A pause is a ptrace stop, and a
 //! partition is a firewall that belongs to a socket. So the kernel ends both when the agent ends, however

@@ -16,7 +16,8 @@ use crate::process::lifecycle::ProcessState;
 use crate::process::watch_lines;
 use crate::world::{LiveWorld, doing};
 
-/// How long the world waits for Kubernetes while no container starts or ends. The longest back-off takes five minutes.
+/// How long the world waits for Kubernetes while no container starts or ends. A back-off takes up to five
+/// minutes.
 const MAX_WAIT: Duration = Duration::from_mins(6);
 /// A log that ends this long before its container has lost its connection.
 const LOG_DELAY: Duration = Duration::from_secs(10);
