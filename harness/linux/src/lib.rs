@@ -15,6 +15,7 @@ pub mod usage;
 pub mod below;
 pub mod mount;
 pub mod block;
+pub mod firewall;
 pub mod tun;
 
 pub mod ptrace;

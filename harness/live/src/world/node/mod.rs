@@ -16,6 +16,7 @@ use rashomon_system_file::Program;
 use super::evidence::Evidence;
 use super::job::Job;
 use super::operational::Stopping;
+use super::remote::{Agents, PodNode};
 use crate::process::NodeProcess;
 use crate::process::control::Order;
 use crate::process::lifecycle::Lifecycle;
@@ -60,6 +61,9 @@ pub(super) struct NodeState {
     pub(super) throttle: Throttle,
     /// The active `preempt` faults, oldest first.
     pub(super) preemptions: Vec<Preemption>,
+    /// Empty unless the node is a pod.
+    pub(super) pod: PodNode,
+    pub(super) agents: Agents,
 }
 
 impl NodeState {
@@ -90,6 +94,8 @@ impl NodeState {
             syncs: Syncs::default(),
             throttle: Throttle::default(),
             preemptions: Vec::new(),
+            pod: PodNode::default(),
+            agents: Agents::default(),
         }
     }
 
@@ -129,16 +135,22 @@ impl NodeState {
 
     /// Whether there is a process that is neither paused nor ready.
     pub(super) fn is_starting(&self) -> bool {
-        self.lifecycle.is_starting() && !self.membership.has_left() && self.stopping.is_none()
+        self.lifecycle.is_starting()
+            && !self.membership.has_left()
+            && self.stopping.is_none()
+            && !self.pod.is_leaving()
     }
 
     /// Whether there is a process that is ready, and neither paused nor about to stop.
     pub(super) fn is_serving(&self) -> bool {
-        self.lifecycle.is_running() && self.lifecycle.is_ready() && self.stopping.is_none()
+        self.is_up() && self.lifecycle.is_ready()
     }
 
     /// Whether the node runs, and is neither paused nor about to stop.
     pub(super) fn is_up(&self) -> bool {
-        self.lifecycle.is_running() && self.stopping.is_none() || self.lifecycle.is_external()
+        !self.lifecycle.is_down()
+            && !self.lifecycle.is_paused()
+            && self.stopping.is_none()
+            && !self.pod.is_leaving()
     }
 }
