@@ -26,6 +26,11 @@ pub(super) fn cluster_size(nodes: u16, system: &System) -> Result<(), String> {
     roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
 }
 
+pub(super) fn distinct_bugs(bugs: &[String]) -> Result<(), String> {
+    let distinct: std::collections::BTreeSet<&String> = bugs.iter().collect();
+    if distinct.len() < bugs.len() { Err("a bug is named twice".to_owned()) } else { Ok(()) }
+}
+
 pub(super) fn concurrency(clients: usize) -> Result<(), String> {
     if !(1..=MAX_CONCURRENCY).contains(&clients) {
         return Err(format!("a concurrency of {clients}; from 1 to {MAX_CONCURRENCY} can be run"));

@@ -445,10 +445,7 @@ impl Plan {
         asked = onto_own_plans(asked, &system, base.is_some(), wrong)?;
         let system = Arc::clone(&system).with_options(&asked.options);
         crate::scenarios::expand_groups(&mut asked);
-        let bugs: BTreeSet<&String> = asked.bugs.iter().collect();
-        if bugs.len() < asked.bugs.len() {
-            return Err(wrong("\"bugs\"", "a bug is named twice".to_owned()));
-        }
+        check::distinct_bugs(&asked.bugs).map_err(|reason| wrong("\"bugs\"", reason))?;
         let is_search = base.as_ref().and_then(|base| base.nemesis.as_ref()?.adaptive()).is_some();
         if is_search && let Some(kinds) = &mut faults.kinds {
             kinds.make_pool();

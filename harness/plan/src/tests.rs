@@ -360,7 +360,7 @@ fn plans_with_every_key() -> Vec<Value> {
         json!({"fault": "clock", "skew": {"strobe": {"by": "1s", "every": "1s"}}}),
     ]);
     let recorded = faults.iter().filter_map(|fault| {
-        let fault: Fault = serde_json::from_value(fault.clone()).unwrap();
+        let fault: rashomon_core::Fault = serde_json::from_value(fault.clone()).unwrap();
         let disruption = fault.resolve(&cluster, &mut Seed(1).rng())?;
         Some(json!({"id": 1, "at": "1s", "until": "2s", "fault": fault, "disruption": disruption}))
     });

@@ -10,7 +10,7 @@ use flate2::read::{ZlibDecoder, ZlibEncoder};
 use serde::{Deserialize, Serialize};
 
 /// How long a pod goes on without an order.
-pub(super) const LEASE: Duration = Duration::from_secs(120);
+pub(super) const LEASE: Duration = Duration::from_mins(2);
 /// Maximum size of a block of a file or of the progress, in bytes.
 pub(super) const MAX_BLOCK: u64 = 1 << 20;
 

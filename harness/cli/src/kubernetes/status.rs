@@ -81,8 +81,8 @@ pub(super) fn warning(events: &Value, object: &Value) -> Option<String> {
 }
 
 /// Whether a list such as `1,3-5` has this index.
-fn has(list: &str, index: usize) -> bool {
-    list.split(',').any(|range| {
+fn has(ranges: &str, index: usize) -> bool {
+    ranges.split(',').any(|range| {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         first.parse().is_ok_and(|first| index >= first) && last.parse().is_ok_and(|last| index <= last)
     })

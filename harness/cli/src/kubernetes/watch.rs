@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often the API server is asked while a shard has no connection.
 const POLL: Duration = Duration::from_secs(1);
 /// How long a pod may take to start without a known obstacle, as when it pulls a large image.
-const MAX_START: Duration = Duration::from_secs(600);
+const MAX_START: Duration = Duration::from_mins(10);
 
 /// One pod of a shard.
 pub(super) struct Attempt {
@@ -168,7 +168,7 @@ impl Watch<'_> {
         for (index, shard) in shards.iter_mut().enumerate().filter(|(_, shard)| shard.is_waiting()) {
             match objects.as_ref().map(|objects| status::of_shard(objects, index)) {
                 Err(error) if shard.last_contact.elapsed() > LEASE => {
-                    self.finish(shard, Err(error.to_string()))
+                    self.finish(shard, Err(error.to_string()));
                 }
                 Err(_) => {}
                 Ok(State::Running { pod, node }) => self.connect(shard, pod, node)?,

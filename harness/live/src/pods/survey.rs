@@ -99,7 +99,8 @@ fn try_faults(pods: &[Pod]) -> PodPermissions {
     // A disruption budget may protect only some pods, such as a primary.
     let stop =
         unless(|pod| pod.owner().is_none(), "has no controller that would replace it").and_then(|()| {
-            pods.iter().fold(Err(String::new()), |result, pod| result.or_else(|_| requests::evict(pod, true)))
+            let mut results = pods.iter().map(|pod| requests::evict(pod, true));
+            results.find(Result::is_ok).unwrap_or_else(|| requests::evict(pod, true))
         });
     let exec = requests::run(&["auth", "can-i", "create", "pods", "--subresource=exec"], None)
         .map(drop)

@@ -57,7 +57,7 @@ impl Patterns {
                 let (count, limit) = self.absence;
                 let mut steps = vec![Step::Inject(Fault::Kill { target }), Step::Writes { count, limit }];
                 if has_points {
-                    // A long absence is expensive, and a follower that has crashed may have to catch up again.
+                    // A long absence is expensive, and a crashed follower may have to catch up again.
                     for _ in 0..if self.absence == SHORT_ABSENCE { 1 } else { CRASHES_PER_TRIAL } {
                         steps.extend([Step::Arm(moment), Step::Heal, Step::Watch, Step::Point(moment)]);
                     }

@@ -10,8 +10,8 @@
 //!   process can wake any other thread.
 //!
 //! Stopping at every call is slow, and the other threads must get far while one is held. So they *run freely*
-//! during each rest (see `choice`), and are then interrupted again. Threads that have recently needed the rules
-//! for signals or writes do not.
+//! during each rest (see `choice`), and are then interrupted again. Threads that have recently needed the
+//! rules for signals or writes do not.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -197,11 +197,14 @@ fn checked(agent: Agent, purpose: Purpose, target: Target) -> Result<Agent, Stri
         for sources in [vec![Ipv4Addr::BROADCAST.into()], Vec::new()] {
             agent.ask(&Order::Block { fault: u32::MAX, sources })?;
         }
-    } else if agent.ask(&Order::Check(target.clone()))? == 0 {
-        return Err(match target {
-            Target::Host { .. } => "`find` prints the id of no running process".to_owned(),
-            Target::Container(_) => "the agent sees no process of the container".to_owned(),
-        });
+    } else {
+        let reason = match target {
+            Target::Host { .. } => "`find` prints the id of no running process",
+            Target::Container(_) => "the agent sees no process of the container",
+        };
+        if agent.ask(&Order::Check(target))? == 0 {
+            return Err(reason.to_owned());
+        }
     }
     Ok(agent)
 }

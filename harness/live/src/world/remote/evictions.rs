@@ -73,6 +73,7 @@ impl LiveWorld {
             return;
         };
         let (fault, Some(Err(reason))) = (*fault, request.result()) else { return };
+        self.pods.notes.insert(format!("untested: a stop of {node}, which the cluster refused: {reason}"));
         self.count(fault, |impact| impact.details.push(format!("{node} was not stopped: {reason}")));
         for state in self.states.values_mut() {
             state

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use libc::{SIGINT, SIGKILL, SIGQUIT, SIGTERM};
-use rashomon_core::{EndCause, Event, JobsDone, NodeId, ProcessExit, excerpt};
+use rashomon_core::{EndCause, Event, JobsDone, NodeId, ProcessExit, Time, excerpt};
 use rashomon_system_file::{describe, fatal_signal};
 
 use crate::pods::{Ended, Pod, PodLog};
@@ -15,6 +15,24 @@ use crate::world::LiveWorld;
 const CRASH_LOOP: u32 = 5;
 /// How long the last lines of a container may take to arrive.
 const LAST_LINES: Duration = Duration::from_secs(5);
+
+/// The exits of one pod's containers since the last fault began.
+#[derive(Debug, Default)]
+pub(super) struct Exits {
+    failures: u32,
+    /// When the node's container would have ended last, if the kubelet never waited.
+    last_end: Option<Time>,
+}
+
+impl Exits {
+    /// Records a run of the node's container, and returns when it would have started without back-off. The
+    /// judge decides by that time whether a fault may explain the exit.
+    fn start_without_back_off(&mut self, started: Time, ended: Time) -> Time {
+        let start = self.last_end.map_or(started, |end| end.min(started));
+        self.last_end = Some(start + ended.since(started));
+        start
+    }
+}
 
 impl LiveWorld {
     /// Handles the end of the container that was a node's process.
@@ -63,9 +81,16 @@ impl LiveWorld {
             None
         };
         let lines = log.or(fetched.as_ref()).map(|log| log.reader.last_lines(LAST_LINES)).unwrap_or_default();
-        let failures = self.pods.failures.entry(pod.uid().to_owned()).or_default();
-        *failures += u32::from(!is_success && !self.faults.is_disruptive());
-        let is_loop = *failures >= CRASH_LOOP;
+        let startup = &self.states[&node].startup;
+        let started = if log.is_some() || !is_main { startup.started_at() } else { now };
+        let ready_for = if log.is_some() { startup.ready_for(now) } else { Duration::ZERO };
+        // A worker may exit when it has done some jobs, but it must not hold up a rollout for ever.
+        let is_replacing = self.states.values().any(|state| state.pod.removal.is_some());
+        let may_be_planned = is_success && !ready_for.is_zero() && !is_replacing;
+        let exits = self.pods.exits.entry(pod.uid().to_owned()).or_default();
+        exits.failures += u32::from(!may_be_planned && !self.faults.is_disruptive());
+        let is_loop = exits.failures >= CRASH_LOOP;
+        let started = if is_main { exits.start_without_back_off(started, now) } else { started };
         let ending = ended.status.map_or("ended".to_owned(), describe);
         let report = format!(
             "{ending}{}{} in the container {} of the pod {}{}",
@@ -76,14 +101,13 @@ impl LiveWorld {
             excerpt("the end of its log", &lines)
         );
         tracing::info!("{node} {report}");
-        let startup = &self.states[&node].startup;
         let exit = ProcessExit {
             node,
-            started: if log.is_some() || !is_main { startup.started_at() } else { now },
+            started,
             at: now,
             signal: signal(self),
             is_success,
-            ready_for: if log.is_some() { startup.ready_for(now) } else { Duration::ZERO },
+            ready_for,
             has_served: log.is_some() && startup.has_served(),
             jobs: JobsDone::No,
             has_failed_sync: false,
@@ -98,5 +122,18 @@ impl LiveWorld {
         }
         self.pods.unexcused_exits += 1;
         self.events.push_back(Event::Exit { exit: Box::new(exit), ending, report });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_that_containers_run_counts_but_back_off_does_not() {
+        let mut exits = Exits::default();
+        let runs = [(5, 6), (16, 19), (39, 40)];
+        let starts = runs.map(|(started, ended)| exits.start_without_back_off(Time(started), Time(ended)));
+        assert_eq!(starts, [Time(5), Time(6), Time(9)]);
     }
 }

@@ -34,7 +34,7 @@ impl LiveWorld {
         }
         self.follow_pods();
         self.pods.changed = self.clock.now();
-        self.pods.failures.clear();
+        self.pods.exits.clear();
         for node in self.nodes.clone() {
             let purpose = match disruption {
                 Disruption::Kill { nodes } | Disruption::Pause { nodes } if nodes.contains(&node) => {

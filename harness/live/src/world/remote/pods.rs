@@ -7,6 +7,7 @@ use rashomon_core::{Event, FaultId, NodeId, Time, WorldError};
 use rashomon_system_file::Pods;
 
 use super::evictions::Removal;
+use super::exits::Exits;
 use crate::clients::{AnyServer, ClientEnvironment};
 use crate::logging::OrLog;
 use crate::pods::{Latest, Pod, PodLog, Watch};
@@ -29,8 +30,8 @@ pub(crate) struct WatchedPods {
     pub(crate) watches: Vec<(Watch, Vec<NodeId>)>,
     /// The ids of the containers whose end needs no further report.
     pub(super) ended: BTreeSet<String>,
-    /// How often the containers of each pod have failed since the last fault began.
-    pub(crate) failures: BTreeMap<String, u32>,
+    /// The recent exits of each pod, by its uid.
+    pub(super) exits: BTreeMap<String, Exits>,
     /// The reported exits after which the interpreter has not revived the node. No wait outlasts a crash.
     pub(crate) unexcused_exits: i64,
     /// When a fault last began, or a container started or ended.
@@ -282,7 +283,7 @@ impl LiveWorld {
         if now.since(self.pods.changed) > limit {
             let state =
                 self.states[&node].pod.pod.as_ref().map_or("there is no pod".to_owned(), Pod::describe);
-            self.give_up(node, format!("Kubernetes has started no new container for {limit:?}: {state}"));
+            self.give_up(node, format!("a restart or rollout has been stuck for {limit:?}: {state}"));
         } else if self.has_started
             && self.states[&node].lifecycle.is_killed()
             && self.states[&node].pod.is_starting()
