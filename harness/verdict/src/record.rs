@@ -43,6 +43,30 @@ pub struct Facts {
     pub trial_commands: BTreeMap<String, String>,
 }
 
+impl Facts {
+    /// Corrects facts from a file. It has only the names of faults, so a custom `kill` was read as the
+    /// built-in kind, which has other rules.
+    pub fn with_custom_faults(mut self) -> Facts {
+        let Facts { rules, record, .. } = &mut self;
+        let kinds = rules
+            .kinds
+            .iter_mut()
+            .chain(record.faults.iter_mut().map(|fault| &mut fault.kind))
+            .chain(record.untested.iter_mut().map(|fault| &mut fault.kind))
+            .chain(record.coverage.values_mut().map(|fault| &mut fault.kind));
+        #[cfg(feature = "live")]
+        let kinds = kinds.chain(rules.known.iter_mut().filter_map(|entry| entry.fault.as_mut()));
+        for kind in kinds {
+            if let Some(name) = rules.custom_faults.iter().find(|name| name.as_str() == kind.name()) {
+                *kind = FaultKind::Custom(*name);
+            }
+        }
+        let coverage = std::mem::take(&mut record.coverage);
+        record.coverage = coverage.into_values().map(|fault| (fault.kind, fault)).collect();
+        self
+    }
+}
+
 /// What one of the interpreter's own checks has seen: of replies, crashes, limits, scenarios or recovery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Check {

@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
-use rashomon_core::{AnyProbe, FaultKind, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves};
+use rashomon_core::{
+    AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves,
+};
 use rashomon_plan::Plan;
 #[cfg(feature = "live")]
 use rashomon_system_file::KnownEntry;
@@ -39,6 +41,9 @@ pub struct Rules {
     pub(crate) has_named_trials: bool,
     /// The kinds of fault in the plan.
     pub kinds: Vec<FaultKind>,
+    /// The names of the custom kinds among them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) custom_faults: Vec<FaultName>,
     /// The name of each role, and the number of its nodes.
     pub(crate) roles: Vec<(String, u16)>,
     pub(crate) names: NodeNames,
@@ -85,6 +90,10 @@ impl Rules {
             has_clients: plan.has_clients(),
             has_custom_workload: plan.custom_workload().is_some(),
             has_named_trials: plan.has_named_trials(),
+            custom_faults: kinds
+                .iter()
+                .filter_map(|kind| if let FaultKind::Custom(name) = kind { Some(*name) } else { None })
+                .collect(),
             kinds,
             roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len() as u16)).collect(),
             names: system.names(),

@@ -113,7 +113,7 @@ pub fn other_clusters(folder: &RunFolder) -> Vec<RunFolder> {
 }
 
 fn judge_one(folder: &RunFolder, options: Options<'_>, control_runs: u8) -> Result<JudgedRun, StoreError> {
-    let Some(mut facts) = folder.facts::<Facts>()? else {
+    let Some(mut facts) = folder.facts()?.map(Facts::with_custom_faults) else {
         return Ok(JudgedRun::unknown(folder, &UNFINISHED));
     };
     if let Some(known) = options.known {

@@ -50,9 +50,9 @@ fn every_shipped_file_is_valid() {
             }
             count += 1;
             validate(&file).unwrap_or_else(|error| panic!("{name}: {error}"));
-            // The parser would need the scripts of a page, an engine for images, or the model of the test
-            // store. The tests that run these files provide those, and so parse the files.
-            let needs = ["image = ", "compose = ", "test-store"];
+            // The parser would need the scripts of a page, an engine for images, a cluster for pods, or the
+            // model of the test store. The tests that run these files provide those, and so parse the files.
+            let needs = ["image = ", "compose = ", "pods = ", "test-store"];
             if is_toml && needs.iter().all(|need| !text.contains(need)) {
                 let variants = file["variants"].as_object().into_iter().flatten();
                 let variants = variants.map(|(variant, _)| format!("{name}:{variant}"));
