@@ -311,7 +311,14 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
 
 #[test]
 fn preempt_keeps_only_the_calls_that_the_failure_needs() {
-    let mut original = original();
+    // Only programs have threads to hold.
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("store.toml");
+    let system = "name = 'store'\nnodes = 5\nworkloads = ['set']\nclient.stdio = {}\n\
+                  node = { command = 'cat', ready = { log = 'ready' } }";
+    std::fs::write(&file, system).unwrap();
+    let plan = assembled(json!({"version": 1, "system": file, "time-limit": "1h"})).unwrap();
+    let mut original = Original { plan, ..original() };
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
     original.held_calls = ["read", "munmap", "futex", "write", "fcntl", "close"].map(String::from).into();
