@@ -65,7 +65,7 @@ cases() {
         return 1
     fi
     if [[ $(fixtures "$1") == */kubernetes/* && -z ${CLUSTER_IMAGE:-} ]]; then
-        bash .ci/steps/cluster "$1"
+        bash .ci/cluster/run-cases "$1"
         return
     fi
     # Each case with Kubernetes has a KUBECONFIG of its own, which starts as a copy of this one.

@@ -309,23 +309,32 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
     assert_eq!(shrink_crash(point, &["number 8", "number 2"]), "power off all nodes at `write db` number 2");
 }
 
+/// Unlike [`FakeRunner`], this does not validate its plans: `preempt` needs a machine that allows ptrace.
+struct RaceOfTwoCalls;
+
+impl Runner for RaceOfTwoCalls {
+    fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
+        let outcome = |text: String| {
+            let holds_both = text.starts_with("preempt all nodes for")
+                || text.contains("munmap") && text.contains("fcntl");
+            if holds_both { AttemptOutcome::Failed } else { AttemptOutcome::Valid }
+        };
+        Some(plans.iter().map(sentence).map(outcome).collect())
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn improved(&mut self, _: &Plan) {}
+}
+
 #[test]
 fn preempt_keeps_only_the_calls_that_the_failure_needs() {
-    // Only programs have threads to hold.
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("store.toml");
-    let system = "name = 'store'\nnodes = 5\nworkloads = ['set']\nclient.stdio = {}\n\
-                  node = { command = 'cat', ready = { log = 'ready' } }";
-    std::fs::write(&file, system).unwrap();
-    let plan = assembled(json!({"version": 1, "system": file, "time-limit": "1h"})).unwrap();
-    let mut original = Original { plan, ..original() };
+    let mut original = original();
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
     original.held_calls = ["read", "munmap", "futex", "write", "fcntl", "close"].map(String::from).into();
-    let mut runner = runner(|plan, _| {
-        let text = sentence(plan);
-        text.starts_with("preempt all nodes for") || text.contains("munmap") && text.contains("fcntl")
-    });
-    let text = sentence(&shrink(&original, BUDGET, &mut runner).plan.unwrap());
+    let text = sentence(&shrink(&original, BUDGET, &mut RaceOfTwoCalls).plan.unwrap());
     assert!(text.starts_with("preempt all nodes before `fcntl`, `munmap` for"), "{text}");
 }
