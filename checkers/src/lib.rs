@@ -60,7 +60,7 @@ pub use budget::Budget;
 pub use check::{CheckError, Question, assumptions, check, checker_for, suggest_initial};
 pub use checker::{Checker, ReadBatches, StreamingChecker};
 pub use key_by_key::KeyByKey;
-pub use model::Model;
+pub use model::{Model, check_model};
 pub use operations::{Call, Operation, Operations};
 pub use rashomon_core::history::Pair;
 pub use rashomon_core::{Anomaly, History, Kind, Op, Process, Validity, Value, Verdict};

@@ -5,10 +5,11 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use rashomon_core::Value;
 use rashomon_core::history::Pair;
+use rashomon_core::{History, Value, Verdict};
 
-use crate::linearizable::DataType;
+use crate::linearizable::{DataType, Linearizable};
+use crate::{Budget, Checker};
 
 /// The state of an object, and what its operations do when they run one at a time.
 ///
@@ -45,12 +46,44 @@ pub trait Model: Clone + Debug + Eq + Hash + Send + Sync + 'static {
 /// An input, and its output if that is known.
 type Action<M> = (<M as Model>::Input, Option<<M as Model>::Output>);
 
+/// Checks whether a history is linearizable from `initial`, and gives the verdict this `name`.
+///
+/// `actions` has the input and output of every operation that did not fail, by the index of its invocation.
+/// The key of each event must be the [`Model::key`] of its input.
+pub fn check_model<M: Model>(
+    name: &'static str,
+    initial: M,
+    history: &History,
+    actions: BTreeMap<u64, Action<M>>,
+    budget: &Budget<'_>,
+) -> Verdict {
+    if let Err(reason) = check_keys::<M>(&actions) {
+        return Verdict::unknown(name, reason);
+    }
+    Linearizable::named(name, ModelType { initial, actions: Arc::new(actions) }).check(history, budget)
+}
+
+/// Refuses a history in which only some operations have a key.
+///
+/// An operation without a key may use every part of the object, so the parts are not independent. Checking
+/// the history as a whole would be wrong too, because the state of a model with keys may be a single part.
+fn check_keys<M: Model>(actions: &BTreeMap<u64, Action<M>>) -> Result<(), String> {
+    let inputs = || actions.values().map(|(input, _)| input);
+    let keyed = inputs().find(|input| M::key(input).is_some());
+    let unkeyed = inputs().find(|input| M::key(input).is_none());
+    let Some((keyed, unkeyed)) = keyed.zip(unkeyed) else { return Ok(()) };
+    Err(format!(
+        "cannot check each key alone, since {keyed:?} has a key and {unkeyed:?} has none; \
+         `Model::key` must return a key for every operation or for none"
+    ))
+}
+
 /// Adapts a [`Model`] to [`DataType`] for one history.
 #[derive(Clone)]
-pub(crate) struct ModelType<M: Model> {
-    pub(crate) initial: M,
+struct ModelType<M: Model> {
+    initial: M,
     /// The input and output of each operation, by the index of its invocation.
-    pub(crate) actions: Arc<BTreeMap<u64, Action<M>>>,
+    actions: Arc<BTreeMap<u64, Action<M>>>,
 }
 
 impl<M: Model> DataType for ModelType<M> {

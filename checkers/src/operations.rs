@@ -1,13 +1,12 @@
 //! Records the operations on a concurrent object, and checks them against a [`Model`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rashomon_core::{History, Kind, Op, Process, Time, Value, Verdict};
 
-use crate::linearizable::Linearizable;
-use crate::model::{ModelType, shown};
-use crate::{Budget, Checker, Model, Report};
+use crate::model::{check_model, shown};
+use crate::{Budget, Model, Report};
 
 /// The memory that [`Operations::check`] may use.
 const MAX_BYTES: usize = 2 << 30;
@@ -80,9 +79,6 @@ impl<M: Model> Operations<M> {
     /// Like [`check`](Self::check), with the given budget.
     pub fn check_within(&self, initial: M, budget: &Budget<'_>) -> Report {
         let list: Vec<Operation<M>> = self.next_event().list.iter().flatten().cloned().collect();
-        if let Err(reason) = check_keys(&list) {
-            return Report::new(History::default(), Verdict::unknown("linearizable", reason));
-        }
         let mut events = Vec::new();
         for (position, Operation { invoked, returned, .. }) in list.iter().enumerate() {
             let end = returned.as_ref().map(|(time, _)| *time);
@@ -114,8 +110,7 @@ impl<M: Model> Operations<M> {
             ops.push(Op { key: M::key(input), time: Time(index), ..op });
         }
         let history = History::new(ops).expect("each process has at most one open operation");
-        let verdict =
-            Linearizable::new(ModelType { initial, actions: Arc::new(actions) }).check(&history, budget);
+        let verdict = check_model("linearizable", initial, &history, actions, budget);
         Report::new(history, verdict)
     }
 
@@ -124,21 +119,6 @@ impl<M: Model> Operations<M> {
         recorded.now = recorded.now.saturating_add(1);
         recorded
     }
-}
-
-/// Refuses a history in which only some operations have a key.
-///
-/// An operation without a key may use every part of the object, so the parts are not independent. Checking
-/// the history as a whole would be wrong too, because the state of a model with keys may be a single part.
-fn check_keys<M: Model>(list: &[Operation<M>]) -> Result<(), String> {
-    let inputs = || list.iter().map(|operation| &operation.input);
-    let keyed = inputs().find(|input| M::key(input).is_some());
-    let unkeyed = inputs().find(|input| M::key(input).is_none());
-    let Some((keyed, unkeyed)) = keyed.zip(unkeyed) else { return Ok(()) };
-    Err(format!(
-        "cannot check each key alone, since {keyed:?} has a key and {unkeyed:?} has none; \
-         `Model::key` must return a key for every operation or for none"
-    ))
 }
 
 impl<M: Model> Default for Operations<M> {
