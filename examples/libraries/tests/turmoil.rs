@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use rashomon::core::{NodeId, Validity};
-use rashomon::{RequestError, Service, TestOutcome};
+use rashomon::{Driver, FaultLog, RequestError, Service, TestError, TestOutcome};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use turmoil::net::UdpSocket;
@@ -50,6 +50,7 @@ async fn serve(role: Role) -> turmoil::Result {
 
 struct Cluster {
     start: Instant,
+    faults: FaultLog,
 }
 
 impl Service for Cluster {
@@ -71,9 +72,15 @@ impl Service for Cluster {
 
     async fn inject_faults(&self) {
         for host in [BACKUP, CLIENTS] {
-            sleep(Duration::from_secs(2)).await;
+            // With the feature `seeded-entropy`, this follows the seed of the sweep.
+            sleep(Duration::from_millis(rand::random_range(1000..2000))).await;
+            self.faults.start("partition", &[NodeId(1)]);
             turmoil::partition(PRIMARY, host);
         }
+    }
+
+    fn fault_log(&self) -> Option<&FaultLog> {
+        Some(&self.faults)
     }
 
     async fn heal(&self) {
@@ -84,13 +91,17 @@ impl Service for Cluster {
 }
 
 fn test(backup: Role) -> TestOutcome {
-    let mut sim = turmoil::Builder::new().rng_seed(1).simulation_duration(Duration::from_mins(5)).build();
+    rashomon::drive("read-write").nodes(2).sweep(0..3, |driver, seed| run(backup, driver, seed)).unwrap()
+}
+
+fn run(backup: Role, driver: Driver, seed: u64) -> Result<TestOutcome, TestError> {
+    let mut sim = turmoil::Builder::new().rng_seed(seed).simulation_duration(Duration::from_mins(5)).build();
     sim.host(PRIMARY, || serve(Role::Primary));
     sim.host(BACKUP, move || serve(backup));
     let (sender, outcome) = mpsc::channel();
     sim.client(CLIENTS, async move {
-        let cluster = Cluster { start: Instant::now() };
-        sender.send(rashomon::drive("read-write").nodes(2).run(&cluster).await?)?;
+        let cluster = Cluster { start: Instant::now(), faults: FaultLog::default() };
+        sender.send(driver.run(&cluster).await)?;
         Ok(())
     });
     sim.run().unwrap();
@@ -107,5 +118,6 @@ fn reads_from_the_backup_are_stale() {
     let outcome = test(Role::ReadReplica);
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
     assert!(outcome.failures[0].anomaly.contains("stale-read"), "{outcome}");
+    assert_eq!(outcome.nondeterminism, None);
     assert!(outcome.report.unwrap().is_file());
 }

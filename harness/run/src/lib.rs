@@ -27,7 +27,7 @@ mod cases;
 pub use budget::TimeBudget;
 pub use execute::{
     Finished, FinishedRun, RunError, RunWorld, Settings, SimulatedRun, Source, in_memory, in_world, info,
-    not_run, scheduled, scheduled_in, simulate, simulated,
+    not_run, scheduled, scheduled_in, seeded, simulate, simulated,
 };
 #[cfg(feature = "live")]
 pub use execute::{MaelstromTest, live, maelstrom, shell};

@@ -14,6 +14,8 @@ use rashomon_plan::Plan;
 use rashomon_system_file::KnownEntry;
 use serde::{Deserialize, Serialize};
 
+use crate::Record;
+
 /// What a run is checked against.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -97,6 +99,17 @@ impl Rules {
             kinds,
             roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len() as u16)).collect(),
             names: system.names(),
+        }
+    }
+
+    /// Adds the custom faults that were injected although the plan does not list them.
+    pub fn add_custom_faults(&mut self, record: &Record) {
+        for fault in &record.faults {
+            if let FaultKind::Custom(name) = fault.kind
+                && !self.custom_faults.contains(&name)
+            {
+                self.custom_faults.push(name);
+            }
         }
     }
 

@@ -271,11 +271,12 @@ pub(crate) fn when(op: &Op, has_times: bool) -> String {
     if has_times { instant(op.time) } else { format!("#{}", op.index) }
 }
 
-/// The effect of a fault in words; `no effect` if every counter is zero.
-pub(crate) fn effect(counts: &Counts) -> String {
+/// The effect of a fault in words. The faults that a test injects itself have no counters.
+pub(crate) fn effect(counts: &Counts, took_effect: bool) -> String {
     let parts: Vec<String> =
         counts.iter().map(|(counter, count)| counted(count, counter.unit().0, counter.unit().1)).collect();
-    if parts.is_empty() { "no effect".to_owned() } else { parts.join(", ") }
+    let uncounted = if took_effect { "not measured" } else { "no effect" };
+    if parts.is_empty() { uncounted.to_owned() } else { parts.join(", ") }
 }
 
 /// The count, operations, nodes and text of an error, for a table.
@@ -344,12 +345,15 @@ mod tests {
         assert_eq!(["0", "999", "1,000", "1,234,567"], [0, 999, 1000, 1_234_567].map(count));
         let times = [412, 3_210, 32_100, 1_250_000, 125_000_000].map(|us| span(Duration::from_micros(us)));
         assert_eq!(times, ["412 µs", "3.2 ms", "32 ms", "1.25 s", "125 s"]);
-        assert_eq!(effect(&Counts::default()), "no effect");
+        assert_eq!(effect(&Counts::default(), false), "no effect");
         let impact = Impact::new(FaultKind::SlowNode, [(Counter::Messages, 1), (Counter::Processes, 2)]);
         assert_eq!(
-            effect(&impact.counts),
+            effect(&impact.counts, true),
             "1 message affected, 2 unavailable processes had pending requests"
         );
-        assert_eq!(effect(&Impact::new(FaultKind::Clock, [(Counter::Clocks, 3)]).counts), "3 wrong clocks");
+        assert_eq!(
+            effect(&Impact::new(FaultKind::Clock, [(Counter::Clocks, 3)]).counts, true),
+            "3 wrong clocks"
+        );
     }
 }

@@ -57,7 +57,7 @@ pub use live::shell;
 #[cfg(feature = "live")]
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub use settings::Settings;
-pub use simulated::{SimulatedRun, in_memory, scheduled, scheduled_in, simulate, simulated};
+pub use simulated::{SimulatedRun, in_memory, scheduled, scheduled_in, seeded, simulate, simulated};
 pub use world::{Finished, RunWorld};
 
 /// The result of a run.
@@ -345,6 +345,7 @@ fn perform(
     #[cfg(feature = "live")]
     let monitor = world.is_real().then(|| starvation::start_monitor(&plan, folder, world.as_ref()));
     let mut stand_in = world.background().ok().map(|world| world.stand_in());
+    let recorded_faults = world.take_recorded_faults();
     let interpreter = Interpreter::new(
         world.as_mut(),
         clients.as_mut(),
@@ -356,7 +357,8 @@ fn perform(
     );
     #[cfg(feature = "live")]
     let interpreter = interpreter.with_monitor(monitor);
-    let interpreter = source.with_clients(interpreter).with_rules(&rules);
+    let interpreter =
+        source.with_clients(interpreter).with_rules(&rules).with_recorded_faults(recorded_faults);
     let (mut record, failure) = interpreter
         .with_stand_in(stand_in.as_mut())
         .with_budget(settings.budget)
@@ -389,6 +391,7 @@ fn perform(
         });
     }
 
+    rules.add_custom_faults(&record);
     record.untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
     record.connections = world.connections().map(Connections::opened).unwrap_or_default();

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicBool;
 use rashomon_core::client::Policy;
 use rashomon_core::{History, Op, Trace, WorldError};
 #[cfg(feature = "seeded-entropy")]
-use rashomon_entropy::seeded;
+pub use rashomon_entropy::seeded;
 use rashomon_plan::Plan;
 use rashomon_plan::schedule::Schedule;
 use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError, index};
@@ -128,8 +128,9 @@ pub fn simulate(
     seeded(source.plan().seed, || simulate_in_this_thread(source, limits, is_traced, observer, interrupted))
 }
 
+/// Calls `run`. Its entropy follows the seed only with the feature `seeded-entropy`.
 #[cfg(not(feature = "seeded-entropy"))]
-fn seeded<T: Send>(_seed: rashomon_core::Seed, run: impl FnOnce() -> T + Send) -> T {
+pub fn seeded<T: Send>(_seed: rashomon_core::Seed, run: impl FnOnce() -> T + Send) -> T {
     run()
 }
 

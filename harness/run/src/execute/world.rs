@@ -1,8 +1,10 @@
 //! The operations that a run needs in addition to those of [`World`].
 
 use std::collections::BTreeMap;
+use std::sync::mpsc::Receiver;
 
 use rashomon_core::{DataOutside, NodeId, Time, World, WorldError};
+use rashomon_nemesis::FaultCommand;
 use rashomon_results::{Network, NodeReport};
 use rashomon_sim::SimWorld;
 use rashomon_verdict::Record;
@@ -35,6 +37,11 @@ pub trait RunWorld: World {
     /// The nodes that may not have completed their first start when the run began.
     fn unconfirmed_starts(&self) -> &[NodeId] {
         &[]
+    }
+
+    /// Takes the channel on which a test in Rust records its own faults. Each must end [`World::poll`].
+    fn take_recorded_faults(&mut self) -> Option<Receiver<FaultCommand>> {
+        None
     }
 
     /// Records what the world has found apart from its events, after the nodes have stopped.

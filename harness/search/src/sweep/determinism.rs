@@ -19,24 +19,35 @@ use serde_json::json;
 /// Maximum length of a quoted event, in characters.
 const MAX_QUOTED: usize = 240;
 
-const CAUSES: [&str; 4] = [
-    if cfg!(all(feature = "seeded-entropy", target_os = "linux")) {
-        "a `HashMap` or a generator in a static, or a hasher that is seeded by addresses"
-    } else {
-        "`thread_rng`, or the order of a `HashMap`: the feature `seeded-entropy` fixes both, on Linux"
-    },
+const ENTROPY: &str = if cfg!(all(feature = "seeded-entropy", target_os = "linux")) {
+    "a `HashMap` or a generator in a static, or a hasher that is seeded by addresses"
+} else {
+    "`thread_rng`, or the order of a `HashMap`: the feature `seeded-entropy` fixes both, on Linux"
+};
+
+const CAUSES: &[&str] = &[
+    ENTROPY,
     "a real clock, such as `Instant::now`: take the time from the node's context",
     "statics, thread-locals or files that outlive a run",
     "threads that a node starts",
 ];
 
-/// The first difference between two simulations of one seed. `Display` explains it in several lines.
+/// The usual causes in async code.
+const SERVICE_CAUSES: &[&str] = &[
+    ENTROPY,
+    "a real clock, real sockets, or a runtime with several threads",
+    "the runtime's own random choices, as in `tokio::select!`: pass the seed to the runtime",
+    "statics, thread-locals or files that outlive a run",
+];
+
+/// The first difference between two runs of one seed. `Display` explains it in several lines.
 #[derive(Clone, Debug)]
 pub struct Difference {
     seed: u64,
     first: Mismatch,
     /// The first difference between two more runs, with traces. It is usually nearer to the cause.
     traced: Option<Mismatch>,
+    causes: &'static [&'static str],
 }
 
 /// A difference between two runs: the name of the part that differs, and its content in each run.
@@ -94,6 +105,7 @@ impl Difference {
             seed: plan.seed.0,
             first,
             traced: Mismatch::find("traces", [&trace(), &trace()], as_json),
+            causes: CAUSES,
         }
     }
 
@@ -112,6 +124,13 @@ impl Difference {
             .or_else(|| Mismatch::find("message counts", runs.map(|run| &run.network.links[..]), as_json))
             .or_else(|| Mismatch::of_findings(runs.map(|run| &run.verdict)))
             .map(|first| Difference::new(plan, first))
+    }
+
+    /// Compares two runs of async code.
+    pub(crate) fn of_service(seed: u64, runs: [&FinishedRun; 2]) -> Option<Difference> {
+        Mismatch::find("histories", runs.map(|run| run.history.ops()), as_json)
+            .or_else(|| Mismatch::of_findings(runs.map(|run| &run.verdict)))
+            .map(|first| Difference { seed, first, traced: None, causes: SERVICE_CAUSES })
     }
 
     /// Compares the history and the finding of a run in memory with those of a stored run.
@@ -148,7 +167,7 @@ impl Difference {
     }
 
     /// A note for the verdict, which shows the difference and lists its usual causes.
-    pub(super) fn note(&self) -> Note {
+    pub(crate) fn note(&self) -> Note {
         let mut excerpt = vec![format!("the first difference in their {}:", self.first.part)];
         excerpt.extend(self.first.lines());
         if let Some(traced) = &self.traced {
@@ -156,7 +175,7 @@ impl Difference {
             excerpt.extend(traced.lines());
         }
         excerpt.push("usual causes:".to_owned());
-        excerpt.extend(CAUSES.map(|cause| format!("- {cause}")));
+        excerpt.extend(self.causes.iter().map(|cause| format!("- {cause}")));
         let text = format!("the system is not deterministic: two runs of seed {} differ", self.seed);
         Note { kind: NoteKind::Nondeterminism, text, excerpt }
     }

@@ -1,6 +1,7 @@
 //! Reads the environment of a test: its name, Cargo's target folder, and `RASHOMON_SEED`.
 
 use std::env;
+use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 
 use rashomon_run::Settings;
@@ -18,6 +19,15 @@ pub(super) fn seed() -> Result<Option<u64>, TestError> {
     }
     let wrong = |_| TestError::Usage(format!("{SEED} is `{text}`; it must be a non-negative integer"));
     text.parse().map(Some).map_err(wrong)
+}
+
+/// The seeds of a sweep: those of the test, unless `RASHOMON_SEED` replaces them. There is at least one.
+pub(super) fn seeds(of_test: &Range<u64>) -> Result<RangeInclusive<u64>, TestError> {
+    match seed()? {
+        Some(seed) => Ok(seed..=seed),
+        None if of_test.is_empty() => Err(TestError::Usage(format!("there is no seed in {of_test:?}"))),
+        None => Ok(of_test.start..=of_test.end - 1),
+    }
 }
 
 /// The test that is running.

@@ -4,11 +4,13 @@
 
 mod simulation;
 mod driver;
+mod model;
 mod outcome;
 
 mod environment;
 mod validation;
 
-pub use driver::{Driver, RequestError, Service, drive};
+pub use driver::{ActiveFault, Driver, FaultLog, RequestError, Service, drive};
+pub use model::ModelWorkload;
 pub use outcome::{Failure, TestError, TestOutcome};
 pub use simulation::{Simulation, simulate};

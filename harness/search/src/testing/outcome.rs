@@ -27,7 +27,7 @@ pub enum TestError {
     Run(#[from] RunError),
     /// Code outside the inputs of a node has panicked, such as a workload or the destructor of a node. The
     /// text is the command that repeats the seed.
-    #[error("a simulation has panicked, with the message above. To repeat it: {0}")]
+    #[error("a run has panicked, with the message above. To repeat it: {0}")]
     Panic(String),
 }
 

@@ -194,13 +194,7 @@ impl Simulation {
     pub fn run(&self) -> Result<TestOutcome, TestError> {
         let begun = Instant::now();
         check_names(&self.system)?;
-        let seeds = match environment::seed()? {
-            Some(seed) => seed..=seed,
-            None if self.seeds.is_empty() => {
-                return Err(TestError::Usage(format!("there is no seed in {:?}", self.seeds)));
-            }
-            None => self.seeds.start..=self.seeds.end - 1,
-        };
+        let seeds = environment::seeds(&self.seeds)?;
         let first = self.plan_of(*seeds.start())?;
         let planned = seeds.end() - seeds.start() + 1;
         let (mut results, mut failure) = (SeedResults::default(), None);

@@ -37,7 +37,7 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
     for name in &system.workloads {
         let Some(info) = system.workload(name) else {
             let unknown = registry::unknown("workload", name, workloads);
-            return wrong(format!("{unknown} (`with_workload` adds your own)"));
+            return wrong(format!("{unknown} (`with_workload` or `with_model` adds your own)"));
         };
         if info.checkers.is_empty() {
             return wrong(format!("the workload `{name}` lists no checker"));

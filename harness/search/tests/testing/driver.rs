@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use rashomon_core::{Kind, NodeId, Validity, Value};
-use rashomon_search::testing::{RequestError, Service, TestError, TestOutcome, drive};
+use rashomon_core::{Kind, NodeId, Process, Validity, Value};
+use rashomon_search::testing::{Driver, FaultLog, RequestError, Service, TestError, TestOutcome, drive};
 use serde_json::json;
 
 use crate::{assert_contains, assert_reported};
@@ -28,9 +29,11 @@ enum Fault {
     TaskPanics,
     /// A write is applied only when the driver yields to the runtime.
     AcknowledgesEarly,
+    /// A recorded fault that deletes all data, and ends by itself.
+    Wipes(NodeId),
 }
 
-struct Registers(Fault, Mutex<State>);
+struct Registers(Fault, Mutex<State>, FaultLog);
 
 #[derive(Default)]
 struct State {
@@ -94,9 +97,23 @@ impl Service for Registers {
     async fn inject_faults(&self) {
         self.sleep(Duration::from_secs(1)).await;
         self.state().is_faulty = true;
+        if let Fault::Wipes(node) = self.0 {
+            let fault = self.2.start("wipe", &[node]);
+            self.state().values.clear();
+            self.sleep(Duration::from_millis(500)).await;
+            fault.stop();
+        }
+        if self.0 == Fault::Refuses {
+            self.2.start("refuse", &[]);
+            pending::<()>().await;
+        }
         if self.0 == Fault::TaskPanics {
             std::panic::catch_unwind(|| panic!("the log has a gap")).unwrap_err();
         }
+    }
+
+    fn fault_log(&self) -> Option<&FaultLog> {
+        Some(&self.2)
     }
 
     async fn heal(&self) {
@@ -107,9 +124,17 @@ impl Service for Registers {
     }
 }
 
+fn driver() -> Driver {
+    drive("read-write").nodes(2).time_limit(Duration::from_secs(3))
+}
+
 fn run(fault: Fault) -> Result<TestOutcome, TestError> {
-    let service = Registers(fault, Mutex::default());
-    let future = drive("read-write").nodes(2).time_limit(Duration::from_secs(3)).run(&service);
+    run_with(driver(), fault)
+}
+
+fn run_with(driver: Driver, fault: Fault) -> Result<TestOutcome, TestError> {
+    let service = Registers(fault, Mutex::default(), FaultLog::default());
+    let future = driver.run(&service);
     // A runtime with several threads needs `Send`.
     let mut future: std::pin::Pin<&mut (dyn Future<Output = _> + Send)> = pin!(future);
     loop {
@@ -170,4 +195,62 @@ fn a_deterministic_runtime_gives_the_same_history() {
         std::fs::read_to_string(folder.history_file()).unwrap()
     };
     assert_eq!(history(), history());
+}
+
+#[test]
+fn a_recorded_fault_is_in_the_verdict_the_history_and_the_report() {
+    let outcome = run(Fault::Wipes(NodeId(2))).unwrap();
+    let folder = assert_reported(&outcome, Validity::Invalid);
+    assert_contains(&outcome.to_string(), &["wipe n2", "may not repeat"]);
+    assert_contains(&std::fs::read_to_string(folder.report_file()).unwrap(), &["wipe n2", "not measured"]);
+    let history = folder.history().unwrap().unwrap();
+    let time = |f| history.ops().iter().find(|op| op.process == Process::Nemesis && op.f == f).unwrap().time;
+    assert_eq!(time("stop-wipe").since(time("start-wipe")), Duration::from_millis(500));
+}
+
+#[test]
+fn a_fault_after_the_time_limit_proves_nothing() {
+    assert_contains(&run(Fault::Refuses).unwrap().to_string(), &["faults: refuse"]);
+    let outcome = run_with(driver().time_limit(Duration::from_millis(500)), Fault::Refuses).unwrap();
+    assert_reported(&outcome, Validity::Unknown);
+    assert_contains(&outcome.to_string(), &["`inject_faults` neither returned"]);
+}
+
+#[test]
+fn a_fault_of_an_unknown_node_is_an_error() {
+    assert_contains(&run(Fault::Wipes(NodeId(3))).unwrap_err().to_string(), &["targets n3"]);
+}
+
+#[test]
+fn a_sweep_ends_at_its_first_failure_and_repeats_it() {
+    let test =
+        |driver, seed| run_with(driver, if seed < 2 { Fault::Refuses } else { Fault::Wipes(NodeId(1)) });
+    assert_reported(&driver().sweep(0..2, test).unwrap(), Validity::Valid);
+    let outcome = driver().sweep(0..5, test).unwrap();
+    assert_reported(&outcome, Validity::Invalid);
+    assert_eq!(outcome.failures[0].seeds, [2]);
+    assert_eq!(outcome.nondeterminism, None);
+    assert_contains(&outcome.to_string(), &["RASHOMON_SEED=2", "repeated in 3 of 3", "wipe from"]);
+}
+
+#[test]
+fn a_failure_that_does_not_repeat_stays_invalid() {
+    let is_first = AtomicBool::new(true);
+    let test = |driver, _| {
+        let fails = is_first.swap(false, Ordering::Relaxed);
+        run_with(driver, if fails { Fault::LosesDataWhenHealed } else { Fault::Refuses })
+    };
+    let outcome = driver().sweep(0..5, test).unwrap();
+    assert_reported(&outcome, Validity::Invalid);
+    assert_contains(&outcome.to_string(), &["did not repeat in 3 other runs", "not deterministic"]);
+}
+
+#[test]
+fn a_sweep_that_tests_nothing_is_no_pass() {
+    let test = |driver, _| run_with(driver, Fault::Refuses);
+    let outcome = driver().time_limit(Duration::from_millis(500)).sweep(0..2, test).unwrap();
+    assert_reported(&outcome, Validity::Unknown);
+    assert_contains(&driver().sweep(0..0, test).unwrap_err().to_string(), &["no seed"]);
+    let error = driver().sweep(0..1, |_, _| run(Fault::Refuses)).unwrap_err();
+    assert_contains(&error.to_string(), &["exactly once"]);
 }

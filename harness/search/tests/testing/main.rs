@@ -3,6 +3,7 @@
 mod determinism;
 mod driver;
 mod mirror;
+mod model;
 mod reference_systems;
 mod simulation;
 

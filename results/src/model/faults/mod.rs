@@ -66,9 +66,12 @@ impl FaultSpan {
     /// Describes the effect of the fault.
     pub(crate) fn effect(&self) -> String {
         match &self.impact {
-            Some(impact) => impact.details.iter().fold(describe::effect(&impact.counts), |text, detail| {
-                format!("{text}; {}", describe::clean(detail, 300))
-            }),
+            Some(impact) => impact
+                .details
+                .iter()
+                .fold(describe::effect(&impact.counts, impact.took_effect), |text, detail| {
+                    format!("{text}; {}", describe::clean(detail, 300))
+                }),
             None => "not on record".to_owned(),
         }
     }

@@ -48,6 +48,10 @@ impl Coverage {
 
     /// Describes the total effect of all injections.
     pub(crate) fn effect(&self) -> String {
-        if self.injected == 0 { "not injected".to_owned() } else { describe::effect(&self.counts) }
+        if self.injected == 0 {
+            "not injected".to_owned()
+        } else {
+            describe::effect(&self.counts, self.took_effect > 0)
+        }
     }
 }

@@ -105,6 +105,8 @@ pub enum NoteKind {
     Overlap,
     /// Two simulations of one seed were different.
     Nondeterminism,
+    /// Whether the seed of an async test repeats its failure.
+    Reproduction,
     /// A seeded bug did not show, or the system fails by design.
     Expectation,
 }
@@ -120,6 +122,7 @@ impl NoteKind {
             | NoteKind::SuspiciousLog
             | NoteKind::SkippedLines
             | NoteKind::Overlap
+            | NoteKind::Reproduction
             | NoteKind::Expectation
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.

@@ -48,6 +48,9 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn tick(&mut self) -> Fallible {
+        while let Some(command) = self.recorded_faults.as_ref().and_then(|faults| faults.try_recv().ok()) {
+            self.carry_out(command)?;
+        }
         self.sample_nodes();
         let now = self.world.now();
         if self.history.flush_if_due(now)? {

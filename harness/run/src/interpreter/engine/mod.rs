@@ -16,12 +16,13 @@ mod trials;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use rashomon_core::generator::{Generator, Invocation, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{AnyProbe, Invariant, NodeId, Rng, Roles, Time, World};
-use rashomon_nemesis::{FaultScheduler, Timeouts};
+use rashomon_nemesis::{FaultCommand, FaultScheduler, Timeouts};
 use rashomon_plan::Plan;
 use rashomon_verdict::Rules;
 use rashomon_workloads::Workload;
@@ -57,6 +58,8 @@ pub struct Interpreter<'a> {
     pool: ClientPool,
     load: Load,
     faults: Faults,
+    /// The faults that a test in Rust injects itself.
+    recorded_faults: Option<Receiver<FaultCommand>>,
     backoff: backoff::Backoff,
     invariants: Invariants,
     baseline: Baseline,
@@ -119,6 +122,7 @@ impl<'a> Interpreter<'a> {
             views: StateRecorder::measuring(plan, &nodes),
             world,
             stand_in: None,
+            recorded_faults: None,
             plan,
             nodes,
             interrupted,
@@ -163,6 +167,12 @@ impl<'a> Interpreter<'a> {
     /// Lets the clients of a measured run go on through this [stand-in](rashomon_core::Background::stand_in).
     pub(crate) fn with_stand_in(mut self, stand_in: Option<&'a mut Box<dyn World>>) -> Interpreter<'a> {
         self.stand_in = stand_in.map(|world| world.as_mut() as &mut dyn World);
+        self
+    }
+
+    /// Adds these faults to the run as they arrive.
+    pub(crate) fn with_recorded_faults(mut self, faults: Option<Receiver<FaultCommand>>) -> Interpreter<'a> {
+        self.recorded_faults = faults;
         self
     }
 

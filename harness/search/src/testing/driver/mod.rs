@@ -4,23 +4,29 @@
 //! task (`task`), and never runs at the same time. So a deterministic runtime stays deterministic, and the
 //! run has the same warm-up, final reads, verdict and report as any other.
 
+mod faults;
 mod panics;
+mod sweep;
 mod task;
 mod world;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use rashomon_core::client::Policy;
-use rashomon_core::{NodeId, Recovery, SystemInfo, Value};
+use rashomon_core::{NodeId, Recovery, SystemInfo, Validity, Value};
 use rashomon_plan::registry::ExternalChecker;
 use rashomon_plan::{Faults, KindList, Plan, PlanFile, System, SystemKind};
+use rashomon_results::{Note, NoteKind};
+use rashomon_run::{FinishedRun, RunError};
 use rashomon_workloads::WorkloadInfo;
 
 use super::environment::{self, CurrentTest};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
+pub use faults::{ActiveFault, FaultLog};
 
 /// A running system, with its client and the clock of its runtime. Implement the methods with `async fn`.
 pub trait Service {
@@ -38,8 +44,15 @@ pub trait Service {
     fn sleep(&self, duration: Duration) -> impl Future<Output = ()>;
 
     /// Injects faults beside the workload. It starts after the warm-up, and is dropped before `heal`.
+    ///
+    /// If it has neither returned nor [recorded](Service::fault_log) a fault by then, the run is unknown.
     fn inject_faults(&self) -> impl Future<Output = ()> {
         async {}
+    }
+
+    /// The log in which the test records its faults. Without one, verdict and report show none.
+    fn fault_log(&self) -> Option<&FaultLog> {
+        None
     }
 
     /// Ends all faults. The system must then recover, and serve the final reads.
@@ -64,6 +77,14 @@ impl<E: std::error::Error> From<E> for RequestError {
 }
 
 /// Begins a test that runs the workload of this name against a [`Service`].
+///
+/// ```
+/// # use rashomon_search::testing::{self as rashomon, Service, TestError};
+/// async fn is_linearizable(cluster: &impl Service) -> Result<(), TestError> {
+///     rashomon::drive("register").nodes(3).run(cluster).await?.assert_valid();
+///     Ok(())
+/// }
+/// ```
 pub fn drive(workload: &str) -> Driver {
     let info = SystemInfo { name: "service", nodes: 1, recovery: Recovery::PROGRAM, ..SystemInfo::DEFAULT };
     Driver {
@@ -78,6 +99,7 @@ pub fn drive(workload: &str) -> Driver {
         seed: 0,
         timeout: Duration::from_secs(1),
         test: CurrentTest::find(),
+        sweep: None,
     }
 }
 
@@ -90,6 +112,8 @@ pub struct Driver {
     seed: u64,
     timeout: Duration,
     test: CurrentTest,
+    /// Receives the run, if it belongs to a sweep.
+    sweep: Option<Sender<FinishedRun>>,
 }
 
 impl Driver {
@@ -174,9 +198,21 @@ impl Driver {
         let plan = Plan::assemble_with(Some(Arc::new(self.system)), self.fields, None, None, faults, seed)?;
         let policy =
             Policy { deadline: self.timeout, attempt: self.timeout, sessions: false, ..Policy::default() };
+        let nodes = NodeId::first(plan.nodes);
         let (thread, turns) = world::start(plan, self.test.settings(seed), self.timeout);
-        task::serve(service, policy, turns).await;
+        let served = task::serve(service, &nodes, policy, turns).await;
         let run = thread.join().unwrap_or_else(|cause| std::panic::resume_unwind(cause));
-        Ok(TestOutcome::of_run(&run?))
+        served?;
+        let mut run = run?;
+        if self.sweep.is_none() && run.verdict.valid == Validity::Invalid {
+            let text = "the failure may not repeat, since the seed decides only the requests; \
+                        `Driver::sweep` checks whether it does";
+            run.add_note(Note::new(NoteKind::Reproduction, text.to_owned())).map_err(RunError::from)?;
+        }
+        let outcome = TestOutcome::of_run(&run);
+        if self.sweep.is_some_and(|sweep| sweep.send(run).is_err()) {
+            return Err(TestError::Usage("the driver ran after its sweep had ended".to_owned()));
+        }
+        Ok(outcome)
     }
 }

@@ -8,23 +8,31 @@ use std::time::Duration;
 
 use rashomon_core::client::{Attempt, Attempts, Policy, Step};
 use rashomon_core::rpc::parse_reply;
-use rashomon_core::{Call, Event, Time, Value};
+use rashomon_core::{Call, Event, NodeId, Time, Value};
 
 use super::world::{Command, Turns};
 use super::{RequestError, Service};
+use crate::testing::TestError;
 
 /// The pause after an attempt that took no time. Without it, endless retries could keep a virtual clock from
 /// advancing. The first such attempt of an instant has no pause, so that the next request can follow it
 /// before the system's tasks run.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 
-/// Carries out the commands of the interpreter until it has no more.
-pub(super) async fn serve(service: &impl Service, policy: Policy, turns: Turns) {
+/// Carries out the commands of the interpreter until it has no more, or the test records a wrong fault.
+pub(super) async fn serve(
+    service: &impl Service,
+    nodes: &[NodeId],
+    policy: Policy,
+    turns: Turns,
+) -> Result<(), TestError> {
+    let Turns { commands, answers, recorded_faults, is_injecting } = turns;
+    let log = service.fault_log().cloned().unwrap_or_default();
     let client = Client { service, policy, start: service.now(), last_instant: AtomicU64::new(u64::MAX) };
     let mut calls = Vec::new();
     let mut faults = None;
     // This blocks only while the interpreter computes its next step.
-    while let Ok(command) = turns.commands.recv() {
+    while let Ok(command) = commands.recv() {
         let event = match command {
             Command::Call(call) => {
                 calls.push(Box::pin(client.call(call)));
@@ -32,7 +40,9 @@ pub(super) async fn serve(service: &impl Service, policy: Policy, turns: Turns) 
             }
             Command::InjectFaults => {
                 faults = Some(Box::pin(async {
+                    is_injecting.store(true, Ordering::Relaxed);
                     service.inject_faults().await;
+                    is_injecting.store(false, Ordering::Relaxed);
                     pending().await
                 }));
                 continue;
@@ -44,17 +54,28 @@ pub(super) async fn serve(service: &impl Service, policy: Policy, turns: Turns) 
                 None
             }
             Command::Poll(until) => {
-                let next = client.until(until, next_completion(&mut calls));
+                // A fault ends the wait, so that the history has it at the right time.
+                let recorded = async {
+                    log.changed().await;
+                    None
+                };
+                let next = race(recorded, client.until(until, next_completion(&mut calls)));
                 match &mut faults {
                     Some(faults) => race(faults, next).await,
                     None => next.await,
                 }
             }
         };
-        if turns.answers.send((client.now(), event)).is_err() {
+        for entry in log.take_unread() {
+            if recorded_faults.send(entry.into_command(nodes)?).is_err() {
+                break;
+            }
+        }
+        if answers.send((client.now(), event)).is_err() {
             break;
         }
     }
+    Ok(())
 }
 
 /// The result of the future that is ready first. If both are, that is `preferred`.

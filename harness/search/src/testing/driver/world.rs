@@ -7,11 +7,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rashomon_core::{Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError};
+use rashomon_nemesis::FaultCommand;
 use rashomon_plan::Plan;
 use rashomon_results::Network;
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Finished, FinishedRun, RunError, RunWorld, Settings, in_world};
-use rashomon_verdict::Record;
+use rashomon_verdict::{Incident, Record};
 
 use super::panics::PanicWatch;
 
@@ -34,6 +35,9 @@ pub(super) type Answer = (Time, Option<Event>);
 pub(super) struct Turns {
     pub(super) commands: Receiver<Command>,
     pub(super) answers: Sender<Answer>,
+    pub(super) recorded_faults: Sender<FaultCommand>,
+    /// Whether `inject_faults` has begun and not returned.
+    pub(super) is_injecting: Arc<AtomicBool>,
 }
 
 /// Runs the plan in a new thread. That thread closes the channel of commands before it checks the history.
@@ -44,6 +48,8 @@ pub(super) fn start(
 ) -> (JoinHandle<Result<FinishedRun, RunError>>, Turns) {
     let (command_sender, commands) = channel();
     let (answers, answer_receiver) = channel();
+    let (recorded_faults, fault_receiver) = channel();
+    let is_injecting = Arc::new(AtomicBool::new(false));
     let interrupted = Arc::new(AtomicBool::new(false));
     let world = Box::new(ServiceWorld {
         nodes: NodeId::first(plan.nodes),
@@ -52,10 +58,12 @@ pub(super) fn start(
         timeout,
         commands: command_sender,
         answers: answer_receiver,
+        recorded_faults: Some(fault_receiver),
+        is_injecting: Arc::clone(&is_injecting),
         interrupted: Arc::clone(&interrupted),
     });
     let thread = thread::spawn(move || in_world(&plan, world, &settings, &mut NoObserver, &interrupted));
-    (thread, Turns { commands, answers })
+    (thread, Turns { commands, answers, recorded_faults, is_injecting })
 }
 
 struct ServiceWorld {
@@ -65,6 +73,8 @@ struct ServiceWorld {
     timeout: Duration,
     commands: Sender<Command>,
     answers: Receiver<Answer>,
+    recorded_faults: Option<Receiver<FaultCommand>>,
+    is_injecting: Arc<AtomicBool>,
     interrupted: Arc<AtomicBool>,
     panics: Arc<PanicWatch>,
 }
@@ -123,11 +133,17 @@ impl World for ServiceWorld {
     }
 
     fn inject(&mut self, _id: FaultId, _disruption: &Disruption) -> Result<(), WorldError> {
-        unreachable!("the plan of a service has no faults")
+        // The plan has no faults, so the test has injected this one.
+        Ok(())
+    }
+
+    fn prepare_heal(&mut self, _id: FaultId) -> bool {
+        self.ask(Command::Heal, self.now);
+        true
     }
 
     fn heal(&mut self, _id: FaultId) -> Result<Impact, WorldError> {
-        unreachable!("the plan of a service has no faults")
+        Ok(Impact { took_effect: true, ..Impact::default() })
     }
 }
 
@@ -137,8 +153,17 @@ impl RunWorld for ServiceWorld {
         false
     }
 
+    fn take_recorded_faults(&mut self) -> Option<Receiver<FaultCommand>> {
+        self.recorded_faults.take()
+    }
+
     fn add_facts(&self, record: &mut Record) {
         self.panics.report(record);
+        if record.faults.is_empty() && self.is_injecting.load(Ordering::Relaxed) {
+            let step = "`inject_faults` neither returned nor recorded a fault; raise `time_limit`, or \
+                        implement `Service::fault_log`";
+            record.incidents.push((self.now, Incident::NeverFired { step: step.to_owned() }));
+        }
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {

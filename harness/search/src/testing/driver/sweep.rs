@@ -1,0 +1,122 @@
+//! Runs a test of async code with many seeds, and finds out whether a failure repeats.
+
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::channel;
+use std::time::Instant;
+
+use rashomon_core::{Seed, Validity};
+use rashomon_results::{Case, Note, NoteKind, RunInfo, Shard, StoreError, index};
+use rashomon_run::{FinishedRun, RunError, seeded};
+
+use super::Driver;
+use crate::shrink::sim::{Kept, NotShrunk};
+use crate::sweep::{Difference, Sweep, SweepOutcome, seed_name};
+use crate::testing::{TestError, TestOutcome, environment};
+
+/// Number of further runs of a seed that has failed.
+const RERUNS: usize = 3;
+
+type Test<'a> = dyn Fn(Driver, u64) -> Result<TestOutcome, TestError> + Sync + 'a;
+
+impl Driver {
+    /// Calls `test` for one seed after the other, until a run fails. `RASHOMON_SEED` replaces the seeds.
+    ///
+    /// `test` creates a runtime and an empty system, and [runs](Driver::run) the driver that it gets. With
+    /// the feature `seeded-entropy`, each call has a fresh thread whose entropy follows the seed. A failed
+    /// seed runs three more times, and the outcome says how often the failure repeated.
+    pub fn sweep(
+        self,
+        seeds: Range<u64>,
+        test: impl Fn(Driver, u64) -> Result<TestOutcome, TestError> + Sync,
+    ) -> Result<TestOutcome, TestError> {
+        let begun = Instant::now();
+        let mut sweep = Sweep::default();
+        let mut shown: Option<FinishedRun> = None;
+        let mut difference = None;
+        for seed in environment::seeds(&seeds)? {
+            let mut run = self.run_seed(seed, &test)?;
+            sweep.is_over = run.verdict.valid != Validity::Valid && !run.verdict.is_vacuous();
+            if sweep.is_over {
+                difference = self.repeat(seed, &test, &mut run).map_err(RunError::from)?;
+            }
+            sweep.cases.push(case(seed, &run));
+            if let Some(previous) = shown.replace(run) {
+                previous.folder.remove().map_err(RunError::from)?;
+            }
+            if sweep.is_over {
+                break;
+            }
+        }
+        let shown = shown.expect("a sweep has a seed");
+        shown.folder.make_latest().map_err(RunError::from)?;
+        index::write(&self.test.out).map_err(RunError::from)?;
+        let info = RunInfo { run: None, ..shown.verdict.info.clone() }.timed(begun.elapsed());
+        let planned = sweep.cases.len() as u64;
+        let mut suite = sweep.into_suite("drive", info, Shard::WHOLE, planned);
+        let notes = shown.verdict.notes.iter().filter(|note| note.kind == NoteKind::Reproduction);
+        suite.notes.extend(notes.cloned());
+        let kept = vec![Kept::unshrunk(shown, NotShrunk::Disabled)];
+        Ok(TestOutcome::of_sweep(&SweepOutcome { suite, kept, difference })?)
+    }
+
+    fn run_seed(&self, seed: u64, test: &Test<'_>) -> Result<FinishedRun, TestError> {
+        let (sender, runs) = channel();
+        let driver = Driver { seed, sweep: Some(sender), ..self.clone() };
+        let command = self.test.settings(seed).command;
+        match catch_unwind(AssertUnwindSafe(|| seeded(Seed(seed), || test(driver, seed)))) {
+            Ok(Ok(_)) => {}
+            Ok(Err(TestError::Run(reason))) => {
+                return Err(TestError::Run(format!("{reason}\nTo repeat it: {command}")));
+            }
+            Ok(Err(error)) => return Err(error),
+            Err(_) => return Err(TestError::Panic(command)),
+        }
+        match (runs.try_recv(), runs.try_recv()) {
+            (Ok(run), Err(_)) => Ok(run),
+            _ => Err(TestError::Usage("the function of a sweep must run its driver exactly once".to_owned())),
+        }
+    }
+
+    /// Runs a failed seed again, and notes the result in its report. A run with a worse verdict replaces
+    /// `failed`. Returns the first difference between the runs.
+    fn repeat(
+        &self,
+        seed: u64,
+        test: &Test<'_>,
+        failed: &mut FinishedRun,
+    ) -> Result<Option<Difference>, StoreError> {
+        let mut reruns = Vec::new();
+        let mut excerpt = Vec::new();
+        for _ in 0..RERUNS {
+            match self.run_seed(seed, test) {
+                Ok(run) if run.verdict.valid > failed.verdict.valid => {
+                    reruns.push(std::mem::replace(failed, run));
+                }
+                Ok(run) => reruns.push(run),
+                // An error must not hide the failure.
+                Err(error) => excerpt.push(format!("one run has no verdict: {error}")),
+            }
+        }
+        let symptom = |run: &FinishedRun| {
+            let Case { valid, findings, .. } = case(seed, run);
+            (valid, findings.into_iter().next().map(|finding| finding.symptom))
+        };
+        let repeated = reruns.iter().filter(|run| symptom(run) == symptom(failed)).count();
+        let text = match repeated {
+            0 => format!("the failure did not repeat in {RERUNS} other runs of seed {seed}"),
+            _ => format!("the failure repeated in {repeated} of {RERUNS} other runs of seed {seed}"),
+        };
+        failed.add_note(Note { kind: NoteKind::Reproduction, text, excerpt })?;
+        let difference = reruns.iter().find_map(|run| Difference::of_service(seed, [failed, run]));
+        if let Some(difference) = &difference {
+            failed.add_note(difference.note())?;
+        }
+        reruns.into_iter().try_for_each(|run| run.folder.remove())?;
+        Ok(difference)
+    }
+}
+
+fn case(seed: u64, run: &FinishedRun) -> Case {
+    Case { vacuous: run.verdict.is_vacuous(), ..Case::new(seed_name(seed), &run.verdict) }
+}
