@@ -6,7 +6,6 @@
 //! ```
 
 use std::error::Error;
-use std::time::Duration;
 
 use libraries::{Omnipaxos, OmnipaxosWithSnapshots, RaftRs, RaftRsOverDatagrams};
 use rashomon::simulate;
@@ -26,7 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         _ => return Err(format!("unknown system `{system}`").into()),
     };
     if seeds.clone().count() > 1 {
-        simulation = simulation.shrink_time(Duration::ZERO);
+        simulation = simulation.shrink_attempts(0);
     }
     let plan = format!("version = 1\n{}", plan.join("\n"));
     let outcome = simulation.plan(&plan).seeds(seeds).keep_going().out("runs").run()?;

@@ -22,7 +22,7 @@ fn keeps_up_on_ordered_links() {
 #[test]
 fn a_delta_snapshot_loses_decided_writes() {
     let simulation = simulate::<OmnipaxosWithSnapshots>().rate(30).seeds(0..20);
-    let outcome = simulation.shrink_time(Duration::ZERO).run().unwrap();
+    let outcome = simulation.shrink_attempts(0).run().unwrap();
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
     assert!(outcome.failures[0].anomaly.contains("linearizable-register"), "{outcome}");
 }

@@ -1,7 +1,5 @@
 //! raft-rs passes, and mistakes in the code around it are found.
 
-use std::time::Duration;
-
 use libraries::{RaftRs, RaftRsOverDatagrams};
 use rashomon::core::Validity;
 use rashomon::{Failure, Simulation, simulate};
@@ -23,7 +21,7 @@ fn survives_reordered_and_duplicated_messages() {
 
 /// The violation of the first seed that has one.
 fn violation(simulation: Simulation) -> Failure {
-    let simulation = simulation.nodes(3).rate(30).seeds(0..500).jobs(1).shrink_time(Duration::ZERO);
+    let simulation = simulation.nodes(3).rate(30).seeds(0..500).jobs(1).shrink_attempts(0);
     let outcome = simulation.run().unwrap();
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
     outcome.failures[0].clone()

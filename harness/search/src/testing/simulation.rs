@@ -29,6 +29,12 @@ const PLAN: &str = "the plan";
 ///
 /// Each seed chooses its own cluster size, workload, load, latencies and faults, as in `rashomon sim`. A
 /// value that you set with a method of [`Simulation`] is used for every seed instead.
+///
+/// ```
+/// # use rashomon_search::testing as rashomon;
+/// # use rashomon_systems::echo::Echo as Mine;
+/// rashomon::simulate::<Mine>().nodes(3).rate(20).faults("pause,kill").seeds(0..3).assert_valid();
+/// ```
 pub fn simulate<S: rashomon_core::System>() -> Simulation {
     Simulation::of(&AnySystem::of::<S>())
 }
@@ -43,7 +49,8 @@ pub struct Simulation {
     faults: Option<String>,
     seeds: Range<u64>,
     jobs: usize,
-    shrink_time: Duration,
+    shrink_attempts: u64,
+    shrink_time: Option<Duration>,
     keeps_going: bool,
     allows_nondeterminism: bool,
     test: CurrentTest,
@@ -51,6 +58,7 @@ pub struct Simulation {
 
 impl Simulation {
     /// Like [`simulate`], for a system that is given as a value instead of a type.
+    #[doc(hidden)]
     pub fn of(system: &AnySystem) -> Simulation {
         Simulation {
             system: System::from(*system),
@@ -59,7 +67,8 @@ impl Simulation {
             faults: None,
             seeds: 0..100,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
-            shrink_time: Duration::from_secs(20),
+            shrink_attempts: 500,
+            shrink_time: None,
             keeps_going: false,
             allows_nondeterminism: false,
             test: CurrentTest::find(),
@@ -156,9 +165,16 @@ impl Simulation {
         self
     }
 
-    /// Sets the real time for shrinking each kind of violation. Default: 20 s. Zero turns shrinking off.
+    /// Sets how many runs may be tried to shrink each kind of violation. Default: 500. Zero turns shrinking
+    /// off.
+    pub fn shrink_attempts(mut self, attempts: u64) -> Simulation {
+        self.shrink_attempts = attempts;
+        self
+    }
+
+    /// Also limits shrinking by real time. Its result then depends on the speed of the machine.
     pub fn shrink_time(mut self, time: Duration) -> Simulation {
-        self.shrink_time = time;
+        self.shrink_time = Some(time);
         self
     }
 
@@ -253,10 +269,10 @@ impl Simulation {
     }
 
     fn shrink(&self, plan: &Plan, settings: &Settings, original: FinishedRun) -> Result<Kept, RunError> {
-        let schedule = if self.shrink_time.is_zero() {
+        let schedule = if self.shrink_attempts == 0 || self.shrink_time == Some(Duration::ZERO) {
             Err(NotShrunk::Disabled)
         } else {
-            let effort = Effort { jobs: self.jobs, time: self.shrink_time };
+            let effort = Effort { jobs: self.jobs, attempts: self.shrink_attempts, time: self.shrink_time };
             shrink(plan, &settings.command, &effort, &AtomicBool::new(false), &|_| {})
         };
         keep(plan, original, schedule, settings, |_| settings.command.clone())

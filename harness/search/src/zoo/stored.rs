@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{SystemInfo, Validity};
@@ -17,7 +17,7 @@ use rashomon_run::{Source, simulate};
 use rashomon_verdict::check::Limits;
 
 use super::{Subject, Variant, is_find, is_problem};
-use crate::shrink::sim::{Effort, Progress, shrink};
+use crate::shrink::sim::{Effort, shrink};
 use crate::sweep::check;
 
 const UPDATE: &str = "UPDATE_ZOO=1 cargo test --release -p rashomon-search --lib zoo::stored";
@@ -116,7 +116,6 @@ fn search(subject: &Subject) -> String {
 }
 
 fn shrunk(plan: &Plan) -> Option<Schedule> {
-    let is_over = AtomicBool::new(false);
-    let watch = |progress: &Progress| is_over.store(progress.attempts >= MAX_ATTEMPTS, Ordering::Relaxed);
-    shrink(plan, "", &Effort { jobs: 1, time: Duration::from_hours(1) }, &is_over, &watch).ok()
+    let effort = Effort { jobs: 1, attempts: MAX_ATTEMPTS, time: None };
+    shrink(plan, "", &effort, &AtomicBool::new(false), &|_| {}).ok()
 }

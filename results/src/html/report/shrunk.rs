@@ -101,7 +101,7 @@ fn statistics(shrunk: &Shrunk) -> Markup {
         p.details {
             "Shrunk from seed " (shrunk.seed) " in " (describe::counted(shrunk.attempts, "run", "runs")) " and "
             (describe::span(Duration::from_millis(shrunk.took_ms)))
-            @if shrunk.unfinished { "; the time was up before everything was tried" }
+            @if shrunk.unfinished { "; it stopped before everything was tried" }
             ". The original run is in the folder " code { "original" } "; "
             code { (describe::clean(&shrunk.command, 1000)) } " repeats it."
         }

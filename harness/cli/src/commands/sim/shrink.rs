@@ -38,7 +38,7 @@ pub(super) fn shrink_and_keep(
         let Progress { step, attempts, faults, ops } = progress;
         bar.set_message(format!("{faults} faults, {ops} ops  trying fewer {step}, run {attempts}"));
     };
-    let effort = Effort { jobs: driver.jobs(), time };
+    let effort = Effort { jobs: driver.jobs(), attempts: u64::MAX, time: Some(time) };
     let schedule = shrink(plan, &settings.command, &effort, &driver.interrupted, &watch);
     bar.finish_and_clear();
     keep(plan, original, schedule, settings, replay)

@@ -75,7 +75,7 @@ impl Kept {
         let messages = change("messages", |size| size.messages);
         let touched = change("touched by the network", |size| size.touched);
         let seconds = *took_ms as f64 / 1000.0;
-        let more = if *unfinished { "; the time was up before everything was tried" } else { "" };
+        let more = if *unfinished { "; it stopped before everything was tried" } else { "" };
         format!(
             "  shrunk  {faults}, {nodes}, {clients}, {ops}\n          \
              {messages}, {touched}\n          \

@@ -7,7 +7,7 @@
 //! messages: see `passes`.
 //!
 //! The result depends only on the run and the number of attempts. Attempts run in parallel, but the first one
-//! in order that fails is used, whichever ends first. The time limit is real time, so a faster machine
+//! in order that fails is used, whichever ends first. With a limit in real time, a faster machine
 //! shrinks further.
 
 mod keep;

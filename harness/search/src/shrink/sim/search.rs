@@ -16,8 +16,10 @@ use rashomon_verdict::check::Limits;
 pub struct Effort {
     /// The number of parallel attempts.
     pub jobs: usize,
+    /// The maximum number of attempts.
+    pub attempts: u64,
     /// The time limit, in real time.
-    pub time: Duration,
+    pub time: Option<Duration>,
 }
 
 /// The state of the search.
@@ -33,11 +35,12 @@ pub struct Progress {
     pub ops: usize,
 }
 
-/// Runs attempts until the time is up.
+/// Runs attempts until it reaches a limit.
 pub(super) struct Shrinker<'a> {
     finding: Finding,
     jobs: usize,
-    deadline: Instant,
+    max_attempts: u64,
+    deadline: Option<Instant>,
     interrupted: &'a AtomicBool,
     attempts: AtomicU64,
     progress: Mutex<Progress>,
@@ -56,7 +59,8 @@ impl<'a> Shrinker<'a> {
         Shrinker {
             finding,
             jobs: effort.jobs.max(1),
-            deadline: begun + effort.time,
+            max_attempts: effort.attempts,
+            deadline: effort.time.and_then(|time| begun.checked_add(time)),
             interrupted,
             attempts: AtomicU64::new(0),
             progress: Mutex::new(Progress::default()),
@@ -69,9 +73,14 @@ impl<'a> Shrinker<'a> {
         self.attempts.load(Ordering::Relaxed)
     }
 
-    /// Whether the time is up or the search was interrupted.
+    /// Whether no further attempt may begin.
     pub(super) fn is_over(&self) -> bool {
-        self.interrupted.load(Ordering::Relaxed) || Instant::now() >= self.deadline
+        self.attempts() >= self.max_attempts || self.must_stop()
+    }
+
+    /// Whether the time is up or the search was interrupted. This also ends the attempts that have begun.
+    fn must_stop(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed) || self.deadline.is_some_and(|end| Instant::now() >= end)
     }
 
     /// Reports what the search removes next, and from which schedule.
@@ -110,7 +119,8 @@ impl<'a> Shrinker<'a> {
         (self.watch)(&Progress { attempts, ..progress });
         let enough = AtomicBool::new(false);
         let mut clock = Clock { search: self, enough: &enough };
-        let time = self.deadline.saturating_duration_since(Instant::now());
+        let time =
+            self.deadline.map_or(Limits::default().time, |end| end.saturating_duration_since(Instant::now()));
         let limits = Limits { time, ..Limits::default() };
         let run = simulate(Source::Schedule(schedule), limits, is_traced, &mut clock, &enough).ok()?;
         // An interrupted run proves nothing.
@@ -123,6 +133,8 @@ impl<'a> Shrinker<'a> {
         count: usize,
         candidate: &(dyn Fn(usize) -> Schedule + Sync),
     ) -> Option<usize> {
+        let before = self.attempts();
+        let count = (count as u64).min(self.max_attempts - before) as usize;
         let next = AtomicUsize::new(0);
         let found = AtomicUsize::new(usize::MAX);
         let work = || {
@@ -147,7 +159,11 @@ impl<'a> Shrinker<'a> {
                 }
             });
         }
-        Some(found.into_inner()).filter(|number| *number < count)
+        let found = Some(found.into_inner()).filter(|number| *number < count)?;
+        // Later candidates ran only because of the parallelism. Counting them would make the result depend on
+        // the machine.
+        self.attempts.store(before + found as u64 + 1, Ordering::Relaxed);
+        Some(found)
     }
 }
 
@@ -159,7 +175,7 @@ struct Clock<'a> {
 
 impl Observer for Clock<'_> {
     fn event(&mut self, event: &Event<'_>) {
-        if matches!(event, Event::Tick(_)) && self.search.is_over() {
+        if matches!(event, Event::Tick(_)) && self.search.must_stop() {
             self.enough.store(true, Ordering::Relaxed);
         }
     }

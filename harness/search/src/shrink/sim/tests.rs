@@ -11,7 +11,7 @@ use rashomon_run::progress::NoObserver;
 
 use super::*;
 
-const EFFORT: Effort = Effort { jobs: 2, time: Duration::from_mins(10) };
+const EFFORT: Effort = Effort { jobs: 2, attempts: u64::MAX, time: None };
 
 fn flags(bug: &str) -> PlanFile {
     PlanFile {
@@ -143,7 +143,7 @@ fn a_valid_run_is_not_shrunk() {
 #[test]
 fn without_time_there_is_no_result() {
     let (plan, _) = &*FAILING;
-    let none = Effort { jobs: 1, time: Duration::ZERO };
+    let none = Effort { time: Some(Duration::ZERO), ..EFFORT };
     let refused = shrink(plan, "again", &none, &AtomicBool::new(false), &|_| {});
     assert!(matches!(refused, Err(NotShrunk::NoTime)), "{refused:?}");
 }
@@ -152,7 +152,7 @@ fn without_time_there_is_no_result() {
 fn an_interrupted_search_returns_its_best_result() {
     let (plan, run) = &*FAILING;
     let never = AtomicBool::new(false);
-    let effort = Effort { jobs: 1, time: Duration::ZERO };
+    let effort = Effort { time: Some(Duration::ZERO), ..EFFORT };
     let finding = Finding::first(&run.verdict.checkers).unwrap();
     let search = Shrinker::new(finding, &effort, Instant::now(), &never, &|_| {});
     let whole = Schedule::of(plan, &run.history, &run.schedule);
@@ -176,7 +176,7 @@ fn a_liveness_violation_is_shrunk_and_its_file_repeats_it() {
         1,
     )
     .unwrap();
-    let effort = Effort { jobs: 1, time: Duration::from_hours(1) };
+    let effort = Effort { jobs: 1, ..EFFORT };
     let schedule = shrink(&plan, "", &effort, &AtomicBool::new(false), &|_| {}).unwrap();
     assert_eq!((schedule.plan.scenarios.len(), schedule.plan.kinds().len()), (1, 0));
     let schedule = rashomon_plan::schedule::parse("shrunk.json", &schedule.to_text()).unwrap();

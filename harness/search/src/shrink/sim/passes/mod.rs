@@ -30,7 +30,7 @@ const MARGINS: [Duration; 4] = [
     Duration::from_millis(1200),
 ];
 
-/// Simplifies a failing run until the time is up.
+/// Simplifies a failing run until nothing changes, or the search reaches a limit.
 pub(super) fn all(search: &Shrinker<'_>, whole: &Schedule) -> Schedule {
     search.step("the end", whole);
     let mut current = cut(search, whole.clone());
