@@ -9,11 +9,12 @@ use crate::{Backlog, Request, Workload};
 /// Maximum number of operations that are generated to find one with a given name.
 const MAX_DRAWS: usize = 1000;
 
-/// A workload whose operations each use one key, and do not depend on replies. See [`Workload`] for the
-/// methods.
-pub(crate) trait KeyedWorkload: Default + Send + 'static {
+/// A workload whose operations each use one key, and do not depend on replies.
+pub trait KeyedWorkload: Default + Send + 'static {
     /// Whether each key is a set of unique integers, which may become visible late.
+    #[doc(hidden)]
     const IS_SET: bool = false;
+    /// See [`Workload::overwrites`].
     const OVERWRITES: bool = false;
     /// Whether a client can keep others from writing to a key, also between its requests.
     const HAS_LEASES: bool = false;
@@ -23,24 +24,32 @@ pub(crate) trait KeyedWorkload: Default + Send + 'static {
         true
     }
 
+    /// The next operation, on a key from [`Keys::draw`].
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation>;
 
+    /// See [`Workload::request`].
     fn request(&self, invocation: &Invocation) -> Request;
 
+    /// See [`Workload::response`].
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String>;
 
+    /// See [`Workload::is_write`].
     fn is_write(&self, invocation: &Invocation) -> bool {
         !self.request(invocation).read_only
     }
 
+    /// See [`Workload::read_back`].
     fn read_back(&self, _write: &Invocation) -> Option<Invocation> {
         None
     }
 
+    /// The reads for the end of a run. The default is one operation `read` for each key.
     fn final_reads(&self, keys: &Keys) -> Vec<Invocation> {
         keys.all().iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
     }
 
+    /// See [`Workload::adopt`].
+    #[doc(hidden)]
     fn adopt(&mut self, _invocation: &mut Invocation) -> Result<(), String> {
         Ok(())
     }

@@ -90,25 +90,30 @@ pub trait Workload: Generator<Invocation> {
     /// Called before the first operation if the system is a program with its own storage. A workload that
     /// overwrites values then writes numbers of varying length, and chooses keys so that overwrites do not
     /// hide a lost write.
+    #[doc(hidden)]
     fn test_storage(&mut self) {}
 
     /// Starts tracking the [`backlog`](Self::backlog), if writes may take a while to become visible.
     /// `has_settle` says whether the system declares a `settle` time; some workloads allow such a delay only
     /// then.
+    #[doc(hidden)]
     fn track_backlog(&mut self, _has_settle: bool) {}
 
     /// The acknowledged writes that no read has shown yet.
+    #[doc(hidden)]
     fn backlog(&mut self) -> Option<&mut Backlog> {
         None
     }
 
     /// The name of the operation that reads one key, to see whether its acknowledged writes have become
     /// visible.
+    #[doc(hidden)]
     fn backlog_operation(&self) -> &'static str {
         "read"
     }
 
     /// Called when a node may just have crashed or restarted. One crash can cause several calls.
+    #[doc(hidden)]
     fn observe_crash(&mut self) {}
 
     /// Called before the first operation. `serving` returns the nodes that serve a given type of request.
@@ -144,17 +149,20 @@ pub trait Workload: Generator<Invocation> {
 
     /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
     /// while, the last time with `Phase::Final`.
+    #[doc(hidden)]
     fn is_behind(&self, _completion: &Op) -> bool {
         false
     }
 
     /// Takes the text that the user gives with `--input`, or says what is wrong with it. `None` if it needs
     /// no input.
+    #[doc(hidden)]
     fn set_input(&mut self, _text: &str) -> Option<Result<(), ParseError>> {
         None
     }
 
     /// What the system has computed for the user: the name and the text of a file for the folder of the run.
+    #[doc(hidden)]
     fn result_file(&self) -> Option<(&'static str, String)> {
         None
     }
@@ -180,6 +188,7 @@ pub trait Workload: Generator<Invocation> {
     /// The workload fills in the [fields of the client](Field::of_client), and remembers what its closing
     /// phase and final reads must cover. It refuses an operation that its checkers would misread, and says
     /// why.
+    #[doc(hidden)]
     fn adopt(&mut self, _thread: usize, _invocation: &mut Invocation) -> Result<(), String> {
         Ok(())
     }
@@ -200,6 +209,7 @@ pub struct WorkloadInfo {
     pub requests: &'static [RequestExample<'static>],
     /// How users enter request fields in `rashomon shell`. Lists only the fields whose syntax does not follow
     /// from the examples in `requests`.
+    #[doc(hidden)]
     pub fields: &'static [Field],
     /// The names of the checkers for its histories.
     pub checkers: &'static [&'static str],
@@ -214,6 +224,7 @@ pub struct WorkloadInfo {
     pub implies: &'static [&'static str],
     /// How many written values one reply can contain. `None` if the plan's `value-size` cannot be used with
     /// this workload, because the system must interpret the values or a reply can have any number of them.
+    #[doc(hidden)]
     pub values_per_reply: Option<ValuesPerReply>,
 }
 

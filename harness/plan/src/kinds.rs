@@ -43,9 +43,12 @@ pub(crate) fn is_applicable(kind: FaultKind, system: &System, nodes: u16) -> boo
     let has_wipeable_node = || {
         Roles::assign(&system.roles, &NodeId::first(nodes)).is_ok_and(|roles| !roles.wipeable().is_empty())
     };
+    let needs_disk = spec.family == Family::Disk || spec.destroys != DataLoss::None;
+    // Without a disk, a kill loses what clients have written, and that is no bug.
+    let loses_writes = kind.ends_process() && system.has_workload();
     nodes >= system.min_nodes(kind)
         && system.ruled_out.iter().all(|(other, _)| *other != RuledOut::Fault(kind))
-        && (system.durable || !kind.ends_process() && spec.family != Family::Disk)
+        && (system.durable || !needs_disk && !loses_writes)
         && (spec.destroys != DataLoss::Everything || has_wipeable_node())
         && (kind != FaultKind::Membership || system.membership)
 }

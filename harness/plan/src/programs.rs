@@ -31,9 +31,9 @@ impl Plan {
         self.custom_workload().is_some_and(|workload| !workload.has_rules())
     }
 
-    /// Whether the harness sends requests itself. Otherwise only `[tests]` does.
+    /// Whether the harness sends requests itself. Otherwise only `[tests]` does, or there are none.
     pub fn has_clients(&self) -> bool {
-        self.custom_workload().is_none_or(CustomWorkloadInfo::has_operations)
+        self.system.has_workload() && self.custom_workload().is_none_or(CustomWorkloadInfo::has_operations)
     }
 
     /// The encoding of values, if the program has a `value-size` that applies to the workload.

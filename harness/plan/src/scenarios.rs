@@ -35,6 +35,11 @@ fn needs_failover(scenario: Scenario) -> bool {
 
 /// The scenarios that a system supports, in the order in which they run.
 pub fn supported(system: &System) -> Vec<Scenario> {
+    if !system.has_workload() {
+        // Only this scenario can do without clients, if every run checks a recovery invariant.
+        let can_check = system.invariants().iter().any(|one| one.needs_recovery() && !one.needs_timely_nodes);
+        return Vec::from_iter(can_check.then_some(Scenario::RepeatedFaults));
+    }
     let mut all =
         vec![Scenario::RepeatedFaults, Scenario::FailoverUnderLoad, Scenario::Liveness, Scenario::Failover];
     all.extend(system.scenarios);

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, AnySystem, BugInfo, Control, FaultKind, KnownFlaw, Map, NodeId, NodeNames, OptionInfo,
-    Recovery, Role, Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit, Value,
-    WorldError,
+    AnyProbe, AnySystem, BugInfo, Control, FaultKind, Invariant, KnownFlaw, Map, NodeId, NodeNames,
+    OptionInfo, Recovery, Role, Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit,
+    Value, WorldError,
 };
 use rashomon_results::UsedImage;
 use rashomon_sim::{Config, SimWorld};
 #[cfg(feature = "live")]
 use rashomon_system_file::Program;
-use rashomon_workloads::WorkloadInfo;
+use rashomon_workloads::{NoClients, WorkloadInfo};
 use serde::Serialize;
 
 use super::ExternalProgram;
@@ -136,6 +136,7 @@ impl From<AnySystem> for System {
 impl System {
     /// A system with a copy of these properties.
     pub fn new(kind: SystemKind, info: &SystemInfo) -> System {
+        let is_in_rust = matches!(kind, SystemKind::Reference(_) | SystemKind::ReferenceAsBlackBox(_));
         System {
             kind,
             name: info.name.to_owned(),
@@ -144,7 +145,10 @@ impl System {
             paper: info.paper,
             nodes: info.nodes,
             roles: info.roles.iter().copied().map(Role::from).collect(),
-            workloads: info.workloads.iter().copied().map(str::to_owned).collect(),
+            workloads: match info.workloads {
+                [] if is_in_rust => vec![NoClients::INFO.name.to_owned()],
+                names => names.iter().copied().map(str::to_owned).collect(),
+            },
             sessions: info.sessions,
             always_answers: info.always_answers,
             scenarios: info.scenarios,
@@ -166,6 +170,16 @@ impl System {
             own_workloads: Vec::new(),
             own_checkers: Vec::new(),
         }
+    }
+
+    /// Whether the system lists a workload. Otherwise it gets no requests.
+    pub fn has_workload(&self) -> bool {
+        self.workloads != [NoClients::INFO.name]
+    }
+
+    /// The invariants, with fresh state. A black box has none.
+    pub fn invariants(&self) -> Vec<Invariant<AnyProbe>> {
+        if let SystemKind::Reference(system) = &self.kind { (system.invariants)() } else { Vec::new() }
     }
 
     /// Looks up a workload by name, first in `own_workloads` and then in the registry.

@@ -22,7 +22,7 @@ mod stale_duplicates;
 
 mod logs;
 mod machine;
-mod panics;
+pub mod panics;
 mod trace;
 mod world;
 

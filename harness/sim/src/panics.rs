@@ -1,4 +1,4 @@
-//! Catches the panic of a node, with its file and line.
+//! Catches the panic of a node or an invariant, with its file and line.
 //!
 //! Only a panic hook gets the location. Ours is installed once, and passes all other panics to the hook that
 //! was there before.
@@ -9,18 +9,18 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, Once};
 
 thread_local! {
-    static IS_IN_NODE: Cell<bool> = const { Cell::new(false) };
-    /// The location of the latest panic of a node on this thread.
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The location of the latest caught panic on this thread.
     static LOCATION: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-/// Runs code of a node. If that panics, the error is the report of the crash.
-pub(crate) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
+/// Runs code of the system under test. If that panics, the error has the location and the message.
+pub fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(install_hook);
-    IS_IN_NODE.set(true);
+    IS_CATCHING.set(true);
     let result = panic::catch_unwind(AssertUnwindSafe(code));
-    IS_IN_NODE.set(false);
+    IS_CATCHING.set(false);
     result.map_err(|panic| {
         let formatted = panic.downcast_ref::<String>().map(String::as_str);
         let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
@@ -37,7 +37,7 @@ fn install_hook() {
     let printed = Mutex::new(BTreeSet::new());
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        if !IS_IN_NODE.get() || cfg!(panic = "abort") {
+        if !IS_CATCHING.get() || cfg!(panic = "abort") {
             return previous(info);
         }
         let location = info.location().map(|at| format!("{}:{}", without_registry(at.file()), at.line()));

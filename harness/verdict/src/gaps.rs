@@ -150,15 +150,18 @@ fn mark_idle_faults(record: &mut Record) {
 /// The problems that follow from the statistics: no operation succeeded, a requested fault never took effect,
 /// the run did not reach its end, or there is no checker.
 pub(super) fn shortcomings(
+    rules: &Rules,
     checkers: &[Verdict],
     coverage: &[Coverage],
     totals: &Totals,
     ended: Ended,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
-    if totals.ops == 0 {
+    // The row of the invariants says itself whether they saw anything.
+    let has_only_invariants = !rules.has_clients && !rules.invariants.is_empty();
+    if totals.ops == 0 && !has_only_invariants {
         problems.push(vacuous("the history is empty"));
-    } else if totals.ok == 0 {
+    } else if totals.ops > 0 && totals.ok == 0 {
         problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));
     }
     // Disks are slowed before a power failure. That has no effect on a system that syncs nothing.

@@ -129,7 +129,7 @@ pub(crate) fn decide(
         record.notes.retain(|note| note.kind != NoteKind::LittleTested);
     }
     let coverage: Vec<_> = record.coverage.into_values().collect();
-    problems.extend(gaps::shortcomings(&checkers, &coverage, &record.totals, record.ended));
+    problems.extend(gaps::shortcomings(rules, &checkers, &coverage, &record.totals, record.ended));
     RunVerdict {
         tolerated_failures,
         assertions: record.assertions,

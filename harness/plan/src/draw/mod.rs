@@ -75,7 +75,7 @@ pub fn draw(seed: u64, system: &System, time_limit: Option<Duration>) -> PlanFil
     // Enabled rarely, since serialization costs more than the rest of the run. It finds types that JSON does
     // not preserve.
     let through_json = of(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]) == 0;
-    let clients = of(&[0, 1]) == 1;
+    let clients = of(&[0, 1]) == 1 && system.has_workload();
     let triggered = of(&[0, 1]) == 1;
     let at_once = Some(of(&[1, 2, 2, 3, 4]) as u8);
     let timed = Timed { triggered, at_once, delayed_messages, ..Timed::every(interval) };
@@ -180,10 +180,10 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
 /// Describes the random plan of a seed in one line.
 pub fn describe(plan: &Plan) -> String {
     let Plan { nodes, rate, concurrency, workload, .. } = plan;
-    let mut text = format!(
-        "{}, {rate}/s from {concurrency} clients",
-        rashomon_results::counted((*nodes).into(), "node", "nodes")
-    );
+    let mut text = rashomon_results::counted((*nodes).into(), "node", "nodes");
+    if plan.system.has_workload() {
+        let _ = write!(text, ", {rate}/s from {concurrency} clients");
+    }
     if *workload != plan.system.workloads[0] {
         let _ = write!(text, " ({workload})");
     }

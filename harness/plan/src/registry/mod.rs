@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 
 use rashomon_checkers::registry::RegisterError;
 use rashomon_core::{AnySystem, System};
-use rashomon_workloads::WorkloadInfo;
+use rashomon_workloads::{NoClients, WorkloadInfo};
 
 pub use rashomon_checkers::registry::ExternalChecker;
 pub use rashomon_core::unknown;
@@ -38,6 +38,7 @@ impl Extensions {
 
     /// Adds several systems.
     #[must_use]
+    #[doc(hidden)]
     pub fn systems(mut self, systems: Vec<AnySystem>) -> Extensions {
         self.systems.extend(systems);
         self
@@ -45,6 +46,7 @@ impl Extensions {
 
     /// Adds system files and plans, each as a path such as `etcd/etcd.toml` and its text.
     #[must_use]
+    #[doc(hidden)]
     pub fn files(mut self, files: &[(&'static str, &'static str)]) -> Extensions {
         self.files.extend(files);
         self
@@ -114,7 +116,7 @@ pub fn workloads() -> Vec<WorkloadInfo> {
 
 /// The workload of that name.
 pub fn workload(name: &str) -> Option<WorkloadInfo> {
-    workloads().into_iter().find(|info| info.name == name)
+    workloads().into_iter().chain([NoClients::INFO]).find(|info| info.name == name)
 }
 
 /// Whether a checker has that name, among `own` or in the registry.

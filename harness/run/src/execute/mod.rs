@@ -36,7 +36,7 @@ use rashomon_core::{
     AnyProbe, Connections, FaultKind, History, Invariant, NodeNames, Roles, Time, Value, WorldError,
 };
 use rashomon_plan::schedule::Schedule;
-use rashomon_plan::{Nemesis, Plan, SystemKind, secrets};
+use rashomon_plan::{Nemesis, Plan, secrets};
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
 use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
@@ -263,11 +263,7 @@ impl Subject {
     fn of(plan: &Plan, is_simulated: bool) -> Subject {
         let kinds = plan.kinds();
         let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);
-        let mut invariants = if let SystemKind::Reference(system) = &plan.system.kind {
-            (system.invariants)()
-        } else {
-            Vec::new()
-        };
+        let mut invariants = plan.system.invariants();
         invariants.retain(|invariant| {
             (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())
         });

@@ -7,8 +7,11 @@ use super::TestError;
 /// Refuses names that are unknown or ambiguous, and additions that no run would use.
 pub(super) fn check_names(system: &System) -> Result<(), TestError> {
     let wrong = |reason: String| Err(TestError::Usage(reason));
-    if system.name.is_empty() || system.workloads.is_empty() {
-        return wrong("the system's `SystemInfo` needs a `name` and `workloads`".to_owned());
+    if system.name.is_empty() {
+        return wrong("the system's `SystemInfo` needs a `name`".to_owned());
+    }
+    if !system.has_workload() && system.invariants().is_empty() {
+        return wrong("nothing would be checked: the system needs `workloads` or `invariants`".to_owned());
     }
     // Check the name now. It becomes a folder name only after a failure, and an error then would hide that
     // failure.
@@ -39,7 +42,7 @@ pub(super) fn check_names(system: &System) -> Result<(), TestError> {
             let unknown = registry::unknown("workload", name, workloads);
             return wrong(format!("{unknown} (`with_workload` adds your own)"));
         };
-        if info.checkers.is_empty() {
+        if info.checkers.is_empty() && system.has_workload() {
             return wrong(format!("the workload `{name}` lists no checker"));
         }
         for checker in info.checkers {

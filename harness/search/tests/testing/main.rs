@@ -2,6 +2,7 @@
 
 mod determinism;
 mod driver;
+mod invariants;
 mod mirror;
 mod reference_systems;
 mod simulation;

@@ -58,7 +58,7 @@ fn a_failure_has_its_anomaly_faults_report_and_command() {
     let plan = r#"{"version": 1, "simulation": {}, "both-sides": true,
         "nemesis": {"script": [{"at": "1s", "do": {"fault": "partition", "shape": "leader"}}]}}"#;
     let test = simulate::<Raft>().bug("local-read").nodes(3).rate(50).plan(plan).jobs(1);
-    let outcome = test.time_limit(Duration::from_secs(3)).shrink_time(Duration::from_mins(5)).run().unwrap();
+    let outcome = test.time_limit(Duration::from_secs(3)).run().unwrap();
     assert!(assert_reported(&outcome, Validity::Invalid).original().is_dir());
     assert_eq!(outcome.nondeterminism, None);
     assert_eq!(outcome.failures[0].report, outcome.report);
@@ -89,7 +89,7 @@ fn the_variable_selects_one_seed() {
 
 #[test]
 fn a_sweep_ends_with_its_first_failure_unless_it_keeps_going() {
-    let test = test::<Wrong>().seeds(0..4).shrink_time(Duration::ZERO);
+    let test = test::<Wrong>().seeds(0..4).shrink_attempts(0);
     assert_eq!(test.run().unwrap().failures[0].seeds, [0]);
     assert_eq!(test.keep_going().run().unwrap().failures[0].seeds.len(), 4);
 }
@@ -129,6 +129,13 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 }
 
 #[test]
+fn a_system_without_a_disk_is_killed_on_request() {
+    let test = simulate::<rashomon_systems::echo::Echo>().nodes(3).rate(20).seeds(0..1);
+    // A run is valid only if each fault has taken effect.
+    test.faults("kill,restart").assert_valid();
+}
+
+#[test]
 fn a_panic_in_a_destructor_names_its_seed() {
     struct Fragile;
     impl Behaviour for Fragile {
@@ -159,6 +166,10 @@ fn wrong_settings_are_errors() {
     impl Behaviour for Misnamed {
         const NAME: &str = "My Raft";
     }
+    struct Unchecked;
+    impl Behaviour for Unchecked {
+        const WORKLOADS: &[&str] = &[];
+    }
     let correct = test::<Correct>;
     for (test, expected) in vec![
         (correct().seeds(3..3), "no seed"),
@@ -170,6 +181,7 @@ fn wrong_settings_are_errors() {
         (correct().with_workload(MINE), "never run"),
         (correct().with_checker(ACCEPTS), "never run"),
         (correct().with_checker(ExternalChecker { name: "echo", ..ACCEPTS }), "two checkers"),
+        (test::<Unchecked>(), "needs `workloads` or `invariants`"),
         (test::<Misnamed>(), "cannot name a system"),
         (test::<Custom>(), "with_workload"),
         (test::<Custom>().with_workload(MINE), "with_checker"),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use rashomon_core::{AnyProbe, Control, Invariant, NodeId, Time, Violation};
+use rashomon_sim::panics;
 use rashomon_verdict::Record;
 
 #[derive(Default)]
@@ -34,7 +35,10 @@ impl Invariants {
                 record.add_control(control, broken.because);
             }
         }
-        self.required.iter_mut().filter_map(|invariant| invariant.observe(at, node, probe).err()).collect()
+        self.required
+            .iter_mut()
+            .filter_map(|invariant| violation_of(invariant.name, || invariant.observe(at, node, probe)))
+            .collect()
     }
 
     /// The positions of the invariants that must hold again after a recovery.
@@ -51,10 +55,25 @@ impl Invariants {
         let status = status.iter().map(|(node, probe)| (*node, probe)).collect();
         let mut violations = Vec::new();
         pending.retain(|position| {
-            let Err(violation) = self.required[*position].check_recovery(&status) else { return false };
+            let invariant = &self.required[*position];
+            let Some(violation) = violation_of(invariant.name, || invariant.check_recovery(&status)) else {
+                return false;
+            };
             violations.push(violation);
             true
         });
         violations
+    }
+}
+
+/// Runs the check of an invariant. A panic is a violation too, since checks may use `assert!`.
+fn violation_of(invariant: &'static str, check: impl FnOnce() -> Result<(), Violation>) -> Option<Violation> {
+    match panics::catch(check) {
+        Ok(result) => result.err(),
+        Err(panic) => {
+            // The message of `assert_eq!` has several lines, but a summary has one.
+            let lines: Vec<&str> = panic.lines().map(str::trim).collect();
+            Some(Violation { invariant, because: lines.join("; ") })
+        }
     }
 }
