@@ -20,8 +20,10 @@ pub struct Budget<'a> {
     /// Whether the checker must stop now.
     pub expired: &'a dyn Fn() -> bool,
     /// The workers that run independent jobs.
+    #[doc(hidden)]
     pub workers: &'a dyn Workers,
     /// How many anomalies of one name a verdict should describe. The others are only counted.
+    #[doc(hidden)]
     pub described: usize,
 }
 
@@ -32,6 +34,7 @@ impl<'a> Budget<'a> {
     }
 
     /// The same budget with these workers.
+    #[doc(hidden)]
     pub fn with_workers(self, workers: &'a dyn Workers) -> Budget<'a> {
         Budget { workers, ..self }
     }

@@ -23,9 +23,11 @@ pub trait Checker: Send + Sync {
 
     /// Adds samples of the [figures](rashomon_core::figure) that the history shows. `verdict` is this
     /// checker's verdict on it, which may be invalid. Only measured runs ask for figures.
+    #[doc(hidden)]
     fn figures(&self, _history: &History, _verdict: &Verdict, _figures: &mut Figures) {}
 
     /// Returns a streaming version of this checker, if it has one.
+    #[doc(hidden)]
     fn streaming(&self) -> Option<Box<dyn StreamingChecker + '_>> {
         None
     }

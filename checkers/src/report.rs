@@ -7,6 +7,7 @@ use rashomon_core::{History, Validity, Verdict};
 /// The result of a check. `Display` explains it in one line.
 #[derive(Clone, Debug)]
 #[must_use = "a check does not panic on a violation: look at `is_valid`"]
+#[non_exhaustive]
 pub struct Report {
     /// The checked history.
     pub history: History,

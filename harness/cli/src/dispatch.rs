@@ -14,6 +14,15 @@ use crate::{Extensions, commands, kubernetes, output};
 /// built-in ones.
 ///
 /// It must be the first thing that `main` does: a run starts the same binary again for each node.
+///
+/// ```no_run
+/// # use rashomon_systems::echo::Echo as Mine;
+/// use std::process::ExitCode;
+///
+/// fn main() -> ExitCode {
+///     rashomon::main_with(rashomon::Extensions::default().system::<Mine>())
+/// }
+/// ```
 pub fn main_with(extensions: Extensions) -> ExitCode {
     if let Some(subprocess) = Subprocess::requested() {
         let run = || subprocess.run().map_or_else(|error| fail(Exit::Harness, &error), |()| Exit::Valid);

@@ -1,11 +1,39 @@
-//! Your own functions for `mapreduce`, `spark` and `flink`. `docs/guide/functions.md` has examples.
+//! Your own functions for `mapreduce`, `spark` and `flink`. `docs/guide/functions.md` has more examples.
+//!
+//! ```no_run
+//! use std::process::ExitCode;
+//!
+//! use rashomon::functions::{Jobs, MapReduceJob};
+//!
+//! struct LineLengths;
+//!
+//! impl MapReduceJob for LineLengths {
+//!     const NAME: &str = "line-lengths";
+//!     type Key = usize;
+//!     type Value = u64;
+//!     type Output = u64;
+//!
+//!     fn map(_number: u64, line: &str) -> Vec<(usize, u64)> {
+//!         vec![(line.len(), 1)]
+//!     }
+//!
+//!     fn reduce(_length: &usize, counts: Vec<u64>) -> u64 {
+//!         counts.iter().sum()
+//!     }
+//! }
+//!
+//! fn main() -> ExitCode {
+//!     rashomon::main_with(rashomon::Extensions::default().map_reduce::<LineLengths>())
+//! }
+//! ```
 
 use rashomon_checkers::jobs::batch::BatchWith;
 use rashomon_checkers::jobs::processed::Processed;
 use rashomon_systems::functions::{FlinkWith, MapReduceWith, Pipeline, SparkWith, StreamFunctions};
-use rashomon_workloads::{Batch, Stream};
+use rashomon_workloads::{Batch, Stream, WorkloadInfo};
 
-use crate::{Extensions, ExternalChecker, WorkloadInfo};
+use crate::Extensions;
+use crate::checkers::ExternalChecker;
 pub use rashomon_systems::functions::{Data, FlinkJob, MapReduceJob, Rdd, SparkJob};
 
 const SUMMARY: &str = "the job has the output of a serial run of its functions";

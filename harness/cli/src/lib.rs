@@ -1,27 +1,21 @@
 //! Runs a distributed system under faults, and checks what its clients saw.
 //!
-//! In a test, [`simulate`] runs a [`System`](core::System) in virtual time, and [`drive`] runs a workload
-//! against async code. Both work with `default-features = false`.
+//! | to | use |
+//! |---|---|
+//! | test a state machine in virtual time | [`simulate`], with the traits in [`core`] |
+//! | test async code on its own runtime | [`drive`] |
+//! | send your own requests, and check the replies | [`workloads`] and [`checkers`] |
+//! | have all commands of `rashomon` for your systems, and run them as real processes | `main_with` |
+//! | add jobs for `mapreduce`, `spark` and `flink` | `functions` |
 //!
-//! ```
-//! # use rashomon_systems::echo::Echo as Mine;
-//! rashomon::simulate::<Mine>().nodes(3).rate(20).seeds(0..5).assert_valid();
-//! ```
+//! The last two need the default feature `cli`.
 //!
-//! With the default feature `cli`, a program can have all commands of `rashomon` for its own systems,
-//! workloads and checkers. That also runs them as real processes:
-//!
-//! ```no_run
-//! # use rashomon_systems::echo::Echo as Mine;
-//! use std::process::ExitCode;
-//!
-//! fn main() -> ExitCode {
-//!     rashomon::main_with(rashomon::Extensions::default().system::<Mine>())
-//! }
-//! ```
-//!
-//! The tutorial, `docs/guide/tutorial.md`, builds such a program. The module `functions` adds jobs for
-//! `mapreduce`, `spark` and `flink`.
+//! Only what this documentation shows is stable; `docs/reference/stability.md` has the rules. Kinds of fault,
+//! scenarios, and built-in workloads and checkers are selected by name, so a new one changes no type.
+
+pub mod core;
+pub mod workloads;
+pub mod checkers;
 
 #[cfg(feature = "cli")]
 #[macro_use]
@@ -44,14 +38,10 @@ mod input;
 #[cfg(feature = "cli")]
 mod kubernetes;
 
-pub use rashomon_plan::registry::{Extensions, ExternalChecker};
+pub use rashomon_plan::registry::Extensions;
 pub use rashomon_search::testing::{
     Driver, Failure, RequestError, Service, Simulation, TestError, TestOutcome, drive, simulate,
 };
-pub use rashomon_workloads::{Request, RequestExample, Workload, WorkloadInfo};
 
 #[cfg(feature = "cli")]
 pub use dispatch::main_with;
-pub use rashomon_checkers as checkers;
-pub use rashomon_core as core;
-pub use rashomon_workloads as workloads;

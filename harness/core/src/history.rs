@@ -40,6 +40,7 @@ pub enum HistoryError {
 
 impl HistoryError {
     /// An error in line `line`, counted from 1.
+    #[doc(hidden)]
     pub fn at(line: usize, reason: impl Into<String>) -> HistoryError {
         HistoryError::Malformed { line, reason: reason.into() }
     }
@@ -85,6 +86,7 @@ impl History {
     /// Some of the ops of a history. They keep their order and their indices.
     ///
     /// An error names the position of the invalid op, counted from 1.
+    #[doc(hidden)]
     pub fn excerpt(ops: Vec<Op>) -> Result<History, HistoryError> {
         if let Some(place) = ops.windows(2).position(|two| two[0].index >= two[1].index) {
             return Err(HistoryError::at(place + 2, "its index is not above the one before"));
@@ -94,6 +96,7 @@ impl History {
     }
 
     /// A history of ops that were read from these lines of a file. An error names the line.
+    #[doc(hidden)]
     pub fn with_lines(mut ops: Vec<Op>, lines: &[usize]) -> Result<History, HistoryError> {
         for (op, index) in ops.iter_mut().zip(0..) {
             op.index = index;
@@ -203,6 +206,7 @@ impl History {
     }
 
     /// Whether the file ended in the middle of a line, because the run was killed.
+    #[doc(hidden)]
     pub fn torn(&self) -> bool {
         self.torn
     }

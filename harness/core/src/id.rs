@@ -14,6 +14,7 @@ pub struct NodeId(pub u16);
 
 impl NodeId {
     /// All clients together, as an endpoint of a [`Link`]. It never appears in a list of a cluster's nodes.
+    #[doc(hidden)]
     pub const CLIENTS: NodeId = NodeId(u16::MAX);
 
     /// The first `count` nodes, in order.
@@ -22,6 +23,7 @@ impl NodeId {
     }
 
     /// These nodes in the same cyclic order, beginning with `first` if it is one of them.
+    #[doc(hidden)]
     pub fn starting_at(first: NodeId, nodes: &[NodeId]) -> Vec<NodeId> {
         let start = nodes.iter().position(|node| *node == first).unwrap_or(0);
         nodes[start..].iter().chain(&nodes[..start]).copied().collect()

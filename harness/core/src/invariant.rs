@@ -32,6 +32,8 @@ enum Check<P> {
 ///
 /// An invariant that holds [once the system has recovered](Invariant::once_recovered) is a predicate over the
 /// status of all nodes.
+///
+/// A check may use `assert!`: a run treats a panic like a returned error.
 pub struct Invariant<P> {
     /// The name: `election-safety`.
     pub name: &'static str,
@@ -39,6 +41,7 @@ pub struct Invariant<P> {
     pub promise: &'static str,
     /// Whether the invariant holds only with correct clocks and without pauses. Only simulations without such
     /// faults can check it, since a real process may be descheduled at any moment.
+    #[doc(hidden)]
     pub needs_timely_nodes: bool,
     check: Check<P>,
 }
@@ -72,6 +75,7 @@ impl<P> Invariant<P> {
     }
 
     /// Whether the invariant must hold only once the system has recovered.
+    #[doc(hidden)]
     pub fn needs_recovery(&self) -> bool {
         matches!(self.check, Check::OnceRecovered(_))
     }
@@ -83,6 +87,7 @@ impl<P> Invariant<P> {
     }
 
     /// Checks one more probe.
+    #[doc(hidden)]
     pub fn observe(&mut self, at: Time, node: NodeId, probe: &P) -> Result<(), Violation> {
         let Check::Always(check) = &mut self.check else { return Ok(()) };
         check(at, node, probe)
@@ -90,6 +95,7 @@ impl<P> Invariant<P> {
     }
 
     /// Checks the status of all nodes, after the system had time to recover.
+    #[doc(hidden)]
     pub fn check_recovery(&self, status: &BTreeMap<NodeId, &P>) -> Result<(), Violation> {
         let Check::OnceRecovered(check) = &self.check else { return Ok(()) };
         check(status).map_err(|because| Violation { invariant: self.name, because: crate::plain(&because) })
@@ -98,6 +104,7 @@ impl<P> Invariant<P> {
 
 impl<P: Probe> Invariant<P> {
     /// Converts to an invariant over [`AnyProbe`]s. It ignores the probes of other systems.
+    #[doc(hidden)]
     pub fn erased(self) -> Invariant<AnyProbe> {
         let Invariant { name, promise, needs_timely_nodes, check } = self;
         let check = match check {

@@ -7,6 +7,9 @@
 //! Invariant: nothing in this crate reads a clock, opens a socket or a file, or starts a thread. Time is an
 //! argument, and all random numbers descend from the run's [`Seed`]. So the same code works with real
 //! processes and in virtual time.
+//!
+//! Only the items that the crate `rashomon` re-exports are stable. Their members that only our own crates
+//! need are marked `#[doc(hidden)]`.
 
 mod id;
 mod seed;

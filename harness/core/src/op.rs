@@ -105,12 +105,14 @@ impl Op {
     }
 
     /// An empty op that allocates nothing, for use as a parse buffer.
+    #[doc(hidden)]
     pub fn blank() -> Op {
         Op::new(Process::Nemesis, Kind::Invoke, "", Value::Null)
     }
 
     /// The phase of a read. Call this on the invocation, since the value of a completion is the result.
     #[inline]
+    #[doc(hidden)]
     pub fn phase(&self) -> Phase {
         Phase::of(&self.value)
     }

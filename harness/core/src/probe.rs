@@ -111,27 +111,32 @@ impl ErasedProbe for Event {
 
 impl AnyProbe {
     /// An event of a program.
+    #[doc(hidden)]
     pub fn event(record: ProbeRecord) -> AnyProbe {
         AnyProbe(Arc::new(Event { record, term: None }))
     }
 
     /// The event [`ProbeKind::LEADER`].
+    #[doc(hidden)]
     pub fn leader(term: u64) -> AnyProbe {
         let record = ProbeKind::LEADER.record().with("term", term);
         AnyProbe(Arc::new(Event { record, term: Some(term) }))
     }
 
     /// The record, if this probe is an event.
+    #[doc(hidden)]
     pub fn as_event(&self) -> Option<&ProbeRecord> {
         Some(&self.0.as_any().downcast_ref::<Event>()?.record)
     }
 
     /// The term, if this probe was made by [`AnyProbe::leader`].
+    #[doc(hidden)]
     pub fn leader_term(&self) -> Option<u64> {
         self.0.as_any().downcast_ref::<Event>()?.term
     }
 
     /// Wraps a probe of a known system.
+    #[doc(hidden)]
     pub fn new(probe: impl Probe) -> AnyProbe {
         AnyProbe(Arc::new(probe))
     }
@@ -142,16 +147,19 @@ impl AnyProbe {
     }
 
     /// The serialized form of the probe.
+    #[doc(hidden)]
     pub fn record(&self) -> ProbeRecord {
         self.0.record()
     }
 
     /// Whether both probes have the same name, whatever their fields say.
+    #[doc(hidden)]
     pub fn is_like(&self, other: &AnyProbe) -> bool {
         self.0.is_like(other.0.as_any())
     }
 
     /// Reads a record as a probe of the system whose probes are `P`.
+    #[doc(hidden)]
     pub fn parse<P: Probe>(record: ProbeRecord) -> Result<AnyProbe, serde_json::Error> {
         let ProbeRecord { probe, fields } = record;
         let unit = fields.is_empty().then(|| serde_json::from_value::<P>(Value::String(probe.clone())));

@@ -78,6 +78,7 @@ pub struct Context<'a, P: Protocol> {
 
 impl<'a, P: Protocol> Context<'a, P> {
     /// A context for one step. `now` is the node's wall clock; the effects are appended to `effects`.
+    #[doc(hidden)]
     pub fn new(
         me: NodeId,
         now: Time,
@@ -90,12 +91,14 @@ impl<'a, P: Protocol> Context<'a, P> {
 
     /// Makes [`Context::limit`] return its small value, so that queues and batches fill up in a short run.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_small_limits(self, small_limits: bool) -> Self {
         Context { small_limits, ..self }
     }
 
     /// Sets the factor by which [`work`](Context::work) is slowed.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_slowdown(self, slowdown: u8) -> Self {
         Context { slowdown, ..self }
     }
@@ -127,6 +130,7 @@ impl<'a, P: Protocol> Context<'a, P> {
 
     /// Lets an embedded node handle an input, in a context of its own. Returns its effects, which this node
     /// has to carry out in the same order.
+    #[doc(hidden)]
     pub fn inner<Q: Protocol>(&mut self, input: impl FnOnce(&mut Context<'_, Q>)) -> Vec<Effect<Q>> {
         let mut effects = Vec::new();
         let inner = Context::new(self.me, self.now, self.bugs, self.rng, &mut effects);

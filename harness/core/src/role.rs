@@ -68,6 +68,7 @@ impl From<RoleInfo> for Role {
 /// How many nodes of a role may lose their disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Wipes {
     /// Less than half of the nodes, or one of two.
     Minority,
@@ -139,6 +140,7 @@ pub struct Roles {
 
 impl Roles {
     /// Assigns every node a role. An error says how many nodes are needed.
+    #[doc(hidden)]
     pub fn assign(roles: &[impl Clone + Into<Role>], nodes: &[NodeId]) -> Result<Roles, BootError> {
         let roles: Vec<Role> = roles.iter().cloned().map(Into::into).collect();
         let needed: usize = roles.iter().map(|role| usize::from(role.at_least)).sum();
@@ -171,6 +173,7 @@ impl Roles {
     }
 
     /// The role of a node; `None` for a node outside the cluster.
+    #[doc(hidden)]
     pub fn of(&self, node: NodeId) -> Option<&Role> {
         self.assigned.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(info, _)| info)
     }
@@ -182,6 +185,7 @@ impl Roles {
     }
 
     /// The nodes that faults target when a plan names no target.
+    #[doc(hidden)]
     pub fn fault_targets(&self) -> Vec<NodeId> {
         self.assigned
             .iter()
@@ -191,6 +195,7 @@ impl Roles {
     }
 
     /// The nodes that have this kind among their [operational faults](Role::operational_faults).
+    #[doc(hidden)]
     pub fn supporting(&self, kind: FaultKind) -> Vec<NodeId> {
         self.iter()
             .filter(|(role, _)| role.operational_faults.contains(&kind))
@@ -206,11 +211,13 @@ impl Roles {
     }
 
     /// Whether the system promises to survive if this node loses its data next.
+    #[doc(hidden)]
     pub fn survives_loss(&self, node: NodeId) -> bool {
         self.lost.contains(&node) || self.of(node).is_some_and(|role| self.losses_left(role) > 0)
     }
 
     /// Records that a node loses data. Returns false, and records nothing, if the system need not survive it.
+    #[doc(hidden)]
     pub fn record_loss(&mut self, node: NodeId) -> bool {
         let survives = self.survives_loss(node);
         if survives && !self.lost.contains(&node) {
@@ -223,6 +230,7 @@ impl Roles {
     ///
     /// Normally these are the last nodes of each role, because the first node may be a fixed primary. With
     /// [`Wipes::Of`], the role survives the loss of any of its nodes, so all of them are candidates.
+    #[doc(hidden)]
     pub fn wipeable(&self) -> Vec<NodeId> {
         let mut wipeable = self.lost.clone();
         for (role, nodes) in self.iter() {
@@ -237,6 +245,7 @@ impl Roles {
     }
 
     /// Every role with its nodes.
+    #[doc(hidden)]
     pub fn iter(&self) -> impl Iterator<Item = (&Role, &[NodeId])> {
         self.assigned.iter().map(|(info, nodes)| (info, nodes.as_slice()))
     }

@@ -48,6 +48,7 @@ pub struct RequestExample<'a> {
 
 /// Maelstrom's error codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum ErrorCode {
     /// The request took too long.
     Timeout,
@@ -115,6 +116,7 @@ impl ErrorCode {
     }
 
     /// What the error means for the op.
+    #[doc(hidden)]
     pub fn meaning(self) -> Meaning {
         match self {
             ErrorCode::Timeout | ErrorCode::Crash | ErrorCode::Custom(_) => Meaning::Indeterminate,

@@ -15,9 +15,11 @@ pub struct Recovery {
     pub timeout: Duration,
     /// Whether `timeout` is only a default, which grows if the first start is slow.
     #[serde(skip)]
+    #[doc(hidden)]
     pub is_adaptive: bool,
     /// How often each key is read through each node. One pass cannot prove that replicas differ, because a
     /// write with unknown outcome may take effect between two reads.
+    #[doc(hidden)]
     pub passes: usize,
 }
 
@@ -28,6 +30,7 @@ impl Recovery {
         Recovery { timeout: Duration::from_secs(10), is_adaptive: false, passes: 1 };
     /// The settings for a program that is only observed from outside. A system file has a longer default
     /// timeout.
+    #[doc(hidden)]
     pub const PROGRAM: Recovery =
         Recovery { timeout: Duration::from_secs(30), is_adaptive: false, passes: 2 };
 }

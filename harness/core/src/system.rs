@@ -101,6 +101,7 @@ impl OptionInfo {
     }
 
     /// Converts a number to its representation in a plan.
+    #[doc(hidden)]
     pub fn value(&self, number: u64) -> Value {
         match self.unit {
             Unit::Count | Unit::Milliseconds => number.into(),
@@ -109,6 +110,7 @@ impl OptionInfo {
     }
 
     /// Converts a value in a plan to a number. The error describes the valid values.
+    #[doc(hidden)]
     pub fn parse(&self, value: &Value) -> Result<u64, BootError> {
         let error =
             |expected: &str| BootError(format!("option `{}` is {value}; it takes {expected}", self.name));
@@ -190,7 +192,8 @@ pub struct SystemInfo {
     pub nodes: u16,
     /// The roles of its nodes, in the order in which nodes are assigned.
     pub roles: &'static [RoleInfo],
-    /// The supported workloads, the default first.
+    /// The supported workloads, the default first. Without any, no client sends requests, and a run checks
+    /// the invariants.
     pub workloads: &'static [&'static str],
     /// Whether the system answers a repeated (session, sequence) from memory instead of running it twice.
     pub sessions: bool,
@@ -198,10 +201,12 @@ pub struct SystemInfo {
     /// simulation checks this.
     pub always_answers: bool,
     /// The supported scenarios, besides those that the other fields imply.
+    #[doc(hidden)]
     pub scenarios: &'static [Scenario],
     /// How a run checks that the system is healthy at the end.
     pub recovery: Recovery,
-    /// Whether its nodes keep their state on disk. Otherwise, a kill loses everything by design.
+    /// Whether its nodes keep their state on disk. Otherwise, a kill loses everything by design, so a
+    /// system with a workload is killed only if the test names that fault.
     pub durable: bool,
     /// Returns the term if a probe announces a new leader. `None` for a system without leaders.
     #[serde(skip)]
@@ -215,10 +220,12 @@ pub struct SystemInfo {
     pub membership: bool,
     /// Faults that other systems get only on request, such as `slow-node` and `wipe`, and that this system
     /// gets by default and in sweeps.
+    #[doc(hidden)]
     pub extra_faults: &'static [FaultKind],
     /// The faults and workloads that some options rule out. A run never chooses them randomly, and refuses a
     /// plan that names one.
     #[serde(skip)]
+    #[doc(hidden)]
     pub rules_out: RulesOut,
     /// How long an eventually consistent system needs to converge once all faults are healed. The final reads
     /// wait for it.
@@ -232,8 +239,10 @@ pub struct SystemInfo {
     /// The seeded bugs.
     pub bugs: &'static [BugInfo],
     /// Allowed behaviour that looks like a bug.
+    #[doc(hidden)]
     pub controls: &'static [Control],
     /// A known design flaw, if any. The zoo expects a violation even without a seeded bug.
+    #[doc(hidden)]
     pub flaw: Option<KnownFlaw>,
 }
 
@@ -276,14 +285,17 @@ pub struct Setup {
     /// The roles of all nodes.
     pub roles: Roles,
     /// The enabled seeded bugs.
+    #[doc(hidden)]
     pub bugs: Vec<String>,
     /// The options that the plan sets.
+    #[doc(hidden)]
     pub options: Map<String, Value>,
 }
 
 impl Setup {
     /// The setup of a cluster's first node. An error names the bug or option that the system does not have,
     /// or says how many nodes it needs.
+    #[doc(hidden)]
     pub fn new(
         info: &SystemInfo,
         nodes: Vec<NodeId>,
@@ -308,6 +320,7 @@ impl Setup {
     }
 
     /// The setup of another node of the same cluster.
+    #[doc(hidden)]
     pub fn of(&self, me: NodeId) -> Setup {
         Setup { me, ..self.clone() }
     }
@@ -408,6 +421,7 @@ pub trait System: Send + Sync + 'static {
     }
 
     /// The views of its state that the report shows, for one run with this setup.
+    #[doc(hidden)]
     fn state_views(_: &Setup) -> Vec<StateView<<Self::Protocol as Protocol>::Probe>> {
         Vec::new()
     }

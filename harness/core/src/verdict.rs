@@ -31,6 +31,7 @@ impl fmt::Display for Validity {
 /// The class of a violation. A run with several classes is reported with the first in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Class {
     /// Clients or invariants saw something that must never happen.
     #[default]
@@ -108,6 +109,20 @@ pub struct Anomaly {
     pub details: Map<String, Value>,
 }
 
+impl Anomaly {
+    /// An anomaly that the history events with these indices show.
+    pub fn new(name: impl Into<String>, because: impl Into<String>, events: Vec<u64>) -> Anomaly {
+        Anomaly {
+            name: name.into(),
+            key: None,
+            events,
+            evidence: Vec::new(),
+            because: because.into(),
+            details: Map::new(),
+        }
+    }
+}
+
 /// The verdict of one checker.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
@@ -128,6 +143,7 @@ pub struct Verdict {
     pub unknown: Vec<String>,
     /// The common cause of the entries in `unknown`, if the history was vacuous or the budget ran out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub cause: Option<Cause>,
     /// Machine-readable statistics: the method, counts, quantiles.
     #[serde(default, skip_serializing_if = "Map::is_empty")]

@@ -85,14 +85,7 @@ pub(crate) fn require_availability(verdicts: &mut [Verdict], required: f64) {
             let percent = |fraction: f64| format!("{:.2}%", 100.0 * fraction);
             let because =
                 format!("{} of all operations succeeded, not {}", percent(fraction), percent(required));
-            let anomaly = Anomaly {
-                name: "low-availability".to_owned(),
-                key: None,
-                events: Vec::new(),
-                evidence: Vec::new(),
-                because: because.clone(),
-                details: Map::new(),
-            };
+            let anomaly = Anomaly::new("low-availability", &because, Vec::new());
             verdict.valid = Validity::Invalid;
             verdict.class = Class::Liveness;
             verdict.summary = because;

@@ -73,6 +73,7 @@ impl Keys {
     }
 
     /// Resets the keys with new sizes.
+    #[doc(hidden)]
     pub fn resize(&mut self, KeySizes { ops, length }: KeySizes) {
         let (max_ops, length) = (ops.map_or(self.max_ops, u64::from), length.map_or(0, usize::from));
         *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length);
@@ -132,6 +133,7 @@ impl Keys {
 
     /// Adds a key that the user has typed in `rashomon shell` to [`Keys::all`]. The first such key replaces
     /// the generated keys, which a shell session never uses.
+    #[doc(hidden)]
     pub fn adopt(&mut self, key: &str) {
         if !std::mem::replace(&mut self.has_adopted, true) {
             self.all.clear();

@@ -81,6 +81,7 @@ pub trait Generator<A>: Send {
     }
 
     /// Spaces actions at random intervals with this mean, across all threads.
+    #[doc(hidden)]
     fn stagger(self, mean: Duration) -> Stagger<Self, A>
     where
         Self: Sized,

@@ -17,6 +17,7 @@ pub use packet::is_transport;
 
 /// What the links between the nodes of a [`System`](crate::System) guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Links {
     /// Messages are reordered even without faults. Faults also lose, duplicate and delay them.
     ///

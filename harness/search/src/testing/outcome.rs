@@ -18,17 +18,24 @@ const MAX_FAULTS: usize = 12;
 
 /// Why a test has no verdict.
 #[derive(Debug, Error)]
+#[non_exhaustive]
 pub enum TestError {
     /// A setting of the test is wrong. The text says which.
     #[error("{0}")]
     Usage(String),
     /// The system did not start, or the results could not be written.
-    #[error(transparent)]
-    Run(#[from] RunError),
+    #[error("{0}")]
+    Run(String),
     /// Code outside the inputs of a node has panicked, such as a workload or the destructor of a node. The
     /// text is the command that repeats the seed.
     #[error("a simulation has panicked, with the message above. To repeat it: {0}")]
     Panic(String),
+}
+
+impl From<RunError> for TestError {
+    fn from(error: RunError) -> TestError {
+        TestError::Run(error.to_string())
+    }
 }
 
 impl From<PlanError> for TestError {

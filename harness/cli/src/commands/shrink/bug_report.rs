@@ -69,7 +69,7 @@ fn expected(class: Class, checker: &str, plan: &Plan) -> String {
         Class::Liveness => "The system serves its clients in time once the faults have ended.".to_owned(),
         Class::MalformedReply => "A reply that reports success contains a possible result.".to_owned(),
         Class::Assertion => "No assertion of the program fails, and it logs no fatal error.".to_owned(),
-        Class::Safety => {
+        _ => {
             let rule = rashomon_checkers::registry::find(checker).map(|entry| {
                 format!("The test expects that {}.", entry.description().summary.trim_end_matches('.'))
             });

@@ -49,12 +49,37 @@ pub trait Service {
 }
 
 /// Why a request has no reply. The operator `?` turns any error into an indeterminate one.
+///
+/// Rust forbids that conversion for a type that implements `Error` itself. So, like `anyhow::Error`, this
+/// type implements `Display`, and `?` turns it into a `Box<dyn Error>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RequestError {
     /// The request certainly did not reach the node, as when a connection is refused.
     NotSent,
     /// The request may take effect, now or later. The text says what happened.
     Indeterminate(String),
+}
+
+impl std::fmt::Display for RequestError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            RequestError::NotSent => f.write_str("the request was not sent"),
+            RequestError::Indeterminate(reason) => write!(f, "the request may take effect: {reason}"),
+        }
+    }
+}
+
+impl From<RequestError> for Box<dyn std::error::Error> {
+    fn from(error: RequestError) -> Self {
+        error.to_string().into()
+    }
+}
+
+impl From<RequestError> for Box<dyn std::error::Error + Send + Sync> {
+    fn from(error: RequestError) -> Self {
+        error.to_string().into()
+    }
 }
 
 impl<E: std::error::Error> From<E> for RequestError {
