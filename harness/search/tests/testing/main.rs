@@ -2,6 +2,7 @@
 
 mod determinism;
 mod driver;
+mod invariants;
 mod mirror;
 mod model;
 mod reference_systems;
