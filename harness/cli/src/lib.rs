@@ -4,6 +4,7 @@
 //! |---|---|
 //! | test a state machine in virtual time | [`simulate`], with the traits in [`core`] |
 //! | test async code on its own runtime | [`drive`] |
+//! | test either against a sequential model | [`ModelWorkload`] |
 //! | send your own requests, and check the replies | [`workloads`] and [`checkers`] |
 //! | have all commands of `rashomon` for your systems, and run them as real processes | `main_with` |
 //! | add jobs for `mapreduce`, `spark` and `flink` | `functions` |
@@ -40,7 +41,8 @@ mod kubernetes;
 
 pub use rashomon_plan::registry::Extensions;
 pub use rashomon_search::testing::{
-    Driver, Failure, RequestError, Service, Simulation, TestError, TestOutcome, drive, simulate,
+    ActiveFault, Driver, Failure, FaultLog, ModelWorkload, RequestError, Service, Simulation, TestError,
+    TestOutcome, drive, simulate,
 };
 
 #[cfg(feature = "cli")]

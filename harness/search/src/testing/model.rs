@@ -12,8 +12,6 @@ use rashomon_workloads::{Request, Workload, WorkloadInfo};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{Driver, Simulation};
-
 const CHECKER: &str = "linearizable-model";
 const QUERY: &str = "query";
 const UPDATE: &str = "update";
@@ -80,27 +78,13 @@ pub trait ModelWorkload:
     fn is_read_only(input: &Self::Input) -> bool;
 }
 
-impl Simulation {
-    /// Adds the workload `model`, which the system must list in its `workloads`.
-    pub fn with_model<M: ModelWorkload>(self) -> Simulation {
-        self.with_workload(ModelClients::<M>::INFO).with_checker(ModelChecker::<M>::INFO)
-    }
-}
-
-impl Driver {
-    /// Adds the workload for `drive("model")`.
-    pub fn with_model<M: ModelWorkload>(self) -> Driver {
-        self.with_workload(ModelClients::<M>::INFO).with_checker(ModelChecker::<M>::INFO)
-    }
-}
-
-struct ModelClients<M> {
+pub(super) struct ModelClients<M> {
     keys: Keys,
     model: PhantomData<M>,
 }
 
 impl<M: ModelWorkload> ModelClients<M> {
-    const INFO: WorkloadInfo = WorkloadInfo {
+    pub(super) const INFO: WorkloadInfo = WorkloadInfo {
         name: "model",
         summary: "apply the operations of a model",
         ops: &[QUERY, UPDATE],
@@ -154,10 +138,10 @@ impl<M: ModelWorkload> Workload for ModelClients<M> {
     }
 }
 
-struct ModelChecker<M>(PhantomData<M>);
+pub(super) struct ModelChecker<M>(PhantomData<M>);
 
 impl<M: ModelWorkload> ModelChecker<M> {
-    const INFO: ExternalChecker = ExternalChecker {
+    pub(super) const INFO: ExternalChecker = ExternalChecker {
         name: CHECKER,
         summary: "the history is linearizable for the model",
         make: || Box::new(Self(PhantomData)),

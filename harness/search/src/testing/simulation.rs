@@ -17,6 +17,7 @@ use rashomon_run::{FinishedRun, RunError, Settings, simulated};
 use rashomon_workloads::WorkloadInfo;
 
 use super::environment::{self, CurrentTest};
+use super::model::{ModelChecker, ModelClients, ModelWorkload};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 use crate::shrink::sim::{Effort, Kept, NotShrunk, keep, shrink};
@@ -151,6 +152,12 @@ impl Simulation {
     pub fn with_checker(mut self, checker: ExternalChecker) -> Simulation {
         self.system.own_checkers.push(checker);
         self
+    }
+
+    /// Runs the operations of a model in place of the system's workloads, and checks them against it.
+    pub fn with_model<M: ModelWorkload>(mut self) -> Simulation {
+        self.system.workloads = vec![ModelClients::<M>::INFO.name.to_owned()];
+        self.with_workload(ModelClients::<M>::INFO).with_checker(ModelChecker::<M>::INFO)
     }
 
     /// Sets the folder for reports. Default: `target/rashomon/NAME`, with the name of the test.

@@ -84,7 +84,7 @@ impl<const REPLAYS_LOG: bool> System for Server<REPLAYS_LOG> {
     type Protocol = Counters;
 
     fn info() -> SystemInfo {
-        SystemInfo { name: "counters", nodes: 1, workloads: &["model"], durable: true, ..SystemInfo::DEFAULT }
+        SystemInfo { name: "counters", nodes: 1, durable: true, ..SystemInfo::DEFAULT }
     }
 
     fn boot(_: &Setup, log: Vec<String>) -> Result<Box<dyn Node<Counters>>, BootError> {

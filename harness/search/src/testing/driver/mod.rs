@@ -24,6 +24,7 @@ use rashomon_run::{FinishedRun, RunError};
 use rashomon_workloads::WorkloadInfo;
 
 use super::environment::{self, CurrentTest};
+use super::model::{ModelChecker, ModelClients, ModelWorkload};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 pub use faults::{ActiveFault, FaultLog};
@@ -200,6 +201,11 @@ impl Driver {
     pub fn with_checker(mut self, checker: ExternalChecker) -> Driver {
         self.system.own_checkers.push(checker);
         self
+    }
+
+    /// Adds the workload for `drive("model")`, which runs the operations of a model and checks them.
+    pub fn with_model<M: ModelWorkload>(self) -> Driver {
+        self.with_workload(ModelClients::<M>::INFO).with_checker(ModelChecker::<M>::INFO)
     }
 
     /// Sets the folder for reports. Default: `target/rashomon/NAME`, with the name of the test.
