@@ -90,6 +90,7 @@ impl NodeNames {
     }
 }
 
+#[doc(hidden)]
 impl NodeId {
     /// Calls `deserialize`. During the call, every [`NodeId`] in the document is parsed by `parser`, so a
     /// document can use names such as `db`.

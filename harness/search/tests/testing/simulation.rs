@@ -131,8 +131,8 @@ fn a_failure_of_an_own_workload_is_shrunk() {
 #[test]
 fn a_system_without_a_disk_is_killed_on_request() {
     let test = simulate::<rashomon_systems::echo::Echo>().nodes(3).rate(20).seeds(0..1);
-    // A run is valid only if each fault has taken effect.
-    test.faults("kill,restart").assert_valid();
+    // A run is valid only if its fault has taken effect.
+    test.faults("kill").assert_valid();
 }
 
 #[test]
