@@ -117,7 +117,8 @@ fn reads_from_the_primary_are_linearizable() {
 fn reads_from_the_backup_are_stale() {
     let outcome = test(Role::ReadReplica);
     assert_eq!(outcome.validity, Validity::Invalid, "{outcome}");
-    assert!(outcome.failures[0].anomaly.contains("stale-read"), "{outcome}");
+    // The backup never gets the writes that it missed in the partition.
+    assert!(outcome.failures[0].anomaly.contains("lost-write"), "{outcome}");
     assert_eq!(outcome.nondeterminism, None);
     assert!(outcome.report.unwrap().is_file());
 }

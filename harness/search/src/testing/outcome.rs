@@ -110,15 +110,19 @@ impl TestOutcome {
         assert!(self.validity == Validity::Valid, "{self}");
     }
 
-    pub(super) fn of_run(run: &FinishedRun) -> TestOutcome {
+    pub(super) fn of_run(run: &FinishedRun) -> Result<TestOutcome, RunError> {
         let case = Case::new(seed_name(run.verdict.info.seed.unwrap_or_default()), &run.verdict);
-        TestOutcome {
+        let mut text = run.render(|shown| render(shown, Style::default()));
+        if !run.facts.record.faults.is_empty() {
+            text += &faults(run)?;
+        }
+        Ok(TestOutcome {
             validity: run.verdict.valid,
             failures: Failure::all(&Suite::new("", RunInfo::default(), 1, vec![case], Vec::new())),
             nondeterminism: None,
             report: Some(run.folder.report_file()),
-            text: run.render(|shown| render(shown, Style::default())),
-        }
+            text,
+        })
     }
 
     pub(super) fn of_sweep(sweep: &SweepOutcome) -> Result<TestOutcome, RunError> {
@@ -130,7 +134,7 @@ impl TestOutcome {
                 let _ = writeln!(text, "  anomaly {finding}");
             }
             text += &first.summary();
-            let _ = writeln!(text, "  faults  {}", faults(&first.outcome)?.join("\n          "));
+            text += &faults(&first.outcome)?;
             for run in others {
                 let _ = writeln!(text, "  others  {}", run.outcome.folder.report_file().display());
             }
@@ -145,7 +149,7 @@ impl TestOutcome {
 }
 
 /// A line for each fault of a run.
-fn faults(run: &FinishedRun) -> Result<Vec<String>, RunError> {
+fn faults(run: &FinishedRun) -> Result<String, RunError> {
     let entries = run.folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
     let mut lines = Vec::new();
     let nodes = NodeId::first(run.plan["nodes"].as_u64().unwrap_or_default() as u16).into_iter().collect();
@@ -162,7 +166,7 @@ fn faults(run: &FinishedRun) -> Result<Vec<String>, RunError> {
         let more = lines.split_off(MAX_FAULTS).len();
         lines.push(format!("and {more} more in the report"));
     }
-    Ok(lines)
+    Ok(format!("  faults  {}\n", lines.join("\n          ")))
 }
 
 impl fmt::Display for TestOutcome {

@@ -201,7 +201,7 @@ fn a_deterministic_runtime_gives_the_same_history() {
 fn a_recorded_fault_is_in_the_verdict_the_history_and_the_report() {
     let outcome = run(Fault::Wipes(NodeId(2))).unwrap();
     let folder = assert_reported(&outcome, Validity::Invalid);
-    assert_contains(&outcome.to_string(), &["wipe n2", "may not repeat"]);
+    assert_contains(&outcome.to_string(), &["wipe from 1.", " s: n2", "may not repeat"]);
     assert_contains(&std::fs::read_to_string(folder.report_file()).unwrap(), &["wipe n2", "not measured"]);
     let history = folder.history().unwrap().unwrap();
     let time = |f| history.ops().iter().find(|op| op.process == Process::Nemesis && op.f == f).unwrap().time;

@@ -240,7 +240,7 @@ impl Driver {
                         `Driver::sweep` checks whether it does";
             run.add_note(Note::new(NoteKind::Reproduction, text.to_owned())).map_err(RunError::from)?;
         }
-        let outcome = TestOutcome::of_run(&run);
+        let outcome = TestOutcome::of_run(&run)?;
         if self.sweep.is_some_and(|sweep| sweep.send(run).is_err()) {
             return Err(TestError::Usage("the driver ran after its sweep had ended".to_owned()));
         }
