@@ -32,4 +32,6 @@ pub use store::{
 };
 pub use text::describe::counted;
 pub use text::headline::{VERIFY_FAILED, cause, failed_test, headline, is_error, quotes};
-pub use text::{disruption, junit, markdown, terminal};
+#[cfg(feature = "junit")]
+pub use text::junit;
+pub use text::{disruption, markdown, terminal};

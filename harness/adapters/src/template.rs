@@ -1,7 +1,6 @@
 //! Text with placeholders, such as `{ip}:8000`.
 
-use std::fmt::Write as _;
-
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rashomon_core::Value;
 use rashomon_core::rpc::Body;
 
@@ -182,14 +181,8 @@ pub fn plain(value: &Value) -> String {
 
 /// Percent-encodes every byte that is not unreserved in a URL.
 pub(crate) fn escaped(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut escaped, byte| {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            escaped.push(byte.into());
-        } else {
-            write!(escaped, "%{byte:02X}").expect("writing to a string succeeds");
-        }
-        escaped
-    })
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

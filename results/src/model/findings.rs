@@ -131,12 +131,6 @@ impl RunFinding {
         }
     }
 
-    /// Describes the finding: its sentence, followed by the log lines that appeared only during or after
-    /// faults.
-    pub(crate) fn story(&self) -> String {
-        self.new_lines.iter().fold(self.sentence.clone(), |text, line| text + "\n  " + line)
-    }
-
     /// The findings of a run. The verdict on an external program already lists them; otherwise the first
     /// anomaly becomes a finding. If the verdict is unknown, a problem of the test itself can be a finding
     /// too.

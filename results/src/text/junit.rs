@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
-use maud::{Markup, PreEscaped, html};
+use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite, XmlString};
 use rashomon_core::{Validity, Verdict};
 
 use crate::model::trials::{TrialResult, TrialStatus};
@@ -25,22 +26,6 @@ impl RunFolder {
 
 /// Names and values.
 type Properties = Vec<(&'static str, String)>;
-
-struct TestSuite<'a> {
-    name: &'a str,
-    seconds: f64,
-    properties: Properties,
-    cases: Vec<TestCase>,
-}
-
-struct TestCase {
-    name: String,
-    class: String,
-    seconds: Option<f64>,
-    properties: Properties,
-    outcome: Outcome,
-    output: Option<String>,
-}
 
 enum Outcome {
     Success,
@@ -75,8 +60,9 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
     let lines: Vec<String> = notes
         .chain(verdict.errors.iter().map(|error| crate::text::describe::error_cells(error).join("  ")))
         .collect();
-    let output = (!lines.is_empty()).then(|| lines.join("\n"));
-    cases.push(TestCase { output, ..case("run", problems(&verdict.shown_problems())) });
+    let mut run = case("run", problems(&verdict.shown_problems()));
+    run.system_out = (!lines.is_empty()).then(|| xml(&lines.join("\n")));
+    cases.push(run);
     let mut all = vec![
         ("valid", verdict.valid.to_string()),
         ("summary", verdict.summary.clone()),
@@ -86,7 +72,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
     all.extend(verdict.class.map(|class| ("class", class.to_string())));
     all.extend(properties(&verdict.info));
     let seconds = verdict.totals.duration.0 as f64 / 1e9;
-    file(&TestSuite { name: id, seconds, properties: all, cases })
+    file(id, seconds, all, cases)
 }
 
 /// The XML for several cases.
@@ -104,7 +90,7 @@ pub fn render_suite(suite: &Suite) -> String {
     if !suite.problems.is_empty() {
         cases.push(case("all cases ran", problems(&suite.problems)));
     }
-    file(&TestSuite { name: &suite.name, seconds: suite.info.seconds, properties: all, cases })
+    file(&suite.name, suite.info.seconds, all, cases)
 }
 
 /// The property `status`, if `[[known]]` entries have changed the result.
@@ -116,7 +102,8 @@ fn status(status: Status, valid: Validity) -> Option<(&'static str, String)> {
 /// text.
 fn with_story(problem: Problem, finding: Option<&RunFinding>) -> Problem {
     let Some(finding) = finding.filter(|finding| finding.entry.is_some()) else { return problem };
-    let text = format!("{}\n\n{}", finding.story(), problem.text);
+    let story = finding.new_lines.iter().fold(finding.sentence.clone(), |text, line| text + "\n  " + line);
+    let text = format!("{story}\n\n{}", problem.text);
     Problem { message: finding.sentence.clone(), text, ..problem }
 }
 
@@ -134,78 +121,24 @@ fn untested_faults(faults: &[UntestedFault]) -> Option<TestCase> {
     (!lines.is_empty()).then(|| case("untested faults", Outcome::Skipped(lines.join("; "))))
 }
 
-fn file(suite: &TestSuite<'_>) -> String {
-    let count =
-        |matches: fn(&Outcome) -> bool| suite.cases.iter().filter(|case| matches(&case.outcome)).count();
-    let tests = suite.cases.len();
-    let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
-    let errors = count(|outcome| matches!(outcome, Outcome::Error(_)));
-    let failures = count(|outcome| matches!(outcome, Outcome::Failure(_)));
-    let line = PreEscaped("\n");
-    let xml = html! {
-        (PreEscaped("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
-        testsuites name="rashomon" tests=(tests) skipped=(skipped) errors=(errors) failures=(failures) {
-            (line)
-            testsuite name=(clean(suite.name)) tests=(tests) skipped=(skipped) errors=(errors) failures=(failures)
-                time=(time(suite.seconds)) {
-                (line) (described(&suite.properties))
-                @for case in &suite.cases {
-                    testcase name=(clean(&case.name)) classname=(clean(&case.class)) time=[case.seconds.map(time)] {
-                        (described(&case.properties)) (ended(&case.outcome))
-                        @if let Some(output) = &case.output { system-out { (clean(output)) } }
-                    }
-                    (line)
-                }
-            }
-            (line)
-        }
-        (line)
-    };
-    xml.into_string()
+fn file(name: &str, seconds: f64, properties: Properties, cases: Vec<TestCase>) -> String {
+    let mut suite = TestSuite::new(xml(name));
+    suite.time = Duration::try_from_secs_f64(seconds).ok();
+    suite.properties = xml_properties(properties);
+    suite.add_test_cases(cases);
+    let mut report = Report::new("rashomon");
+    report.add_test_suite(suite);
+    report.to_string().expect("writing to a string succeeds")
 }
 
-fn described(properties: &Properties) -> Markup {
-    html! {
-        @if !properties.is_empty() {
-            properties {
-                @for (name, value) in properties { property name=(name) value=(clean(value)) {} }
-            }
-            (PreEscaped("\n"))
-        }
-    }
+fn xml_properties(properties: Properties) -> Vec<Property> {
+    properties.into_iter().map(|(name, value)| Property::new(name, xml(&value))).collect()
 }
 
-fn ended(outcome: &Outcome) -> Markup {
-    match outcome {
-        Outcome::Success => html! {},
-        Outcome::Skipped(reason) => html! { skipped message=(clean(reason)) {} },
-        Outcome::Failure(Problem { kind, message, text }) => {
-            html! { failure type=(clean(kind)) message=(clean(message)) { (clean(text)) } }
-        }
-        Outcome::Error(Problem { kind, message, text }) => {
-            html! { error type=(clean(kind)) message=(clean(message)) { (clean(text)) } }
-        }
-    }
-}
-
-fn time(seconds: f64) -> String {
-    format!("{seconds:.3}")
-}
-
-/// The text without colours and other control characters, which XML does not allow.
-fn clean(text: &str) -> String {
-    // An escaped secret would no longer match.
-    let text = redact(text);
-    let mut clean = String::with_capacity(text.len());
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        if letter == '\u{1b}' && letters.next_if_eq(&'[').is_some() {
-            letters.find(char::is_ascii_alphabetic);
-        } else if !letter.is_control() || letter == '\n' || letter == '\t' {
-            clean.push(letter);
-        }
-    }
-    clean
+/// The text without secrets, colours and control characters.
+fn xml(text: &str) -> XmlString {
+    // A secret would no longer match after escaping. `XmlString` removes tabs, which would join words.
+    XmlString::new(redact(text).replace('\t', "    "))
 }
 
 /// The metadata of a run, with the field names of the JSON documents.
@@ -235,13 +168,12 @@ fn of_suite(result: &Case) -> TestCase {
             Outcome::Failure(with_story(problem("invalid", &result.summary, &text), result.findings.first()))
         }
     };
-    TestCase {
-        class: class(&result.info),
-        seconds: Some(result.info.seconds),
-        properties: properties(&result.info),
-        output: command,
-        ..case(&result.name, outcome)
-    }
+    let mut case = case(&result.name, outcome);
+    case.set_classname(xml(&class(&result.info)));
+    case.time = Duration::try_from_secs_f64(result.info.seconds).ok();
+    case.properties = xml_properties(properties(&result.info));
+    case.system_out = command.as_deref().map(xml);
+    case
 }
 
 fn class(info: &RunInfo) -> String {
@@ -267,19 +199,34 @@ fn trials(trials: &[TrialResult], class: &str) -> Vec<TestCase> {
                 Outcome::Failure(problem("invalid", summary, &(summary.clone() + &again.unwrap_or_default())))
             }
         };
-        cases.push(TestCase {
-            class: class.to_owned(),
-            seconds: Some(duration.as_secs_f64()),
-            output: (*status == TrialStatus::Passed).then(|| summary.clone()),
-            ..case(&name, outcome)
-        });
+        let mut case = case(&name, outcome);
+        case.set_classname(xml(class)).set_time(Duration::from_nanos(duration.0));
+        case.system_out = (*status == TrialStatus::Passed).then(|| xml(summary));
+        cases.push(case);
     }
     cases
 }
 
 fn case(name: &str, outcome: Outcome) -> TestCase {
-    let (name, class) = (name.to_owned(), "rashomon".to_owned());
-    TestCase { name, class, seconds: None, properties: Vec::new(), outcome, output: None }
+    let status = match outcome {
+        Outcome::Success => TestCaseStatus::success(),
+        Outcome::Skipped(reason) => {
+            TestCaseStatus::Skipped { message: Some(xml(&reason)), ty: None, description: None }
+        }
+        Outcome::Failure(problem) => non_success(NonSuccessKind::Failure, &problem),
+        Outcome::Error(problem) => non_success(NonSuccessKind::Error, &problem),
+    };
+    let mut case = TestCase::new(xml(name), status);
+    case.set_classname("rashomon");
+    case
+}
+
+fn non_success(kind: NonSuccessKind, problem: &Problem) -> TestCaseStatus {
+    let mut status = TestCaseStatus::non_success(kind);
+    status.set_type(xml(&problem.kind));
+    status.set_message(xml(&problem.message));
+    status.set_description(xml(&problem.text));
+    status
 }
 
 fn problem(kind: &str, message: &str, text: &str) -> Problem {

@@ -5,6 +5,7 @@ pub mod disruption;
 pub(crate) mod headline;
 
 mod comparison;
+#[cfg(feature = "junit")]
 pub mod junit;
 pub mod markdown;
 pub mod terminal;

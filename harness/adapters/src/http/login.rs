@@ -4,11 +4,10 @@
 //! other error status, and the next attempt logs in first. This module never repeats the rejected request,
 //! since that request may have had an effect.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
-use hyper::{HeaderMap, StatusCode};
+use cookie_store::RawCookie;
+use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
@@ -16,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Http;
 use super::config::HttpRequest;
+use super::cookies::{Cookies, set_cookie_lines};
 use super::reply::HttpReply;
 use crate::secrets::hide_token;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
@@ -24,7 +24,6 @@ use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
 pub(super) const LOGIN: &str = "login";
 /// The placeholder of the token.
 pub(super) const TOKEN: &str = "login.token";
-const MAX_COOKIES: usize = 50;
 /// Minimum length of a cookie that is treated as a secret. Shorter cookies are usually preferences or names,
 /// and hiding those would garble the logs.
 const MIN_SECRET_COOKIE: usize = 8;
@@ -42,7 +41,7 @@ pub(super) struct Credentials {
     is_valid: bool,
     since: Option<Instant>,
     pub(super) token: String,
-    cookies: BTreeMap<String, String>,
+    cookies: Cookies,
 }
 
 impl Credentials {
@@ -52,33 +51,23 @@ impl Credentials {
     }
 
     /// Adds the cookies to the headers of a request.
-    pub(super) fn add_cookies(&self, headers: &mut HeaderMap) {
-        let own = headers.get(COOKIE).and_then(|own| own.to_str().ok()).map(str::to_owned);
-        let all: Vec<_> = own
-            .into_iter()
-            .chain(self.cookies.iter().map(|(name, value)| format!("{name}={value}")))
-            .collect();
-        if let Some(value) = all.join("; ").parse().ok().filter(|_| !all.is_empty()) {
-            headers.insert(COOKIE, value);
-        }
-        for (cookie, header) in CSRF {
-            if let Some(Ok(value)) = self.cookies.get(cookie).map(|value| value.parse()) {
-                headers.entry(header).or_insert(value);
+    pub(super) fn add_cookies(&self, message: &mut Request<String>) {
+        self.cookies.add_to(message);
+        for (name, value) in self.cookies.matching(message.uri().path()) {
+            if let Some((_, header)) = CSRF.into_iter().find(|(cookie, _)| *cookie == name)
+                && let Ok(value) = value.parse()
+            {
+                message.headers_mut().entry(header).or_insert(value);
             }
         }
     }
 
-    fn store_cookies(&mut self, headers: &HeaderMap) {
-        let lines = headers.get_all(SET_COOKIE).iter().flat_map(HeaderValue::to_str);
-        for (name, value) in lines.filter_map(|line| line.split(';').next()?.split_once('=')) {
-            let (name, value) = (name.trim(), value.trim());
-            if value.len() >= MIN_SECRET_COOKIE {
-                hide_token("cookie", name, value.trim_matches('"'));
+    fn store_cookies(&mut self, path: &str, headers: &HeaderMap) {
+        for cookie in set_cookie_lines(headers).flat_map(RawCookie::parse) {
+            if cookie.value().len() >= MIN_SECRET_COOKIE {
+                hide_token("cookie", cookie.name(), cookie.value_trimmed());
             }
-            self.cookies.remove(name);
-            if !value.trim_matches('"').is_empty() && self.cookies.len() < MAX_COOKIES {
-                self.cookies.insert(name.to_owned(), value.to_owned());
-            }
+            self.cookies.store(path, cookie);
         }
     }
 }
@@ -92,10 +81,11 @@ impl Session {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the credentials from the reply to a login.
+    /// Takes the credentials from the reply to a login at `path`.
     pub(super) fn begin(
         &self,
         login: &HttpRequest,
+        path: &str,
         reply: &HttpReply<'_>,
         headers: &HeaderMap,
     ) -> Result<(), String> {
@@ -115,7 +105,7 @@ impl Session {
             since: Some(Instant::now()),
             ..Credentials::default()
         };
-        new.store_cookies(headers);
+        new.store_cookies(path, headers);
         if let Some(selector) = login.fields.get("token") {
             let token =
                 selector.one(&document).filter(|token| token.is_number() || token.is_string() && token != "");
@@ -131,11 +121,11 @@ impl Session {
         Ok(())
     }
 
-    /// Handles the reply to a request that had the credentials `sent`.
-    pub(super) fn observe(&self, sent: &Credentials, status: StatusCode, headers: &HeaderMap) {
+    /// Handles the reply to a request for `path` that had the credentials `sent`.
+    pub(super) fn observe(&self, sent: &Credentials, path: &str, status: StatusCode, headers: &HeaderMap) {
         let mut current = self.credentials();
         if current.number == sent.number {
-            current.store_cookies(headers);
+            current.store_cookies(path, headers);
             // For an expired session, some frameworks send 403, or redirect to their login page.
             current.is_valid &= ![401, 403, 419, 302, 303, 307].contains(&status.as_u16());
         }

@@ -1,6 +1,7 @@
 //! Programs that speak HTTP/1.1.
 
 mod config;
+mod cookies;
 mod error_body;
 mod login;
 mod pages;
@@ -128,10 +129,11 @@ impl Protocol for Http {
             }
         };
         if let Some(sent) = &sent {
-            sent.add_cookies(message.headers_mut());
+            sent.add_cookies(&mut message);
         }
         let is_fresh = sent.as_ref().is_some_and(login::Credentials::is_fresh);
-        let line = format!("{} {}", message.method(), message.uri());
+        let uri = message.uri().clone();
+        let line = format!("{} {uri}", message.method());
         let page = is_page.then(|| redirect.unwrap_or_else(|| Redirect::start(self.address, &message)));
         let (status, body) = connection.exchange(message).await?;
         let reply = HttpReply { request: &line, status, body: &body, is_framed: connection.is_framed };
@@ -143,7 +145,7 @@ impl Protocol for Http {
         }
         let result = match (&self.session, &sent) {
             (Some(session), None) => {
-                let begun = session.begin(expressed, &reply, &connection.headers);
+                let begun = session.begin(expressed, uri.path(), &reply, &connection.headers);
                 begun.map(|()| success("login_ok", [])).map_err(Attempt::from)
             }
             // Many servers answer 404 for a private record if the login has expired. So this reply does not
@@ -151,11 +153,11 @@ impl Protocol for Http {
             (Some(session), Some(sent))
                 if status == StatusCode::NOT_FOUND && expressed.is_fetch() && !is_fresh =>
             {
-                session.observe(sent, StatusCode::UNAUTHORIZED, &connection.headers);
+                session.observe(sent, uri.path(), StatusCode::UNAUTHORIZED, &connection.headers);
                 return Err(reply.to_string().into());
             }
             (Some(session), Some(sent)) => {
-                session.observe(sent, status, &connection.headers);
+                session.observe(sent, uri.path(), status, &connection.headers);
                 reply.classify(expressed, &self.client)
             }
             (None, _) => reply.classify(expressed, &self.client),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::sync::LazyLock;
 
-use hyper::header::{COOKIE, HOST, HeaderValue, LOCATION, SET_COOKIE};
+use hyper::header::{HOST, HeaderValue, LOCATION};
 use hyper::{HeaderMap, Request, StatusCode, Uri};
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Http;
+use super::cookies::{Cookies, set_cookie_lines};
 use super::reply::HttpReply;
 use crate::address::Address;
 use crate::reply::success;
@@ -36,8 +37,8 @@ pub(super) struct Redirect {
     address: SocketAddrV4,
     host: String,
     path: String,
-    /// The cookies that the chain has set, each as `NAME=VALUE`. A login page may insist on them.
-    cookies: Vec<String>,
+    /// The `Set-Cookie` lines of the chain, each after the path of its request. A login page may need them.
+    cookies: Vec<(String, String)>,
     /// The number of redirects so far.
     count: u8,
 }
@@ -49,13 +50,12 @@ impl Redirect {
 
     /// The first request of a chain.
     pub(super) fn start(address: SocketAddrV4, message: &Request<String>) -> Redirect {
-        let header =
-            |name| message.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let host = message.headers().get(HOST).and_then(|value| value.to_str().ok());
         Redirect {
             address,
-            host: header(HOST).unwrap_or_default(),
+            host: host.unwrap_or_default().to_owned(),
             path: message.uri().to_string(),
-            cookies: header(COOKIE).into_iter().collect(),
+            cookies: Vec::new(),
             count: 0,
         }
     }
@@ -63,9 +63,13 @@ impl Redirect {
     pub(super) fn apply(&self, mut message: Request<String>) -> hyper::http::Result<Request<String>> {
         *message.uri_mut() = self.path.parse()?;
         message.headers_mut().insert(HOST, self.host.parse()?);
-        if !self.cookies.is_empty() {
-            message.headers_mut().insert(COOKIE, self.cookies.join("; ").parse()?);
+        let mut cookies = Cookies::default();
+        for (path, line) in &self.cookies {
+            if let Ok(cookie) = line.parse() {
+                cookies.store(path, cookie);
+            }
         }
+        cookies.add_to(&mut message);
         Ok(message)
     }
 
@@ -187,10 +191,8 @@ impl Http {
             self.shared.address_of(url.host()?, port, sent.address)?
         };
         let mut cookies = sent.cookies.clone();
-        for line in headers.get_all(SET_COOKIE).iter().flat_map(HeaderValue::to_str) {
-            let cookie = line.split(';').next().unwrap_or_default();
-            cookies.retain(|old| old.split('=').next() != cookie.split('=').next());
-            cookies.push(cookie.to_owned());
+        for line in set_cookie_lines(headers) {
+            cookies.push((without_query(&sent.path).to_owned(), line.to_owned()));
         }
         let path =
             format!("{}{}", url.path(), url.query().map(|query| format!("?{query}")).unwrap_or_default());

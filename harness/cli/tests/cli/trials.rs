@@ -39,8 +39,10 @@ fn a_failed_trial_is_a_failed_case() {
     for file in ["all.xml", "runs/latest/junit.xml"] {
         let xml = fs::read_to_string(folder.path().join(file)).unwrap();
         let has_failed = |name| {
-            let start = format!("<testcase name=\"{name}\"");
-            xml.lines().find(|line| line.starts_with(&start)).map(|line| line.contains("<failure"))
+            let start = format!("name=\"{name}\"");
+            xml.split("<testcase ")
+                .find(|case| case.starts_with(&start))
+                .map(|case| case.contains("<failure"))
         };
         assert_eq!(["pause", "kill all"].map(has_failed), [Some(false), Some(true)], "{xml}");
     }

@@ -102,6 +102,7 @@ impl FinishedRun {
     fn write(&self) -> Result<(), StoreError> {
         self.folder.write_facts(&self.facts)?;
         self.folder.write_verdict(&self.verdict)?;
+        #[cfg(feature = "live")]
         self.folder.write_junit(&self.verdict)?;
         self.folder.write_report_with(&self.verdict, Some(&self.history))
     }
