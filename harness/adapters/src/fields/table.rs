@@ -227,7 +227,7 @@ fn are_alternatives(path: &[&str], one: &str, other: &str) -> bool {
         ["client"] | ["node", "ready" | "leader"] | ["roles", _, "ready" | "leader"] => return true,
         // Setting `roles` removes the base's `nodes`, but setting `nodes` keeps the base's `roles`.
         [] if (one, other) == ("roles", "nodes") => return false,
-        [] => &[&["node", "roles"], &["nodes", "roles"], &["isolation", "promised"]],
+        [] => &[&["node", "roles"], &["nodes", "roles"]],
         ["node"] | ["roles", _] => &[&["command", "hosts"], &["count", "hosts"], &["image", "hosts"]],
         ["defaults", "nemesis"] => &[&["kinds", "script"], &["interval", "script"]],
         ["client", "http", request] if *request != "headers" => {

@@ -38,7 +38,7 @@ fn each_case_has_its_verdict() {
         ("repeated-index.edn", 0, "indices"),
         ("history.txt", 0, "jepsen-text"),
         ("jepsen.log", 0, "jepsen-log"),
-        ("strong-serializable.edn --promised strong-serializable", 1, "G-single-realtime"),
+        ("strong-serializable.edn --isolation strong-serializable", 1, "G-single-realtime"),
         ("elle-level.edn --isolation monotonic-atomic-view", 0, "monotonic-atomic-view holds"),
         ("cyclic-versions-uncommitted.edn --isolation read-uncommitted", 1, "cyclic-versions"),
         ("snapshot-unread-appends.edn --isolation snapshot-isolation", 1, "no-snapshot-order"),

@@ -32,7 +32,6 @@ keys! {
         "isolation": Text, "the isolation level that the system promises, such as `\"snapshot-isolation\"`. \
             Anomalies that this level allows are not violations [strict serializability]",
             link "isolation level" => "isolation.md";
-        "promised": Text, "the former name of `isolation`";
         "settle": Text, "how long the nodes need to converge once all faults are healed, such as `\"5s\"`. \
             The final reads wait this long, in addition to the wait for queued work [0s]",
             link "queued work" => "recovery.md#backlogs";

@@ -107,7 +107,6 @@ fn parse_variant(
     };
     let tests = file.read("tests", |field| suite::TestSuite::read(field, &roles))?;
     let notes = project.iter().flat_map(super::Project::notes);
-    let former_isolation = file.read("promised", public)?;
     let mut program = Program {
         name,
         known: Vec::new(),
@@ -125,7 +124,7 @@ fn parse_variant(
         explored_settings: file.read("explore", read_explore)?.unwrap_or_default(),
         durable: durable(&file.need("durable")?)?,
         locks_end_with_node: file.need("locks-end-with-node")?.flag()?,
-        isolation: file.read("isolation", Field::text)?.or(former_isolation),
+        isolation: file.read("isolation", Field::text)?,
         settle: settle.unwrap_or_default(),
         tcp_retries: file.read("tcp-retries", |field| field.number(1..256))?,
         recovery_timeout: file.read("recovery-timeout", Field::duration)?,

@@ -82,7 +82,7 @@ pub(crate) struct CheckArguments {
     pub(crate) order: Option<EventOrder>,
     /// The isolation level that the database promises, such as serializable,
     /// strong-session-snapshot-isolation or read-committed [default: strict-serializable].
-    #[arg(long, alias = "promised", value_name = "LEVEL")]
+    #[arg(long, value_name = "LEVEL")]
     pub(crate) isolation: Option<Level>,
     /// Print which isolation levels hold, are violated, or are unknown.
     #[arg(long)]
