@@ -1,4 +1,4 @@
-# Runs `.ci/run` for each change. Runs the suites `slow` and `nightly` each night, and on request.
+# Runs `.ci/run` for each change. Runs `slow`, `nightly` and `advisories` each night, and on request.
 name: ci
 on:
   pull_request:
@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' || '["slow", "nightly"]') }}
+        suite: ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' || '["slow", "nightly", "advisories"]') }}
     timeout-minutes: ${{ matrix.suite == 'nightly' && 360 || 75 }}
     container:
       # The fixture `programs` expects the anomalies of the versions in Debian 12.
