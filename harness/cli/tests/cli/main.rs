@@ -2,6 +2,7 @@
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]
 mod cases;
+#[expect(dead_code, reason = "these tests use only a part")]
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -10,7 +11,6 @@ mod book;
 mod check;
 mod commands;
 mod compare;
-mod crash_points;
 mod crash_reports;
 mod embedded;
 mod events;
@@ -19,7 +19,6 @@ mod formats;
 mod figures;
 mod functions;
 mod health;
-mod images;
 mod jepsen;
 mod known;
 mod kubernetes;
@@ -33,7 +32,6 @@ mod results;
 mod scripted;
 mod shell;
 mod stored;
-mod suite;
 mod system_files;
 mod trace;
 mod trials;

@@ -270,7 +270,9 @@ mod tests {
     fn with_disk(test: impl FnOnce(Disk, &Path) + Send) {
         if let Err(reason) = Ext4::check() {
             assert!(std::env::var_os("RASHOMON_NO_SKIPS").is_none(), "SKIPPED disks of nodes: {reason}");
-            return eprintln!("SKIPPED disks of nodes: {reason}");
+            // `cargo test` would hide the output of `eprintln!`.
+            std::io::stderr().write_all(format!("SKIPPED disks of nodes: {reason}\n").as_bytes()).unwrap();
+            return;
         }
         let folder = tempfile::tempdir().unwrap();
         let clients = Machine::start("clients".to_owned(), Isolation::None).unwrap();

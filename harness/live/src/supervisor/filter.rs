@@ -284,12 +284,8 @@ mod tests {
 
     const ROLE: &str = "RASHOMON_TEST_SYNCS";
 
-    /// The process that the other test runs.
-    #[test]
-    fn syncs_files_for_another_test() {
-        if std::env::var_os(ROLE).is_none() {
-            return;
-        }
+    /// The program under the filter. The test starts its own executable again for it, with `ROLE` set.
+    fn sync_files() {
         let file = tempfile::NamedTempFile::new().unwrap();
         File::sync_all(file.as_file()).unwrap();
         let threads = [(); 2].map(|()| {
@@ -306,7 +302,7 @@ mod tests {
     fn run(delay: Option<DurationRange>) -> ((u64, u64), Vec<String>) {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
-            .args(["--exact", "supervisor::filter::tests::syncs_files_for_another_test"])
+            .args(["--exact", "supervisor::filter::tests::each_sync_of_a_program_is_counted_and_delayed"])
             .env(ROLE, "1")
             .stdout(Stdio::null());
         let syncs = Filter::new(Traps::ALL, FuseDisks::default());
@@ -320,6 +316,10 @@ mod tests {
 
     #[test]
     fn each_sync_of_a_program_is_counted_and_delayed() {
+        if std::env::var_os(ROLE).is_some() {
+            sync_files();
+            return;
+        }
         Filter::check().unwrap();
         assert_eq!(
             run(None),

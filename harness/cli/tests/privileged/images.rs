@@ -1,5 +1,5 @@
 //! Roles with images, and Compose projects. A script stands in for Docker; `.ci/run images` uses the real
-//! one. On a machine without the tun fabric or FUSE, the tests check that such a plan is refused.
+//! one.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome};
-use crate::support::{command, example, machine, wait};
+use crate::support::{command, example, wait};
 
 const ENGINE: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
@@ -100,19 +100,14 @@ fn with_engine(folder: &TempDir, arguments: &str) -> Command {
 }
 
 /// Tests the system with these faults, each a time, a kind and perhaps a point.
-fn test(folder: &TempDir, script: &[Value]) -> Option<Outcome> {
+fn test(folder: &TempDir, script: &[Value]) -> Outcome {
     test_file(folder, "store.toml", script)
 }
 
-fn test_file(folder: &TempDir, file: &str, script: &[Value]) -> Option<Outcome> {
+fn test_file(folder: &TempDir, file: &str, script: &[Value]) -> Outcome {
     let plan = json!({"version": 1, "time-limit": "2s", "seed": 1, "disk": "default", "nemesis": {"script": script}});
     fs::write(folder.path().join("plan.json"), plan.to_string()).unwrap();
-    let outcome = store::run(&mut with_engine(folder, &format!("test {file} --plan plan.json")));
-    if machine::skips_without(machine::TUN) || !script.is_empty() && machine::skips_without(machine::DISKS) {
-        outcome.ended.exits(254);
-        return None;
-    }
-    Some(outcome)
+    store::run(&mut with_engine(folder, &format!("test {file} --plan plan.json")))
 }
 
 fn power_failures() -> [Value; 3] {
@@ -123,21 +118,19 @@ fn log(folder: &TempDir, node: &str) -> String {
     fs::read_to_string(folder.path().join(format!("runs/latest/nodes/{node}/stderr.log"))).unwrap()
 }
 
-#[test]
-fn a_power_failure_loses_only_unsynced_writes_of_a_volume_and_of_the_layer() {
+pub(crate) fn a_power_failure_loses_only_unsynced_writes_of_a_volume_and_of_the_layer() {
     for data in ["/volume", "/layer"] {
         for (behaviour, code) in [("correct", 0), ("no-fsync", 1)] {
             let role = format!("image = 'store'\ncommand = '{data}'\nenv.BEHAVIOUR = '{behaviour}'");
             let folder = folder(&format!("nodes = 1\n[node]\n{role}"));
-            let Some(Outcome { ended, verdicts }) = test(&folder, &power_failures()) else { return };
+            let Outcome { ended, verdicts } = test(&folder, &power_failures());
             ended.exits(code);
             assert_eq!(verdicts[0]["images"][0]["id"], format!("sha256:{}", "ab".repeat(32)));
         }
     }
 }
 
-#[test]
-fn the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image() {
+pub(crate) fn the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image() {
     let script =
         "[ -e moved ] && [ ! -e old ] && [ ! -e gone/file ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
     let init = "sh -c 'mv old moved && rm -r gone && mkdir gone'";
@@ -145,13 +138,12 @@ fn the_layer_has_crash_points_and_keeps_what_was_deleted_from_the_image() {
         "nodes = 1\n[node]\nimage = 'store'\ninit = \"{init}\"\nentrypoint = \"sh -c '{script}'\""
     ));
     let point = json!({"at": "500ms", "point": {"operation": "fsync layers/root/layer/log"}, "do": {"fault": "power-off"}, "for": "50ms"});
-    let Some(outcome) = test(&folder, &[point]) else { return };
+    let outcome = test(&folder, &[point]);
     outcome.ended.exits(0);
     assert!(log(&folder, "n1").contains("incarnation 2"));
 }
 
-#[test]
-fn a_node_has_names_and_changes_nothing_of_the_machine() {
+pub(crate) fn a_node_has_names_and_changes_nothing_of_the_machine() {
     let folder = folder(
         r#"[node]
 image = "store"
@@ -163,7 +155,7 @@ init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/sel
     echo new >/rw/file && echo new >/rw/more && echo new >/single && [ "$(cat /rw/file)" = new ] &&
     ! (echo new >/ro/file) && ! (echo 1 >/proc/sys/vm/drop_caches) && ! cat /proc/1/root/etc/hosts' '''"#,
     );
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(0);
     for text in [
         "10.77.0.1 host1 other node n1 node-1\n",
@@ -182,7 +174,7 @@ init = '''sh -c 'cat /etc/hosts /proc/sys/kernel/hostname /volume/seed /proc/sel
         ("mine", 1)
     );
 
-    test(&folder, &[]).unwrap().ended.exits(0);
+    test(&folder, &[]).ended.exits(0);
     assert_eq!(fs::read_to_string(folder.path().join("calls")).unwrap().matches("export").count(), 1);
     wait(with_engine(&folder, "doctor --json").spawn().unwrap()).exits(0).prints("abababababab");
     wait(with_engine(&folder, "doctor --json --clear-images").spawn().unwrap())
@@ -198,8 +190,7 @@ fn project(folder: &TempDir, services: &Value) {
     }
 }
 
-#[test]
-fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
+pub(crate) fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
     let folder = folder("compose = 'compose.yaml'");
     let shared = json!([{"type": "volume", "source": "notes", "target": "/notes"}]);
     project(
@@ -216,7 +207,7 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
             },
         }),
     );
-    let Some(outcome) = test(&folder, &power_failures()[..1]) else { return };
+    let outcome = test(&folder, &power_failures()[..1]);
     outcome.ended.exits(0).prints("`tty` of app");
     assert!(log(&folder, "n1").contains("it is {env.TOKEN}"));
     let found =
@@ -224,8 +215,7 @@ fn a_service_starts_after_its_job_and_its_secrets_stay_out_of_the_results() {
     assert_eq!(String::from_utf8_lossy(&found.stdout), "");
 }
 
-#[test]
-fn the_test_waits_until_a_service_listens_unless_it_never_does() {
+pub(crate) fn the_test_waits_until_a_service_listens_unless_it_never_does() {
     let folder = folder("compose = 'compose.yaml'\nroles.app.clients = true\nroles.idle.timeout = '2s'");
     let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
     let service = |script| {
@@ -240,13 +230,12 @@ fn the_test_waits_until_a_service_listens_unless_it_never_does() {
     db["depends_on"] = json!({"app": {"condition": "service_healthy"}});
     let app = json!({"image": "store", "volumes": volumes});
     project(&folder, &json!({"app": app, "db": db, "idle": service("sleep 1000")}));
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(0).prints("note: idle opened no expected port");
     assert!(log(&folder, "n2").contains("listening as"));
 }
 
-#[test]
-fn an_override_file_has_secrets_and_ordinary_values() {
+pub(crate) fn an_override_file_has_secrets_and_ordinary_values() {
     let folder = folder("compose = 'compose.yaml'");
     let script =
         "echo $$LOG_LEVEL $$PAYMENT_KEY $${URL#*//}; exec test-store correct n1 0.0.0.0 /volume 0.0.0.0";
@@ -256,14 +245,13 @@ fn an_override_file_has_secrets_and_ordinary_values() {
         &json!({"app": {"image": "store", "environment": environment, "entrypoint": ["sh", "-c", script]}}),
     );
     fs::write(folder.path().join("compose.override.yaml"), environment.to_string()).unwrap();
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(0);
     let log = log(&folder, "n1");
     assert!(log.contains("error {env.PAYMENT_KEY} ada:{env.URL.password}@db"), "{log}");
 }
 
-#[test]
-fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
+pub(crate) fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
     let volumes = json!([{"type": "volume", "source": "data", "target": "/volume"}]);
     for (is_job, code, text) in [(true, 1, "lost-write"), (false, 0, "shares /volume")] {
         let folder =
@@ -280,53 +268,47 @@ fn a_volume_is_on_a_disk_unless_two_servers_share_it() {
             step["do"]["target"] = json!({"nodes": ["n1"]});
             step
         });
-        let Some(outcome) = test(&folder, &faults) else { return };
+        let outcome = test(&folder, &faults);
         outcome.ended.exits(code).prints(text);
         assert!(log(&folder, "n2").contains("10.77.0.1 host-n1 app "), "a service has the name n1");
     }
 }
 
-#[test]
-fn the_user_decides_whether_a_service_that_succeeds_is_a_job() {
+pub(crate) fn the_user_decides_whether_a_service_that_succeeds_is_a_job() {
     let folder = folder("compose = 'compose.yaml'\nroles.app.clients = true");
     project(
         &folder,
         &json!({"app": {"image": "store"}, "seed": {"image": "store", "entrypoint": ["sh", "-c", ":"]}}),
     );
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(254).logs("set `roles.seed.once = true`");
 }
 
-#[test]
-fn a_kill_after_the_grace_period_is_no_violation() {
+pub(crate) fn a_kill_after_the_grace_period_is_no_violation() {
     for (line, code) in [("", 0), ("roles.app.stop-timeout = '200ms'", 1)] {
         let folder = folder(&format!("compose = 'compose.yaml'\n{line}"));
         let environment = json!({"BEHAVIOUR": "ignores-sigterm"});
         let app = json!({"image": "store", "stop_grace_period": "200ms", "environment": environment});
         project(&folder, &json!({"app": app}));
         let stop = json!({"at": "500ms", "do": {"fault": "stop"}, "for": "500ms"});
-        let Some(outcome) = test(&folder, &[stop]) else { return };
+        let outcome = test(&folder, &[stop]);
         outcome.ended.exits(code);
         assert!(outcome.verdicts[0].to_string().contains("did not stop within 200ms"));
     }
 }
 
-#[test]
-fn an_upgrade_keeps_a_volume_by_its_name() {
+pub(crate) fn an_upgrade_keeps_a_volume_by_its_name() {
     for (volume, code) in [("data", 0), ("other", 1)] {
         let folder = folder(&format!(
             "nodes = 1\nupgrade-to = 'next'\nnode = {{ image = 'store', command = '/old', volumes = ['data:/old'], ready = 'tcp://{{ip}}:8000' }}\n\
              variants.next.node = {{ command = '/new', volumes = ['{volume}:/new'] }}"
         ));
-        let Some(outcome) = test(&folder, &[json!({"at": "1s", "do": {"fault": "rolling-upgrade"}})]) else {
-            return;
-        };
+        let outcome = test(&folder, &[json!({"at": "1s", "do": {"fault": "rolling-upgrade"}})]);
         outcome.ended.exits(code);
     }
 }
 
-#[test]
-fn mistakes_name_the_service_the_key_and_the_reason() {
+pub(crate) fn mistakes_name_the_service_the_key_and_the_reason() {
     for (lines, error) in [
         ("compose = 'compose.yaml'", "service agent: `network_mode`: each node has its own network"),
         ("compose = 'compose.yaml'\nroles.ap.clients = true", "unknown service `ap`; did you mean `app`?"),
@@ -342,28 +324,25 @@ fn mistakes_name_the_service_the_key_and_the_reason() {
     }
 }
 
-#[test]
-fn what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults() {
+pub(crate) fn what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults() {
     // The store syncs its own files, but not this one.
     let script = "[ -e log ] || cat /bin/sh >copy; [ \"$(cat copy)\" = \"$(cat /bin/sh)\" ] && exec test-store correct n1 0.0.0.0 . 0.0.0.0";
     let role = format!("nodes = 1\n[node]\nimage = 'store'\nentrypoint = ''' sh -c '{script}' '''\n");
     for (line, code) in [("", 0), ("first-start-faults = true", 1)] {
-        let Some(outcome) = test(&folder(&format!("{role}{line}")), &power_failures()[..1]) else { return };
+        let outcome = test(&folder(&format!("{role}{line}")), &power_failures()[..1]);
         outcome.ended.exits(code);
     }
     let crash = json!({"point": {"operation": "write x", "during": "first-start"}, "do": {"fault": "kill"}});
-    test(&folder(&role), &[crash]).unwrap().ended.exits(254).logs("first-start-faults");
+    test(&folder(&role), &[crash]).ended.exits(254).logs("first-start-faults");
 }
 
-#[test]
-fn a_secret_is_not_replaced_in_the_name_of_an_image() {
+pub(crate) fn a_secret_is_not_replaced_in_the_name_of_an_image() {
     let folder = folder("nodes = 1\n[node]\nenv.PASSWORD = '{env.PASSWORD}'\nimage = 'redis:7.2'");
     let child = with_engine(&folder, "test store.toml").env("PASSWORD", "redis").spawn().unwrap();
     wait(child).exits(254).logs("pulling redis:7.2");
 }
 
-#[test]
-fn a_compose_file_alone_has_the_test_that_new_writes() {
+pub(crate) fn a_compose_file_alone_has_the_test_that_new_writes() {
     let folder = folder("");
     project(&folder, &json!({"worker": {"image": "store"}}));
     wait(with_engine(&folder, "test compose.yaml").spawn().unwrap()).exits(254).logs("[client.http]");
@@ -371,15 +350,14 @@ fn a_compose_file_alone_has_the_test_that_new_writes() {
     project(&folder, &json!({"adminer": server, "app": server}));
     wait(with_engine(&folder, "new new.toml").spawn().unwrap()).exits(0);
     for file in ["compose.yaml", "new.toml"] {
-        let Some(outcome) = test_file(&folder, file, &[]) else { return };
+        let outcome = test_file(&folder, file, &[]);
         let ended = outcome.ended.exits(0).prints("`GET http://app:8000/`");
         assert_eq!(outcome.verdicts[0]["services"]["observed"]["app"], "by-others");
         ended.prints("checked recovery, and no data").prints("Antithesis test templates");
     }
 }
 
-#[test]
-fn compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_out() {
+pub(crate) fn compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_out() {
     let folder = folder("");
     let socket = json!([{"type": "bind", "source": "/var/run/docker.sock", "target": "/socket"}]);
     project(&folder, &json!({"app": {"image": "store"}, "updater": {"image": "store", "volumes": socket}}));
@@ -396,14 +374,13 @@ fn compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_ou
         assert!(text.contains(&format!("compose = {value}\n")), "{text}");
     }
     fs::remove_file(folder.path().join("calls")).unwrap();
-    let Some(outcome) = test_file(&folder, "stack.yml,own/ci.yml", &[]) else { return };
+    let outcome = test_file(&folder, "stack.yml,own/ci.yml", &[]);
     outcome.ended.exits(0).prints("left out: updater (`volumes`").prints("--compose");
     let calls = fs::read_to_string(folder.path().join("calls")).unwrap();
     assert!(calls.contains("/stack.yml --file ") && calls.contains("/own/ci.yml config"), "{calls}");
 }
 
-#[test]
-fn the_ports_of_a_service_are_probed_for_http() {
+pub(crate) fn the_ports_of_a_service_are_probed_for_http() {
     let folder = folder("");
     let file = r#"name = "store"
         compose = "compose.yaml"
@@ -413,14 +390,13 @@ fn the_ports_of_a_service_are_probed_for_http() {
     "#;
     fs::write(folder.path().join("store.toml"), file).unwrap();
     project(&folder, &json!({"app": {"image": "store", "expose": ["80", "8000"]}}));
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(0).prints("`GET http://app:8000/a`");
     project(&folder, &json!({"app": {"image": "store", "environment": {"BEHAVIOUR": "tls"}}}));
-    test(&folder, &[]).unwrap().ended.exits(254).logs("port 8000: ").logs("`timeout`");
+    test(&folder, &[]).ended.exits(254).logs("port 8000: ").logs("`timeout`");
 }
 
-#[test]
-fn tests_run_in_a_container_of_their_own_and_reach_published_ports() {
+pub(crate) fn tests_run_in_a_container_of_their_own_and_reach_published_ports() {
     let folder = folder("");
     let ports = json!([{"target": 8000, "published": "81"}]);
     project(&folder, &json!({"app": {"image": "store", "ports": ports, "environment": {"KEY": "a"}}}));
@@ -432,6 +408,6 @@ fn tests_run_in_a_container_of_their_own_and_reach_published_ports() {
         tests.verify = "sh -c 'cat {dir}/a /volume/seed && [ ! -e /volume/log ] && test-store get 127.0.0.1:81 /a'"
     "#;
     fs::write(folder.path().join("store.toml"), file).unwrap();
-    let Some(outcome) = test(&folder, &[]) else { return };
+    let outcome = test(&folder, &[]);
     outcome.ended.exits(0).prints("`verify` passed");
 }

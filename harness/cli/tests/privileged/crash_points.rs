@@ -1,4 +1,4 @@
-//! Crashes at file operations. On a machine without FUSE, the tests check that such a plan is refused.
+//! Crashes at file operations.
 
 use std::fs::read_to_string;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome, list};
-use crate::support::{command, machine, run};
+use crate::support::{command, run};
 
 const TEST: &str = "test store.toml --plan plan.json";
 
@@ -14,13 +14,8 @@ fn folder(overrides: &str, nemesis: &Value) -> TempDir {
     store::folder(overrides, &json!({"version": 1, "time-limit": "2s", "nemesis": nemesis}).to_string())
 }
 
-fn test(folder: &TempDir, flags: &str) -> Option<Outcome> {
-    let outcome = store::run(&mut command(folder, &format!("{TEST} {flags}")));
-    if machine::skips_without(machine::DISKS) {
-        outcome.ended.exits(254).logs("crash points are not possible");
-        return None;
-    }
-    Some(outcome)
+fn test(folder: &TempDir, flags: &str) -> Outcome {
+    store::run(&mut command(folder, &format!("{TEST} {flags}")))
 }
 
 fn kill_at(operation: &str, during: &str) -> Value {
@@ -33,8 +28,7 @@ fn points(folder: &TempDir) -> Vec<Value> {
     schedule.lines().filter_map(|line| line.parse::<Value>().unwrap().get("point").cloned()).collect()
 }
 
-#[test]
-fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
+pub(crate) fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
     let script = json!({"script": [
         kill_at("rename new", "first-start"),
         {"name": "a", "at": "300ms", "point": {"operation": "write log", "after": ["fsync log"]},
@@ -43,7 +37,7 @@ fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
          "do": {"fault": "kill"}, "for": "50ms"},
     ]});
     let folder = folder("cluster.setup = \"sh -c 'echo once >>setups'\"", &script);
-    let Some(outcome) = test(&folder, "") else { return };
+    let outcome = test(&folder, "");
     outcome.ended.exits(0);
     assert_eq!(read_to_string(folder.path().join("setups")).unwrap(), "once\n");
     let original = points(&folder);
@@ -53,18 +47,16 @@ fn a_script_crashes_in_each_phase_and_a_replay_repeats_the_points() {
     assert_eq!(points(&folder), original);
 }
 
-#[test]
-fn a_search_counts_its_points_and_reports_no_correct_store() {
+pub(crate) fn a_search_counts_its_points_and_reports_no_correct_store() {
     let folder = folder("", &json!({"kinds": ["kill"], "adaptive": true, "crash-points": true}));
-    let Some(Outcome { ended, verdicts }) = test(&folder, "--time-limit 6s -v") else { return };
+    let Outcome { ended, verdicts } = test(&folder, "--time-limit 6s -v");
     ended.exits(0).prints("crash points seen");
     let coverage = &verdicts[0]["points"];
     assert!(list(&coverage["points"]).any(|row| row["kills"] != 0), "{coverage}");
     assert_eq!(coverage["faults"], points(&folder).len());
 }
 
-#[test]
-fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() {
+pub(crate) fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() {
     for (usual, after_crash, code, text) in [
         ("correct", "cannot-start", 1, "corrupt log"),
         ("correct", "unavailable", 1, "does not serve after a crash"),
@@ -75,14 +67,13 @@ fn a_failure_after_the_first_start_is_a_violation_only_if_the_crash_caused_it() 
              [ -d b ] || mode={after_crash}; exec test-store $mode {{node}} {{ip}} {{dir}} {{first}}'\""
         );
         let folder = folder(&overrides, &json!({"script": [kill_at("mkdir b", "first-start")]}));
-        let Some(outcome) = test(&folder, "") else { return };
+        let outcome = test(&folder, "");
         let screen = outcome.ended.exits(code).screen();
         assert!(screen.contains(text), "{screen}");
     }
 }
 
-#[test]
-fn a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy() {
+pub(crate) fn a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy() {
     // Cargo sets this variable for tests.
     let secret = "{env.CARGO_PKG_DESCRIPTION}";
     let overrides = format!(
@@ -91,7 +82,7 @@ fn a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy() {
     );
     let point = json!({"operation": "mkdir last", "after": [format!("mkdir {secret}"), "symlink link"], "during": "first-start"});
     let folder = folder(&overrides, &json!({"script": [{"point": point, "do": {"fault": "kill"}}]}));
-    let Some(outcome) = test(&folder, "--nodes 1") else { return };
+    let outcome = test(&folder, "--nodes 1");
     outcome.ended.exits(1);
     assert_eq!(points(&folder), [point]);
     let crashes = folder.path().join("runs/latest/nodes/n1/crashes").read_dir().unwrap();
@@ -99,29 +90,26 @@ fn a_secret_in_a_file_name_is_in_no_crash_point_and_no_copy() {
     assert_eq!(link.unwrap().read_link().unwrap().to_str(), Some(secret));
 }
 
-#[test]
-fn a_point_that_never_comes_proves_nothing() {
+pub(crate) fn a_point_that_never_comes_proves_nothing() {
     let folder = folder("", &json!({"script": [kill_at("rename old", "first-start")]}));
-    let Some(Outcome { ended, verdicts }) = test(&folder, "") else { return };
+    let Outcome { ended, verdicts } = test(&folder, "");
     ended.exits(2);
     assert!(verdicts[0]["problems"].to_string().contains("rename new"), "it lists the operations that came");
 }
 
-#[test]
-fn a_reference_system_has_no_crash_points() {
+pub(crate) fn a_reference_system_has_no_crash_points() {
     let folder = folder("", &json!({"script": [kill_at("write log", "serving")]}));
     run(&folder, "sim raft --plan plan.json").exits(254).logs("only the disk of a program has them");
 }
 
-#[test]
-fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
+pub(crate) fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
     let overrides = "node.command = \"sh -c 'cd {dir}; grep -qs 3 db && ! grep -q 4 db && exit 1; \
         for n in 1 2 3 4; do echo $n; done >db; exec test-store correct {node} {ip} {dir} {first}'\"";
     for (skip, code) in [(2, 0), (3, 1)] {
         let mut step = kill_at("write db", "first-start");
         step["point"]["skip"] = json!(skip);
         let folder = folder(overrides, &json!({"script": [step]}));
-        let Some(outcome) = test(&folder, "") else { return };
+        let outcome = test(&folder, "");
         outcome.ended.exits(code);
         let crashes = folder.path().join("runs/latest/nodes/n1/crashes");
         assert!(code == 0 || crashes.read_dir().unwrap().count() == 1, "only the planned kill is a crash");
@@ -129,8 +117,7 @@ fn a_skip_crashes_between_equal_operations_and_a_replay_keeps_it() {
     }
 }
 
-#[test]
-fn the_verdict_names_data_that_no_power_failure_can_lose() {
+pub(crate) fn the_verdict_names_data_that_no_power_failure_can_lose() {
     for (prepare, data, sign) in [
         ("ln -sfn $PWD {dir}/db", "{dir}/db", Some("the link `db` of n1 leads outside")),
         ("true", ".", Some("n1 wrote to no file in {dir}")),
@@ -143,7 +130,7 @@ fn the_verdict_names_data_that_no_power_failure_can_lose() {
         let step = json!({"at": "300ms", "do": {"fault": "power-off"}, "for": "50ms"});
         let nemesis = json!({"script": [kill_at("mkdir a", "first-start"), step]});
         let folder = folder(&overrides, &nemesis);
-        let Some(Outcome { ended, verdicts }) = test(&folder, "") else { return };
+        let Outcome { ended, verdicts } = test(&folder, "");
         let screen = ended.exits(0).screen();
         assert_eq!(screen.contains("not fully tested: power-off"), sign.is_some(), "{screen}");
         assert!(

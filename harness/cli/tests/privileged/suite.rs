@@ -1,11 +1,11 @@
-//! `[tests]` with `programs/store`. Without the tun fabric, only errors in the file are checked.
+//! `[tests]` with `programs/store`.
 
 use std::fs;
 
 use tempfile::TempDir;
 
 use crate::support::store::{self, Outcome};
-use crate::support::{command, machine, run};
+use crate::support::{command, run};
 
 const TRIALS: &str =
     r#"{"version": 1, "seed": 1, "nemesis": {"kinds": ["kill"], "adaptive": true, "at-least": "1s"}}"#;
@@ -29,40 +29,34 @@ fn folder(lines: &str, load: &str, verify: &str) -> TempDir {
     folder
 }
 
-fn test(folder: &TempDir) -> Option<Outcome> {
-    if machine::skips_without(machine::TUN) {
-        return None;
-    }
-    Some(store::run(&mut command(folder, "test store.toml --plan plan.json")))
+fn test(folder: &TempDir) -> Outcome {
+    store::run(&mut command(folder, "test store.toml --plan plan.json"))
 }
 
-#[test]
-fn a_verify_that_passes_when_it_is_repeated_gets_a_note_beside_a_client() {
+pub(crate) fn a_verify_that_passes_when_it_is_repeated_gets_a_note_beside_a_client() {
     let verify = format!("if restarted && mkdir failed; then exit 3; fi; {READ}");
-    let Some(outcome) = test(&folder("", WRITE_ONCE, &verify)) else { return };
+    let outcome = test(&folder("", WRITE_ONCE, &verify));
     outcome.ended.exits(0).prints("only when it was repeated: after `kill n1`").prints("linearizable");
 }
 
-#[test]
-fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
+pub(crate) fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
     let verify = format!("{READ} || {{ cat ../../../failures; false; }}");
     let folder = folder(&format!("{NO_CLIENT}settings.behaviour = 'in-memory'"), WRITE_ONCE, &verify);
     let [failures, file, plan] = ["failures", "store.toml", "plan.json"].map(|name| folder.path().join(name));
     fs::write(&plan, TRIALS).unwrap();
     fs::write(&failures, "FAILED e2e.py::read - lost\n").unwrap();
-    let Some(Outcome { ended, verdicts }) = test(&folder) else { return };
+    let Outcome { ended, verdicts } = test(&folder);
     ended.exits(1).prints("after `kill n1`").prints("FAILED e2e.py::read - lost");
     assert_eq!(verdicts[0]["ended"], "violation", "a recovery check shows it");
     fs::write(&plan, KILL).unwrap();
     let entry = verdicts[0]["findings"][0]["entry"].as_str().unwrap();
     fs::write(&file, fs::read_to_string(&file).unwrap() + entry).unwrap();
-    test(&folder).unwrap().ended.exits(0).prints("KNOWN");
+    test(&folder).ended.exits(0).prints("KNOWN");
     fs::write(&failures, "FAILED e2e.py::read - lost\nFAILED e2e.py::list\n").unwrap();
-    test(&folder).unwrap().ended.exits(1);
+    test(&folder).ended.exits(1);
 }
 
-#[test]
-fn a_suite_that_proves_nothing_is_neither_valid_nor_invalid() {
+pub(crate) fn a_suite_that_proves_nothing_is_neither_valid_nor_invalid() {
     for (load, verify, code, text) in [
         (WRITE_ONCE, "get /own && mkdir user", 254, "when it runs again"),
         (WRITE_ONCE, "true", 254, "`verify` got no reply from any node"),
@@ -70,31 +64,28 @@ fn a_suite_that_proves_nothing_is_neither_valid_nor_invalid() {
         ("true", "get /own/1", 2, "`load` got no reply from any node"),
         (WRITE_ONCE, "restarted || get /own", 2, "got no reply from any node any more"),
     ] {
-        let Some(outcome) = test(&folder(NO_CLIENT, load, verify)) else { return };
+        let outcome = test(&folder(NO_CLIENT, load, verify));
         outcome.ended.exits(code).logs(text);
     }
 }
 
-#[test]
-fn a_command_that_hangs_is_ended_with_its_children() {
+pub(crate) fn a_command_that_hangs_is_ended_with_its_children() {
     let verify = "setsid sleep 1000 & echo $! >../../../child; wait";
     let folder = folder(&format!("{NO_CLIENT}tests.timeout = '1s'"), WRITE_ONCE, verify);
-    let Some(outcome) = test(&folder) else { return };
+    let outcome = test(&folder);
     outcome.ended.exits(254).logs("did not end within 1s");
     let child = fs::read_to_string(folder.path().join("child")).unwrap();
     assert!(!fs::exists(format!("/proc/{}/cwd", child.trim())).unwrap());
 }
 
-#[test]
-fn an_assertion_of_the_load_is_checked() {
+pub(crate) fn an_assertion_of_the_load_is_checked() {
     let line = r#"{"antithesis_assert": {"id": "sum", "message": "the sum is right", "assert_type": "always", "display_type": "Always", "hit": true, "must_hit": true, "condition": false}}"#;
     let load = format!("{WRITE_ONCE}; mkdir first || echo '{line}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
-    let Some(outcome) = test(&folder(NO_CLIENT, &load, READ)) else { return };
+    let outcome = test(&folder(NO_CLIENT, &load, READ));
     outcome.ended.exits(1).prints("the sum is right");
 }
 
-#[test]
-fn a_wrong_table_has_an_error_with_its_line() {
+pub(crate) fn a_wrong_table_has_an_error_with_its_line() {
     for (line, text) in [
         ("tests = {}", "needs `load`, `verify`, or both"),
         ("tests.verify = 'true && false'", "`&&` needs a shell"),
