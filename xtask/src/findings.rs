@@ -2,12 +2,14 @@
 //! stores the results in `docs/systems/findings.md`.
 //!
 //! Each folder of `systems/programs` may have a `findings.json`. A finding has a control: another program or
-//! configuration that stays valid under the same plan. The command fails if a finding never shows, a control
-//! is not valid, or a search is inconclusive. A test that cannot start leaves its results on the page.
+//! configuration that stays valid under the same plan. The command fails if a finding shows in less than a
+//! third of its runs, a control is not valid, or a search is inconclusive. A test that cannot start leaves
+//! its results on the page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -22,8 +24,9 @@ use crate::runs::{self, Run};
 pub(crate) struct Arguments {
     /// Only these findings, or those of these folders of `systems/programs`.
     names: Vec<String>,
-    /// Runs of each finding and of each control.
-    #[arg(long, default_value_t = 3)]
+    /// Runs of each finding and of each control. A finding that shows in at most half of them gets four times
+    /// as many.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     runs: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -157,8 +160,10 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
     let (test, control) = (field(finding, "test")?, field(finding, "control")?);
     let expected: Vec<&str> =
         finding["anomalies"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    let tests = several(binary, test, &expected, arguments)?;
-    let controls = several(binary, control, &[], arguments)?;
+    let seeds = arguments.seed..arguments.seed + arguments.runs;
+    let (tests, is_frequent) =
+        sample(seeds.clone(), |seeds| several(binary, test, &expected, seeds), |(_, found)| found.is_some())?;
+    let controls = several(binary, control, &[], seeds)?;
     let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
     let names: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
     let names = names.into_iter().collect::<Vec<_>>().join(", ");
@@ -179,9 +184,29 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
     let problem = if valid < controls.len() {
         Some("a run of the control was not valid")
     } else {
-        found.is_empty().then_some("no run showed the anomaly")
+        (!is_frequent).then_some("less than a third of the runs showed the anomaly")
     };
     Ok(Measurement { lines, problem })
+}
+
+/// Runs these seeds, and returns the runs and whether at least a third of them were hits.
+///
+/// A few runs cannot separate bad luck from a rare finding. So unless most are hits, the sample grows to four
+/// times its size, and every run counts. With five seeds, a hit rate of 60% fails less than 1% of the time,
+/// and a rate of 20% fails nearly 90% of the time.
+fn sample<R>(
+    seeds: Range<u64>,
+    run: impl Fn(Range<u64>) -> Result<Vec<R>>,
+    is_hit: impl Fn(&R) -> bool,
+) -> Result<(Vec<R>, bool)> {
+    let hits = |runs: &[R]| runs.iter().filter(|run| is_hit(run)).count();
+    let more = seeds.end..seeds.end + 3 * (seeds.end - seeds.start);
+    let mut runs = run(seeds)?;
+    if 2 * hits(&runs) <= runs.len() {
+        runs.extend(run(more)?);
+    }
+    let is_frequent = 3 * hits(&runs) >= runs.len();
+    Ok((runs, is_frequent))
 }
 
 /// Runs `rashomon explore` on the system of a finding, without the plan that was written for it. The
@@ -238,9 +263,8 @@ fn several(
     binary: &Path,
     test: &str,
     expected: &[&str],
-    arguments: &Arguments,
+    seeds: Range<u64>,
 ) -> Result<Vec<(Run, Option<Finding>)>> {
-    let seeds = arguments.seed..arguments.seed + arguments.runs;
     let run = |seed: u64| {
         let out = tempfile::tempdir()?;
         let mut words: Vec<String> = test.split(' ').map(str::to_owned).collect();
@@ -272,6 +296,17 @@ mod tests {
     use super::*;
 
     const PAGE: &str = include_str!("../../docs/systems/findings.md");
+
+    #[test]
+    fn a_rare_finding_fails_and_an_unlucky_start_does_not() {
+        let result = |is_hit: fn(&u64) -> bool| {
+            let (runs, is_frequent) = sample(1..6, |seeds| Ok(seeds.collect()), is_hit).unwrap();
+            (runs.len(), is_frequent)
+        };
+        assert_eq!(result(|seed| *seed > 2), (5, true));
+        assert_eq!(result(|seed| *seed > 4), (20, true));
+        assert_eq!(result(|seed| seed % 5 == 1), (20, false));
+    }
 
     #[test]
     fn an_update_changes_only_its_line_and_the_overview() {

@@ -49,8 +49,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             .stdin(Stdio::null())
             .output()
             .with_context(|| format!("starting {}", binary.display()))?;
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        let cases = report["cases"].as_array().cloned().unwrap_or_default();
+        let report: Value = serde_json::from_slice(&output.stdout).context("sim --json")?;
+        let cases = report["cases"].as_array().with_context(|| format!("a sweep has no cases: {report}"))?;
         let facts = cases.iter().map(|case| &case["details"]["shrunk"]).find(|facts| !facts.is_null());
         let facts = facts.unwrap_or(&Value::Null);
         if facts.is_null() {

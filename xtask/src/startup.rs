@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 
 use crate::runs;
@@ -28,6 +28,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             let mut words: Vec<String> = words.map(str::to_owned).into();
             words.push(seed.to_string());
             let run = runs::test(&binary, &words, out.path())?;
+            ensure!(run.total("first_ok_ns") > 0, "no operation succeeded: {}", run.log);
             first.push(Duration::from_nanos(run.total("first_ok_ns")));
             after.push(run.wall.saturating_sub(limit));
         }
