@@ -122,9 +122,8 @@ impl Execution<'_> {
         for (file, verdict) in &outcome.verdicts {
             // A program under test may write a file of that name too.
             if self.background.is_none() && file.with_file_name("plan.json").exists() {
-                let own = work.join(&process.words[0]);
-                let rashomon =
-                    if own.ends_with("rashomon") && own.is_file() { &own } else { &self.paths.rashomon };
+                let own = work.join("bin/rashomon");
+                let rashomon = if self.test.fixture.own_binary { &own } else { &self.paths.rashomon };
                 judge_again(rashomon, &file.with_file_name(""), verdict)?;
             }
         }
