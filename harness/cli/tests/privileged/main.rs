@@ -10,8 +10,8 @@ mod suite;
 #[path = "../support/mod.rs"]
 mod support;
 
-use std::env;
 use std::process::ExitCode;
+use std::{env, thread};
 
 use libtest_mimic::{Arguments, Trial};
 
@@ -66,7 +66,10 @@ fn main() -> ExitCode {
         images::an_upgrade_keeps_a_volume_by_its_name,
         images::what_the_first_start_writes_is_durable_unless_the_role_asks_for_faults,
     ]);
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    let mut arguments = Arguments::from_args();
+    // These tests mostly wait, so there are more threads than cores.
+    arguments.test_threads.get_or_insert(5);
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// A test is ignored if one of these checks of `doctor` fails. With `RASHOMON_NO_SKIPS`, it fails instead.
@@ -76,8 +79,7 @@ fn trial(name: &str, test: fn(), checks: &[&str]) -> Trial {
         let may_skip = env::var_os("RASHOMON_NO_SKIPS").is_none();
         return Trial::test(name, || Err(reason.into())).with_ignored_flag(may_skip);
     }
-    Trial::test(name, move || {
-        test();
-        Ok(())
-    })
+    // A retry is recorded under the name of its thread.
+    let thread = thread::Builder::new().name(name.to_owned());
+    Trial::test(name, move || thread.spawn(test)?.join().map_err(|_| "it panicked".into()))
 }
