@@ -44,9 +44,11 @@ const SUMMARY: &str = "Finding";
 const FOUND: &str = "Found in";
 const EXPLORED: &str = "Without a plan";
 
+/// The labels of the cells in a finding's row of the overview, in their order.
+const COLUMNS: [&str; 3] = [SUMMARY, FOUND, EXPLORED];
+
 /// The labels of the lines in the section of a finding, in their order.
-const LABELS: [&str; 9] =
-    [SUMMARY, "Source", "Version", "Test", FOUND, "Anomaly", "Control", "Control valid in", EXPLORED];
+const LABELS: [&str; 6] = ["Source", "Version", "Test", "Anomaly", "Control", "Control valid in"];
 
 /// The results of one finding.
 struct Measurement {
@@ -108,6 +110,15 @@ fn field<'a>(finding: &'a Value, name: &str) -> Result<&'a str> {
     finding[name].as_str().with_context(|| format!("{finding} has no `{name}`"))
 }
 
+/// The names under which checkers report a finding.
+fn expected_anomalies(finding: &Value) -> Vec<&str> {
+    elements(&finding["anomalies"]).filter_map(Value::as_str).collect()
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
 /// Splits the page into the text before, between and after the marks of a generated part.
 fn split<'a>(page: &'a str, mark: &str) -> Result<[&'a str; 3]> {
     let (open, close) = (format!("<!-- {mark} -->\n"), format!("\n<!-- /{mark} -->"));
@@ -116,13 +127,19 @@ fn split<'a>(page: &'a str, mark: &str) -> Result<[&'a str; 3]> {
     Ok([&page[..start], &page[start..end], &page[end..]])
 }
 
-/// Replaces some lines in the section of a finding, and derives the overview from all sections.
+/// Replaces some results of a finding, in its row of the overview and in its section.
 fn update(page: &str, name: &str, lines: &[(&str, String)]) -> Result<String> {
     let [before, old, after] = split(page, "details")?;
+    let [head, table, middle] = split(before, "overview")?;
     let mut sections: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     for (name, body) in old.split("\n### ").filter_map(|section| section.split_once('\n')) {
         let lines = body.lines().filter_map(|line| line.strip_prefix("- ")?.split_once(": "));
         sections.insert(name, lines.collect());
+    }
+    for row in table.lines().filter_map(|line| line.strip_prefix("| [")?.strip_suffix(" |")) {
+        let parts = row.split_once("](#").and_then(|(_, rest)| rest.split_once("): "));
+        let (name, cells) = parts.with_context(|| format!("the row `{row}` names no finding"))?;
+        sections.entry(name).or_default().extend(COLUMNS.into_iter().zip(cells.split(" | ")));
     }
     sections.entry(name).or_default().extend(lines.iter().map(|(label, text)| (*label, text.as_str())));
 
@@ -130,19 +147,12 @@ fn update(page: &str, name: &str, lines: &[(&str, String)]) -> Result<String> {
     let mut details = String::new();
     for (name, section) in sections {
         let text = |label: &'static str| section.get(label).copied().unwrap_or("not measured");
-        writeln!(
-            overview,
-            "| [{name}](#{name}): {} | {} | {} |",
-            text(SUMMARY),
-            text(FOUND),
-            text(EXPLORED)
-        )?;
+        writeln!(overview, "| [{name}](#{name}): {} |", COLUMNS.map(text).join(" | "))?;
         writeln!(details, "\n### {name}\n")?;
         for label in LABELS {
             writeln!(details, "- {label}: {}", text(label))?;
         }
     }
-    let [head, _, middle] = split(before, "overview")?;
     Ok(format!("{head}{overview}{middle}{details}{after}"))
 }
 
@@ -155,8 +165,7 @@ fn short_link(source: &str) -> Option<String> {
 /// Runs a finding and its control under their plan.
 fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Measurement> {
     let (test, control) = (field(finding, "test")?, field(finding, "control")?);
-    let expected: Vec<&str> =
-        finding["anomalies"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let expected = expected_anomalies(finding);
     let tests = several(binary, test, &expected, arguments)?;
     let controls = several(binary, control, &[], arguments)?;
     let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
@@ -197,20 +206,40 @@ fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Me
     words.extend(finding["isolation"].as_str().map(|level| format!("--isolation={level}")));
     let run = runs::command(binary, "explore", &words, Path::new("runs"))?;
     eprint!("{}", run.log);
-    Ok(search_result(run.exit, &run.verdict, run.wall, budget))
+    search_result(run.exit, &run.verdict, &expected_anomalies(finding), run.wall, budget)
 }
 
-/// Describes how a search ended. It counts as having missed the bug only if all its runs were valid.
-fn search_result(exit: i32, suite: &Value, wall: Duration, budget: &str) -> Measurement {
-    let cases: Vec<&Value> = suite["cases"].as_array().into_iter().flatten().collect();
+/// Returns the first expected anomaly in the stored verdicts of these cases, and the number of its run.
+fn first_expected<'a>(cases: &[&Value], expected: &[&'a str]) -> Result<Option<(&'a str, usize)>> {
+    for (index, case) in cases.iter().enumerate().filter(|(_, case)| case["valid"] == "invalid") {
+        let path = Path::new(field(case, "run")?).join("verdict.json");
+        let context = || format!("reading {}", path.display());
+        let json = fs::read(&path).with_context(context)?;
+        let verdict: Value = serde_json::from_slice(&json).with_context(context)?;
+        for anomaly in elements(&verdict["checkers"]).flat_map(|checker| elements(&checker["anomalies"])) {
+            if let Some(name) = expected.iter().copied().find(|name| anomaly["name"] == *name) {
+                return Ok(Some((name, index + 1)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Describes how a search ended. It has found the bug only if it reported one of the expected anomalies.
+fn search_result(
+    exit: i32,
+    suite: &Value,
+    expected: &[&str],
+    wall: Duration,
+    budget: &str,
+) -> Result<Measurement> {
+    let cases: Vec<&Value> = elements(&suite["cases"]).collect();
     let valid = cases.iter().filter(|case| case["valid"] == "valid").count();
-    let (text, problem) = match (exit, cases.iter().position(|case| case["valid"] == "invalid")) {
-        (1, Some(index)) => {
-            // The summary of a safety violation begins with the name of its anomaly. Others are sentences.
-            let summary = cases[index]["summary"].as_str().unwrap_or_default();
-            let ends: &[char] = if summary.contains(", found by") { &[' ', ','] } else { &[':', ';'] };
-            let anomaly = summary.split(ends).next().unwrap_or_default();
-            (format!("{anomaly} after {} s, in run {}", wall.as_secs(), index + 1), None)
+    let seconds = wall.as_secs();
+    let (text, problem) = match (exit, first_expected(&cases, expected)?) {
+        (1, Some((anomaly, run))) => (format!("{anomaly} after {seconds} s, in run {run}"), None),
+        (1, None) if cases.iter().any(|case| case["valid"] == "invalid") => {
+            (format!("**missed**: another failure ended the search after {seconds} s"), None)
         }
         (0, _) if valid > 0 && valid == cases.len() => (format!("**missed** in {budget}"), None),
         (0 | 2, _) => (
@@ -219,7 +248,7 @@ fn search_result(exit: i32, suite: &Value, wall: Duration, budget: &str) -> Meas
         ),
         _ => (format!("**error**: exit code {exit}"), Some("the search ended with an error")),
     };
-    Measurement { lines: vec![(EXPLORED, text)], problem }
+    Ok(Measurement { lines: vec![(EXPLORED, text)], problem })
 }
 
 fn folders(programs: &Path) -> Result<Vec<PathBuf>> {
@@ -274,22 +303,31 @@ mod tests {
     const PAGE: &str = include_str!("../../docs/systems/findings.md");
 
     #[test]
-    fn an_update_changes_only_its_line_and_the_overview() {
+    fn an_update_changes_only_its_line() {
         assert_eq!(update(PAGE, "etcd-lock", &[]).unwrap(), PAGE);
-        let page = update(PAGE, "etcd-lock", &[(EXPLORED, "a new result".to_owned())]).unwrap();
-        assert_eq!(page.lines().zip(PAGE.lines()).filter(|(new, old)| new != old).count(), 2);
+        for label in [EXPLORED, "Version"] {
+            let page = update(PAGE, "etcd-lock", &[(label, "a new result".to_owned())]).unwrap();
+            assert_eq!(page.lines().zip(PAGE.lines()).filter(|(new, old)| new != old).count(), 1);
+        }
     }
 
     #[test]
-    fn only_a_valid_search_is_a_miss() {
-        for (exit, valid, expected) in [
-            (0, "valid", "**missed** in 5m"),
-            (1, "invalid", "stale-read after 0 s, in run 1"),
-            (2, "unknown", "**unknown**: 0 of 1 runs were valid"),
-            (255, "valid", "**error**: exit code 255"),
+    fn a_search_gets_credit_only_for_an_expected_anomaly() {
+        let run = tempfile::tempdir().unwrap();
+        let verdict = json!({ "checkers": [
+            { "anomalies": [{ "name": "crash" }] },
+            { "anomalies": [{ "name": "stale-read" }] },
+        ] });
+        fs::write(run.path().join("verdict.json"), verdict.to_string()).unwrap();
+        for (exit, valid, anomaly, expected) in [
+            (0, "valid", "stale-read", "**missed** in 5m"),
+            (1, "invalid", "stale-read", "stale-read after 0 s, in run 1"),
+            (1, "invalid", "lost-write", "**missed**: another failure ended the search after 0 s"),
+            (2, "unknown", "stale-read", "**unknown**: 0 of 1 runs were valid"),
+            (255, "valid", "stale-read", "**error**: exit code 255"),
         ] {
-            let suite = json!({ "cases": [{ "valid": valid, "summary": "stale-read, found by register" }] });
-            let result = search_result(exit, &suite, Duration::ZERO, "5m");
+            let suite = json!({ "cases": [{ "valid": valid, "run": run.path() }] });
+            let result = search_result(exit, &suite, &[anomaly], Duration::ZERO, "5m").unwrap();
             assert_eq!((result.lines[0].1.as_str(), result.problem.is_some()), (expected, exit > 1));
         }
     }
