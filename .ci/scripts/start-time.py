@@ -13,7 +13,7 @@ def until(text, *command):
     return seconds
 
 def both():
-    ours = until("waiting until requests succeed", "rashomon", "test", "five.toml", "--nemesis", "none", "--time-limit", "1s")
+    ours = until("waiting until requests succeed", "rashomon", "test", "five.toml", "--verbose", "--nemesis", "none", "--time-limit", "1s")
     docker = until(None, "docker", "compose", "up", "--wait")
     until(None, "docker", "compose", "down", "--volumes", "--timeout", "0")
     return ours, docker
