@@ -59,12 +59,15 @@ fn every_fixture_is_valid() {
 }
 
 #[test]
-fn every_step_and_every_folder_of_fixtures_belongs_to_a_suite() {
+fn every_step_and_every_folder_of_fixtures_belongs_to_a_suite_or_the_workflow() {
     let repository = repository().unwrap();
     let script = fs::read_to_string(repository.join(".ci/run")).unwrap();
+    let workflow = fs::read_to_string(repository.join(".github/workflows/ci.yml")).unwrap();
+    let jobs = workflow.lines().find(|line| line.trim_start().starts_with("suite:")).unwrap();
     let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     let called: BTreeSet<&str> = lines
         .flat_map(|line| line.split_whitespace().skip_while(|word| !["run", "optional"].contains(word)))
+        .chain(jobs.split('"'))
         .collect();
     for (pattern, suffix) in [(".ci/steps/*", ""), (".ci/cases/*/", "::")] {
         for path in matching(&repository, pattern).unwrap() {

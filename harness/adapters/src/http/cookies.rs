@@ -1,7 +1,7 @@
 //! The cookies of a client.
 //!
-//! Path and expiry work as in a browser (RFC 6265). `Domain` and `Secure` are ignored, because clients reach a
-//! node directly, without the public name and the TLS proxy for which the program is configured.
+//! Path and expiry work as in a browser (RFC 6265). `Domain` and `Secure` are ignored, because clients reach
+//! a node directly, without the public name and the TLS proxy for which the program is configured.
 
 use std::cmp::Reverse;
 use std::convert::Infallible;
