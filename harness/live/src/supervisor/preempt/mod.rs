@@ -8,6 +8,7 @@ mod calls;
 mod choice;
 mod task;
 mod tracer;
+mod waking;
 
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};

@@ -3,11 +3,14 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rashomon_linux::ptrace::{SystemCall, Tracee};
 use rashomon_linux::tree;
+use rustix::net::sockopt::{Timeout, socket_timeout};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use super::calls::Subject;
+use super::calls::{Interruption, Subject};
 
 /// A thread, with its status at one moment.
 pub(super) struct Task {
@@ -54,6 +57,33 @@ impl Task {
         Path::new("/proc/self/task").join(self.field("TracerPid:")).exists()
     }
 
+    /// How often the thread has gone to sleep.
+    pub(super) fn sleeps(&self) -> u64 {
+        self.field("voluntary_ctxt_switches:").parse().unwrap_or(0)
+    }
+
+    /// What an interruption would do to the call in which the thread sleeps. `None` while the thread runs.
+    pub(super) fn interruption(&self) -> Option<Interruption> {
+        let call = blocked_call(self.id())?;
+        Some(match Interruption::of(&call) {
+            Interruption::Fails if self.socket_timeout(&call).is_some() => Interruption::LosesTimeout,
+            other => other,
+        })
+    }
+
+    /// The timeout of the socket on which a call waits to receive, accept or connect.
+    fn socket_timeout(&self, call: &SystemCall) -> Option<Duration> {
+        // Closing the copy of a regular file would wait for its disk.
+        if !self.file_name(call, Subject::Descriptor)?.starts_with("socket:[") {
+            return None;
+        }
+        let pid = Pid::from_raw(self.field("Tgid:").parse().ok()?)?;
+        let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
+        let socket = pidfd_getfd(process, call.arguments[0] as i32, PidfdGetfdFlags::empty()).ok()?;
+        let direction = if call.number == libc::SYS_connect { Timeout::Send } else { Timeout::Recv };
+        socket_timeout(socket, direction).ok()?
+    }
+
     /// The signals that have no effect on the thread, as a mask.
     pub(super) fn ignored_signals(&self) -> u64 {
         let mask = |name| u64::from_str_radix(self.field(name), 16).unwrap_or(0);
@@ -80,7 +110,7 @@ impl Task {
 }
 
 /// The call in which a thread sleeps. `None` while the thread runs.
-pub(super) fn blocked_call(thread: i32) -> Option<SystemCall> {
+fn blocked_call(thread: i32) -> Option<SystemCall> {
     let text = fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
     let mut words = text.split_whitespace();
     let mut call = SystemCall { number: words.next()?.parse().ok()?, arguments: [0; 6], result: 0 };

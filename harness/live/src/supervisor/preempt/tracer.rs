@@ -5,7 +5,8 @@
 //!
 //! - A call that has failed with `EINTR` is repeated, unless a signal handler runs.
 //! - Ignored signals are blocked during such calls.
-//! - Attaching and detaching wait for the end of a call that could be cut short.
+//! - Attaching and detaching wait for the end of a call that could be cut short, or whose timeout would start
+//!   again (see `waking`).
 //! - The main thread is attached last and detached first. While it is traced, an ignored signal for its
 //!   process can wake any other thread.
 //!
@@ -25,7 +26,8 @@ use rustix::process::WaitStatus;
 
 use super::calls::{Holdable, Interruption, sets_signal_mask};
 use super::choice::Choice;
-use super::task::{Task, blocked_call};
+use super::task::Task;
+use super::waking::Look;
 use super::{Message, Preemption};
 use crate::clock::Clock;
 use crate::process::control::{Report, report};
@@ -35,8 +37,8 @@ const EINTR: i64 = -(libc::EINTR as i64);
 const ERESTARTNOHAND: i64 = -514;
 /// The time between two attempts to attach or detach the remaining threads.
 const RETRY: Duration = Duration::from_millis(50);
-/// How often in a row attaching skips a running thread, which may be in the middle of a large write.
-const MAX_SKIPS: u32 = 10;
+/// How long a main thread is not attached because another thread is in a call with a timeout.
+const MAX_ATTACH_DELAY: Duration = Duration::from_millis(500);
 /// How long all calls are traced at the start of a fault, to see which threads can run freely.
 const FIRST_WATCH: Duration = Duration::from_secs(1);
 /// How long no thread runs freely after an ignored signal.
@@ -50,7 +52,8 @@ struct Thread {
     own_mask: Option<u64>,
     /// The signals that the thread ignores, if they are known.
     ignored: Option<u64>,
-    runs_freely: bool,
+    /// The last look at the thread, if it runs freely.
+    free_run: Option<Look>,
     /// Whether a call has moved so much data that an interruption could have cut it short.
     has_large_transfers: bool,
 }
@@ -58,6 +61,17 @@ struct Thread {
 impl Thread {
     fn ignored_signals(&mut self, tracee: Tracee) -> u64 {
         *self.ignored.get_or_insert_with(|| Task::of(tracee).map_or(0, |task| task.ignored_signals()))
+    }
+
+    /// Whether an interruption now would go unnoticed. Also true if the thread has ended.
+    fn can_wake(&mut self, tracee: Tracee, now: Time) -> bool {
+        let Some(task) = Task::of(tracee) else { return true };
+        match (&mut self.free_run, self.call) {
+            (Some(look), _) => look.update(now, task.sleeps(), task.interruption()),
+            (None, Some(Interruption::Harmless)) => true,
+            (None, Some(Interruption::Fails)) => task.interruption() != Some(Interruption::LosesTimeout),
+            (None, Some(Interruption::LosesTimeout | Interruption::CutsShort) | None) => false,
+        }
     }
 }
 
@@ -69,8 +83,8 @@ pub(super) struct Tracer {
     threads: BTreeMap<Tracee, Thread>,
     /// When each held thread continues.
     held: BTreeMap<Tracee, Time>,
-    /// The threads that are not attached yet, and how often in a row each was running.
-    skipped: BTreeMap<i32, u32>,
+    /// The threads that are not attached yet, each with the time of the first look at it, and the last look.
+    skipped: BTreeMap<i32, (Time, Look)>,
     /// When to attach or detach the remaining threads.
     retry_at: Option<Time>,
     /// When to interrupt the threads that run freely.
@@ -102,6 +116,7 @@ impl Tracer {
                 Ok(Message::Set(preemption)) => {
                     self.choice = preemption.map(|preemption| Choice::new(preemption, self.clock.now()));
                     self.retry_at = Some(Time::ZERO);
+                    self.skipped.clear();
                     self.watch_for(FIRST_WATCH);
                 }
                 Ok(Message::Status(tracee, status)) => unless_killed(self.handle(tracee, status))?,
@@ -132,13 +147,17 @@ impl Tracer {
             let mut has_skipped = false;
             for task in tasks.iter().rev() {
                 let id = task.id();
-                let call = blocked_call(id).as_ref().map(Interruption::of);
-                let skips = if call.is_none() { skipped.get(&id).map_or(1, |skips| skips + 1) } else { 0 };
-                self.skipped.insert(id, skips);
-                let may_be_writing = call.map_or(skips <= MAX_SKIPS, |call| call == Interruption::CutsShort);
-                if may_be_writing || task.is_stopped() || id == process && has_skipped {
+                let (call, now) = (task.interruption(), self.clock.now());
+                let (since, mut look) = skipped.get(&id).copied().unwrap_or((now, Look::NEVER));
+                let can_wake = look.update(now, task.sleeps(), call);
+                self.skipped.insert(id, (since, look));
+                // Such a call can last for minutes, so its thread is seized without being woken.
+                let delays_main = id != process
+                    && call == Some(Interruption::LosesTimeout)
+                    && now.since(since) >= MAX_ATTACH_DELAY;
+                if !(can_wake || delays_main) || task.is_stopped() || id == process && has_skipped {
                     has_skipped = true;
-                } else if let Err(error) = Tracee::seize(id, Tracee::FOLLOW).and_then(Tracee::interrupt) {
+                } else if let Err(error) = self.seize(id, (!can_wake).then_some(look)) {
                     refusal = unless_killed(Err(error)).err().or(refusal);
                 } else {
                     // The thread may have started another since the listing.
@@ -153,20 +172,31 @@ impl Tracer {
         Ok(is_done)
     }
 
+    /// Seizes a thread, and interrupts it unless it is to run freely.
+    fn seize(&mut self, id: i32, free_run: Option<Look>) -> io::Result<()> {
+        let tracee = Tracee::seize(id, Tracee::FOLLOW)?;
+        if free_run.is_none() {
+            return tracee.interrupt();
+        }
+        self.threads.insert(tracee, Thread { free_run, ..Thread::default() });
+        self.watch_at.get_or_insert(Time::ZERO);
+        Ok(())
+    }
+
     fn watch_for(&mut self, time: Duration) {
         self.watch_at = Some(Time::ZERO);
         self.watch_until = self.watch_until.max(self.clock.now() + time);
     }
 
-    /// Interrupts the threads that run freely. Returns false if some must finish a write first.
-    fn end_free_runs(&self) -> bool {
+    /// Interrupts the threads that run freely. Returns false if some must finish a call first.
+    fn end_free_runs(&mut self) -> bool {
         let mut is_done = true;
-        for (tracee, _) in self.threads.iter().filter(|(_, thread)| thread.runs_freely) {
-            if blocked_call(tracee.0).as_ref().map(Interruption::of) == Some(Interruption::CutsShort) {
-                is_done = false;
-            } else {
+        for (tracee, thread) in self.threads.iter_mut().filter(|(_, thread)| thread.free_run.is_some()) {
+            if thread.can_wake(*tracee, self.clock.now()) {
                 // This fails only if the thread has ended.
                 let _ = tracee.interrupt();
+            } else {
+                is_done = false;
             }
         }
         is_done
@@ -175,15 +205,10 @@ impl Tracer {
     /// Wakes the threads whose calls can be repeated. Each thread is detached when its call returns. Returns
     /// true if none is left.
     fn wake_to_detach(&mut self) -> bool {
-        let awaited: BTreeMap<Tracee, Tracee> =
-            self.threads.keys().filter_map(|tracee| Some((*tracee, traced_main_thread(*tracee)?))).collect();
         self.threads.retain(|tracee, thread| {
-            let can_wake = match thread.call {
-                _ if self.held.contains_key(tracee) || awaited.contains_key(tracee) => false,
-                Some(Interruption::Harmless | Interruption::Fails) => true,
-                Some(Interruption::LosesTimeout) => awaited.values().any(|main| main == tracee),
-                Some(Interruption::CutsShort) | None => false,
-            };
+            let can_wake = !self.held.contains_key(tracee)
+                && traced_main_thread(*tracee).is_none()
+                && thread.can_wake(*tracee, self.clock.now());
             // The id of a thread disappears without notice if the thread executes a program.
             !can_wake || tracee.interrupt().is_ok()
         });
@@ -199,7 +224,7 @@ impl Tracer {
         let interruption = Interruption::of(&call);
         let can_fail = interruption != Interruption::Harmless;
         // A thread that runs freely may have changed any handler.
-        if thread.runs_freely || call.number == libc::SYS_rt_sigaction {
+        if thread.free_run.is_some() || call.number == libc::SYS_rt_sigaction {
             self.threads.values_mut().chain([&mut thread]).for_each(|thread| thread.ignored = None);
         }
         if signal != 0 && (thread.ignored_signals(tracee) >> (signal - 1)) & 1 == 1 {
@@ -247,10 +272,12 @@ impl Tracer {
         }
         let now = self.clock.now();
         let is_repeated = can_fail && matches!(call.result, EINTR | ERESTARTNOHAND);
-        let runs_freely = self.choice.as_ref().is_some_and(|choice| choice.rest.contains(&now))
+        // After the fault, a thread may have to wait long until its main thread is detached.
+        let runs_freely = self.choice.as_ref().is_none_or(|choice| choice.rest.contains(&now))
             && now >= self.watch_until
             && !(thread.call.is_some() || thread.has_large_transfers || is_repeated);
-        self.threads.insert(tracee, Thread { runs_freely, ..thread });
+        thread.free_run = runs_freely.then(|| Look::between_calls(now));
+        self.threads.insert(tracee, thread);
         if runs_freely {
             self.watch_at = self.choice.as_ref().map(|choice| choice.rest.end);
             return tracee.run_freely(signal);
