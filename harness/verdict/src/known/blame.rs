@@ -4,6 +4,8 @@
 //! was not. The *suspects* are the faults that were active in the window, or from which the system had not
 //! yet recovered. If there are none, the last fault before the window is a guess.
 
+use std::time::Duration;
+
 use rashomon_core::{Anomaly, FaultKind, HeldCall, Kind, Op, Time};
 use rashomon_results::Blame;
 use rashomon_results::measurement::Recovery;
@@ -15,6 +17,8 @@ use crate::{InjectedFault, RECOVERY_CHECK};
 
 /// Maximum number of held calls in a blame.
 const MAX_HELD: usize = 20;
+/// How long before a window a hold may have ended. A thread does its damage only after it has continued.
+const HELD_BEFORE: Duration = Duration::from_secs(1);
 
 impl Triage<'_> {
     /// The window and the suspects of an anomaly.
@@ -122,10 +126,11 @@ impl Triage<'_> {
     }
 }
 
-/// The calls that were held in a window. Those that ended nearest to its end come first.
+/// The calls that were held in a window or just before it. Those that ended nearest to its end come first.
 pub(super) fn held_between(faults: &[InjectedFault], from: Time, until: Time) -> Vec<HeldCall> {
     let all = faults.iter().flat_map(|fault| &fault.held);
-    let mut held: Vec<_> = all.filter(|call| call.from <= until && call.until >= from).collect();
+    let mut held: Vec<_> =
+        all.filter(|call| call.from <= until && call.until + HELD_BEFORE >= from).collect();
     held.sort_by_key(|call| call.until.0.abs_diff(until.0));
     held.into_iter().take(MAX_HELD).cloned().collect()
 }

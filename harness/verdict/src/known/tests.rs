@@ -410,6 +410,13 @@ fn the_suspects_are_the_faults_between_the_last_correct_and_the_first_wrong_resu
 }
 
 #[test]
+fn a_counter_goes_wrong_after_its_previous_read() {
+    let text = "2 c add 1; 18 c read 1; 19 c add 1; 25 c read 1";
+    let verdict = checked("counter", text, &entry("", None, None));
+    assert_eq!(blame(verdict.findings[0].blame.clone()), ([18, 25], vec![20]));
+}
+
+#[test]
 fn the_earliest_anomaly_of_each_set_of_suspects_is_kept() {
     let text = "19 b add 1; 19 c add 2; 23 c read []; 24 b read []; 29 a add 3; 35 a read []";
     let verdict = checked("set", text, &entry("", None, None));
@@ -465,16 +472,17 @@ fn the_release_of_a_known_second_holder_is_no_new_anomaly() {
 }
 
 #[test]
-fn only_calls_that_were_held_in_the_window_are_named() {
-    let held = [(1, 2), (3, 5), (6, 7), (7, 10), (9, 10)].map(|(from, until)| rashomon_core::HeldCall {
-        node: NodeId(1),
-        thread: from as i32,
-        call: "openat".to_owned(),
-        file: None,
-        from: time(from),
-        until: time(until),
-    });
+fn only_calls_that_were_held_in_the_window_or_just_before_are_named() {
+    let held =
+        [(1, 2), (2, 3), (3, 5), (6, 7), (7, 10), (9, 10)].map(|(from, until)| rashomon_core::HeldCall {
+            node: NodeId(1),
+            thread: from as i32,
+            call: "openat".to_owned(),
+            file: None,
+            from: time(from),
+            until: time(until),
+        });
     let fault = InjectedFault { held: held.into(), ..InjectedFault::new(FaultKind::Preempt, time(0)) };
     let named = super::blame::held_between(&[fault], time(4), time(8));
-    assert_eq!(named.iter().map(|call| call.thread).collect::<Vec<_>>(), [6, 7, 3]);
+    assert_eq!(named.iter().map(|call| call.thread).collect::<Vec<_>>(), [6, 7, 3, 2]);
 }

@@ -57,6 +57,11 @@ impl<'h> Witnesses<'h> {
         let position = |event: &Op| all.partition_point(|op| op.index < event.index);
         let mut between = all[position(witness)..position(cited)].iter().copied();
         let precedes = |first: &Op, second: &Op| first.index < self.invocation(second).index;
+        // This checker cites only the wrong read. An earlier read of the same value may have been correct.
+        if self.checker == "counter" && witness.index == cited.index {
+            let previous = all.iter().copied().rfind(|op| op.f == cited.f && precedes(op, cited));
+            return (previous.unwrap_or(witness), cited);
+        }
         let shows = |op: &Op| self.shows(anomaly, cited, op);
         let right = between.clone().rfind(|op| precedes(op, cited) && shows(op) == Some(false));
         let right = right.unwrap_or(witness);
