@@ -7,7 +7,8 @@
 //! # Invariants
 //!
 //! - Nothing that was synced is lost.
-//! - The kernel's page cache has no data that the model lacks, except for dirty mapped pages.
+//! - The kernel's page cache has no data that the model lacks, except for dirty mapped pages and `withdrawn`
+//!   writes.
 //! - Names exist only in memory, and all data is in one unnamed file. So no path of a program reaches the
 //!   host's file system.
 //! - The server is a process of its own that never uses its mount. A process that is killed while it waits
@@ -24,6 +25,7 @@ mod server;
 
 mod control;
 mod mount;
+mod withdrawn;
 
 pub use control::{Control, Event, Server, UserId};
 pub use evidence::{Crash, Fate, Operation};
@@ -32,3 +34,4 @@ pub use mount::{announce_start, mount, open_device, report_unsupported_fallocate
 pub use points::{Class, Pattern, Phase};
 pub use server::serve;
 pub use snapshot::{Entry, Snapshot};
+pub use withdrawn::keep_withdrawn_writes;

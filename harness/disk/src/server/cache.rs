@@ -12,7 +12,7 @@
 //!
 //! A shared disk keeps its cache instead. If one process emptied it while another wrote, a read could
 //! overtake the write and cache the old data. So the harness stops a user before it kills that user, which
-//! lets all its requests reach the server.
+//! lets all its requests reach the server. For a process that dies in another way, see `withdrawn`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -33,8 +33,8 @@ fn wait_until(condition: impl Fn() -> bool) {
     }
 }
 
-pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
-    let disk = Disk::new();
+/// Kills a process while its write to `file` is in the kernel's queue, and then reads and syncs that file.
+fn read_after_withdrawn_write(disk: &Disk) -> Vec<u8> {
     let file = disk.open("file");
     file.write_all_at(&[0; 4096], 0).unwrap();
     let server = rustix::process::Pid::from_raw(disk.control.process_id().unwrap()).unwrap();
@@ -65,8 +65,28 @@ pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
     drop(file);
     let seen = fs::read(disk.root.join("file")).unwrap();
     disk.open("file").sync_data().unwrap();
+    seen
+}
+
+pub(crate) fn a_write_that_never_leaves_the_kernel_is_not_read_later() {
+    let disk = Disk::new();
+    let seen = read_after_withdrawn_write(&disk);
     disk.power_off(0);
     assert_eq!(fs::read(disk.root.join("file")).unwrap()[..4], seen[..4]);
+}
+
+pub(crate) fn a_shared_disk_keeps_a_withdrawn_write_and_can_still_lose_others() {
+    let mut lost_bytes = 0;
+    for seed in 0..8 {
+        let disk = Disk::new();
+        disk.control.for_user(1).set_root(std::process::id()).unwrap();
+        let seen = read_after_withdrawn_write(&disk);
+        disk.open("file").write_all_at(b"unsynced", 4096).unwrap();
+        rashomon_disk::keep_withdrawn_writes(&disk.root).unwrap();
+        lost_bytes += disk.power_off(seed).lost_bytes;
+        assert_eq!(fs::read(disk.root.join("file")).unwrap()[..4], seen[..4]);
+    }
+    assert!(lost_bytes > 0);
 }
 
 pub(crate) fn what_a_process_has_read_and_synced_survives() {

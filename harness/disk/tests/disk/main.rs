@@ -49,6 +49,7 @@ fn run_tests() -> ExitCode {
         crashes::a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle,
         crashes::a_crash_point_and_a_kill_hit_only_one_user,
         cache::a_write_that_never_leaves_the_kernel_is_not_read_later,
+        cache::a_shared_disk_keeps_a_withdrawn_write_and_can_still_lose_others,
         cache::what_a_process_has_read_and_synced_survives,
     ];
     let with_ext4 = tests![ext4::a_sync_keeps_what_it_keeps_on_ext4];

@@ -61,6 +61,8 @@ pub(crate) struct Disk {
     space: Option<u64>,
     /// Whether the program had run out of space before [`Disk::with_space`] briefly lifted the limit.
     has_lacked_space: bool,
+    /// Whether this is the disk of `{shared}`.
+    pub(crate) is_shared: bool,
 }
 
 #[derive(Debug)]
@@ -93,8 +95,14 @@ impl Disk {
         clients: Arc<Machine>,
     ) -> io::Result<Disk> {
         own_mounts()?;
-        let disk =
-            Disk { folder: folder.clone(), file_system, clients, space: None, has_lacked_space: false };
+        let disk = Disk {
+            folder: folder.clone(),
+            file_system,
+            clients,
+            space: None,
+            has_lacked_space: false,
+            is_shared: false,
+        };
         disk.clients.run(move || {
             // A client program may have a copy of the namespace. A shared mount propagates changes to it.
             mount_bind(&folder, &folder)?;
@@ -138,8 +146,12 @@ impl Disk {
     pub(crate) fn power_off(&mut self, seed: Seed) -> io::Result<Crash> {
         self.shut_down(seed)?;
         let folder = self.folder.clone();
-        unmount_when_unused(&folder)?;
         self.clients.run(move || unmount_when_unused(&folder))?;
+        if self.is_shared && self.control().is_some() {
+            let folder = self.folder.clone();
+            self.with_space(|| rashomon_disk::keep_withdrawn_writes(&folder))?;
+        }
+        unmount_when_unused(&self.folder)?;
         let mut crash =
             self.control().map_or_else(|| Ok(Crash::default()), |control| control.power_off(seed.0))?;
         self.mount()?;

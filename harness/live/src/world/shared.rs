@@ -78,7 +78,8 @@ impl LiveWorld {
             let files = FileSystem::create(kind, &root, &self.config.executable, self.disk_events(NodeId))?;
             let machine = Machine::start("shared".to_owned(), Isolation::None)?;
             let clients = Arc::clone(&self.clients_machine);
-            let disk = machine.run(move || Disk::attach(files, root, clients))?;
+            let mut disk = machine.run(move || Disk::attach(files, root, clients))?;
+            disk.is_shared = true;
             let control = disk.control().cloned();
             let disk = Arc::new(Mutex::new(disk));
             self.shared_disk = Some(SharedDisk { machine, disk, control, full: BTreeSet::new() });
