@@ -19,8 +19,8 @@ const CHUNK: u64 = 32 * PAGE;
 /// How many bytes of a sparse file are compared beyond its allocated size. Its length can be terabytes.
 const MAX_HOLES: u64 = 16 << 20;
 
-/// Makes each cached page durable that differs from the server's. A real disk may do that to any page, whether
-/// it was synced or not. No process may use the disk any more.
+/// Makes each cached page durable that differs from the server's. A real disk may do that to any page,
+/// whether it was synced or not. No process may use the disk any more.
 pub fn keep_withdrawn_writes(root: &Path) -> io::Result<()> {
     let folder = File::open(root)?;
     for found in walk(&folder) {

@@ -25,7 +25,7 @@ pub struct Blame {
     pub suspects: Vec<FaultId>,
     /// Whether the window had no fault, so that the suspects are only the last faults before it.
     pub is_guess: bool,
-    /// The calls that `preempt` held in the window. Those that ended nearest to its end come first.
+    /// The calls that `preempt` held in the window or just before it, nearest to its end first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldCall>,
 }

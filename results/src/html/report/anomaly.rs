@@ -8,6 +8,7 @@ use rashomon_core::{Anomaly, Op, Time, Value};
 
 use super::data::ANOMALIES;
 use super::order::LongestOrder;
+use super::page::with_code;
 use super::transactions::{self, Cycle};
 use super::{Parts, stepper, swimlanes};
 use crate::Blame;
@@ -130,7 +131,7 @@ fn window(blame: &Blame, spans: &[FaultSpan]) -> Markup {
         }
         @if !blame.held.is_empty() {
             p { "The threads that were held nearest to the end of that time:" }
-            ul { @for call in blame.held_calls() { li { (call) } } }
+            ul { @for call in blame.held_calls() { li { (with_code(&call)) } } }
         }
     }
 }
