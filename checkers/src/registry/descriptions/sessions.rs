@@ -48,8 +48,9 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
     Description {
         checker: "monotonic-writes",
         summary: "the writes of each process take effect in the order in which the process made them",
-        notes: "If reads may go back to older versions, no result can disprove this guarantee. So it is \
-            checked together with monotonic reads, and the verdict is unknown if reads do go back.",
+        notes: "Suppose that one process writes 1 and then 2, and another reads 2 and then 1. Either the \
+            writes were reordered, or the second read was stale. So the checker assumes monotonic reads, and \
+            the verdict is unknown if the history violates those.",
         operations: "as for `sequential`.",
         indeterminate: "as for `sequential`.",
         anomalies: "monotonic-writes, alone or with monotonic-reads; garbage-read, dirty-read.",
