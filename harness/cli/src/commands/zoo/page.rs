@@ -14,12 +14,10 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let Effort { seeds, correct_seeds, jobs, live, .. } = effort;
     let command = format!("{} zoo --markdown {}", plan::program(), super::flags(effort));
     let processes = match live {
-        0 => {
-            "the same against real processes, which `--live-seeds N` asks for; this run had none.".to_owned()
-        }
+        0 => String::new(),
         runs => format!(
-            "the same against real processes, where a search is at most {runs} runs. A dash means that it was not\n  \
-             tried, as for bugs that show in simulation only."
+            "- *live* and the *time* after it: the same against real processes, where a search is at most \
+             {runs} runs.\n  A dash means that it was not tried, as for bugs that show in simulation only.\n"
         ),
     };
     format!(
@@ -40,8 +38,7 @@ system is run with {correct_seeds} seeds.
 - *seeds*: the median number of seeds until the bug was found.
 - *time*: the median of the real time until then, here with {jobs} seeds at a time. The seeds are the same on every
   machine, the time is not.
-- *live* and the *time* after it: {processes}
-- *found by*: the checkers that reported a violation.
+{processes}- *found by*: the checkers that reported a violation.
 
 {table}",
         table = table::for_page(examinations),

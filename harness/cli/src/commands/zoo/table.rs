@@ -66,12 +66,16 @@ pub(super) fn explain(examination: &Examination) -> String {
     }
 }
 
+/// Returns false for the columns about real processes if there are no such results.
+fn has_column(examinations: &[Examination], column: usize) -> bool {
+    !(4..6).contains(&column) || examinations.iter().any(|one| one.live.is_some())
+}
+
 /// The table for a terminal of that width: with fewer columns where not all of them fit.
 pub(super) fn for_terminal(examinations: &[Examination], width: usize) -> String {
-    let has_live = examinations.iter().any(|one| one.live.is_some());
     let choices: [&[usize]; 4] = [&[0, 1, 2, 3, 4, 5, 6], &[0, 1, 2, 3, 4, 5], &[0, 1, 2, 4], &[0, 1, 2]];
     let tables = choices.iter().map(|columns| {
-        let columns = columns.iter().copied().filter(|column| has_live || !(4..6).contains(column));
+        let columns = columns.iter().copied().filter(|column| has_column(examinations, *column));
         table(examinations, &columns.collect::<Vec<_>>())
     });
     let mut tables = tables.map(|table| table.render(usize::MAX));
@@ -96,11 +100,14 @@ fn table(examinations: &[Examination], columns: &[usize]) -> Table {
 
 /// The table for a page, in Markdown.
 pub(super) fn for_page(examinations: &[Examination]) -> String {
-    let titles = ["system", "variant"].into_iter().chain(COLUMNS.iter().map(|(title, _)| *title));
+    let columns: Vec<usize> = (0..COLUMNS.len()).filter(|column| has_column(examinations, *column)).collect();
+    let titles = ["system", "variant"].into_iter().chain(columns.iter().map(|column| COLUMNS[*column].0));
     let head: Vec<String> = titles.map(str::to_owned).collect();
-    let rows = examinations
-        .iter()
-        .map(|one| [one.system.to_owned(), name(one)].into_iter().chain(cells(one)).collect::<Vec<_>>());
+    let rows = examinations.iter().map(|one| {
+        let cells = cells(one);
+        let cells = columns.iter().map(|column| cells[*column].clone());
+        [one.system.to_owned(), name(one)].into_iter().chain(cells).collect::<Vec<_>>()
+    });
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(rows).collect();
     let widest = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..rows[0].len()).map(widest).collect();
@@ -224,6 +231,13 @@ mod tests {
             "",
         ];
         assert_eq!(row, expected);
+    }
+
+    #[test]
+    fn a_page_has_no_empty_columns_for_real_processes() {
+        for with_live in [false, true] {
+            assert_eq!(for_page(&all(with_live)).contains("| live "), with_live);
+        }
     }
 
     #[test]
