@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares five systems, and renews comparison.png and the table in guide/compare.md. Takes about a quarter of an hour.
+# Compares five systems, and renews comparison.png for guide/compare.md. Takes about a quarter of an hour.
 # Needs root, etcd, ZooKeeper, and `rashomon` and `chromium` in the PATH. An argument names a folder in which the runs are kept.
 set -euo pipefail
 images=$(realpath "$(dirname "$0")")
@@ -10,18 +10,6 @@ runs=${1:-$work/runs}
 systems=(raft paxos zab etcd zookeeper --workload register --nodes 3 --rate 100)
 flags=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5)
 rashomon compare "${systems[@]}" "${flags[@]}" --out "$runs"
-
-cat - "$runs/comparison.md" >"$work/table" <<END
-
-\`\`\`sh
-rashomon compare ${systems[*]} \\
-    ${flags[*]}
-\`\`\`
-
-Measured on $(nproc) cores, at a load average of $(cut -d ' ' -f 2 /proc/loadavg).
-END
-echo >>"$work/table"
-sed -i -e "/^<!-- begin/r $work/table" -e '/^<!-- begin/,/^<!-- end/{/^<!--/!d}' "$images/../guide/compare.md"
 
 cat "$runs/comparison.html" - >"$work/picture.html" <<'END'
 <style>

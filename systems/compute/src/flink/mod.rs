@@ -55,8 +55,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant           | says                                                                                      |
 //! |---------------------|-------------------------------------------------------------------------------------------|
 //! | `feasible-snapshot` | a checkpoint has every split, and its state reflects as many records as its sources have read (2015, 4.1) |

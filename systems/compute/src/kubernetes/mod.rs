@@ -53,8 +53,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant         | says                                                           |
 //! |-------------------|----------------------------------------------------------------|
 //! | `placements-fit`  | what one scheduler places on a node fits there                 |

@@ -40,8 +40,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant         | says                                                         |
 //! |-------------------|--------------------------------------------------------------|
 //! | `placements-fit`  | an agent has room for every task that it gets                |

@@ -53,8 +53,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant    | says                                                              |
 //! |--------------|-------------------------------------------------------------------|
 //! | `one-commit` | each partition of the output comes from one execution of its task |

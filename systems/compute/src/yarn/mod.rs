@@ -45,8 +45,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant         | says                                                              |
 //! |-------------------|-------------------------------------------------------------------|
 //! | `placements-fit`  | a node has room for every container with a valid token            |

@@ -49,8 +49,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant              | says                                                                                     |
 //! |------------------------|------------------------------------------------------------------------------------------|
 //! | `one-primary-per-view` | at most one server is the primary of a view                                              |

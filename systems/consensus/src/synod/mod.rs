@@ -39,8 +39,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant               | says                                                                             | section  |
 //! |-------------------------|----------------------------------------------------------------------------------|----------|
 //! | `agreement`             | one value is chosen for a key                                                    | 2.1      |

@@ -94,8 +94,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant             | says                                                                                     |
 //! |-----------------------|------------------------------------------------------------------------------------------|
 //! | `ac1-agreement`       | all nodes that decide decide the same, also after recovery (AC1 of Bernstein et al., 7.3) |

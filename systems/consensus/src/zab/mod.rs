@@ -69,8 +69,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant              | says                                                                           | section |
 //! |------------------------|--------------------------------------------------------------------------------|---------|
 //! | `one-leader-per-epoch` | at most one server leads in an epoch                                           | IV      |

@@ -47,8 +47,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant        | says                                                                    |
 //! |------------------|-------------------------------------------------------------------------|
 //! | `only-available` | a balancer chooses no backend that is drained or down                   |

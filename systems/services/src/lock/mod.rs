@@ -39,8 +39,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant             | says                                                                                     |
 //! |-----------------------|------------------------------------------------------------------------------------------|
 //! | `tokens-rise`         | each grant of a lock has a greater token than all earlier ones, also after restarts      |

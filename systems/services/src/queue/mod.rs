@@ -52,8 +52,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant                | says                                                                     | source  |
 //! |--------------------------|--------------------------------------------------------------------------|---------|
 //! | `one-leader-per-epoch`   | at most one broker leads a partition in an epoch                         | KIP-101 |

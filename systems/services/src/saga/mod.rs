@@ -46,8 +46,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant      | says                                                                        |
 //! |----------------|-----------------------------------------------------------------------------|
 //! | `one-outcome`  | a saga ends in one way, also after a restart                                |

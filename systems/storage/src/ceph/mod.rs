@@ -62,8 +62,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant           | says                                                                                   |
 //! |---------------------|----------------------------------------------------------------------------------------|
 //! | `one-map`           | all monitors have the same change for an epoch                                         |

@@ -42,8 +42,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant               | says                                                                                     |
 //! |-------------------------|------------------------------------------------------------------------------------------|
 //! | `ordered-lists`         | a member and its successors are in the order of the circle, none of them twice           |

@@ -72,8 +72,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant             | says                                                                                       |
 //! |-----------------------|--------------------------------------------------------------------------------------------|
 //! | `one-ring-per-epoch`  | two nodes in a ring with the same number have the same members                             |

@@ -59,8 +59,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant              | says                                                                          | section  |
 //! |------------------------|-------------------------------------------------------------------------------|----------|
 //! | `one-primary`          | in each version, a chunk has at most one primary, with one lease              | 3.1      |

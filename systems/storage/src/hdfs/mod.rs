@@ -59,8 +59,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant                | says                                                                                | section       |
 //! |--------------------------|-------------------------------------------------------------------------------------|---------------|
 //! | `one-writer`             | only the client that got the last lease of a file writes it                         | III.A         |

@@ -48,8 +48,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against *probes*, the events that nodes report about their own state.
-//!
 //! | invariant           | says                                                                            |
 //! |---------------------|---------------------------------------------------------------------------------|
 //! | `epochs-rise`       | a group enters one epoch after the other                                        |
