@@ -172,6 +172,7 @@ impl Control {
     }
 
     /// Makes the next power failure lose everything that was not synced, since a failed sync wrote nothing.
+    /// Until then, every sync fails.
     pub fn mark_failed_sync(&self) -> io::Result<()> {
         self.ask(&Request::MarkFailedSync)
     }

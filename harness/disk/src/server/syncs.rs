@@ -115,6 +115,10 @@ impl Session {
 
     fn begin_sync(&self, id: InodeId) -> Result<(Operation, Outcome, Option<Duration>), Errno> {
         let (mut state, operation) = self.admit("fsync", Subject::Inode(id), String::new())?;
+        // A program counts as down just before it is killed. A last sync must not save its data then.
+        if state.model.has_failed_sync {
+            return Ok((operation, Outcome::Fails, None));
+        }
         let user = state.users.get(self.user);
         if user.points.phase.is_none() {
             return Ok((operation, Outcome::Succeeds, None));

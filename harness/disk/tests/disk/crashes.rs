@@ -170,6 +170,22 @@ pub(crate) fn a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle(
     assert_eq!(read(), b"old\0");
 }
 
+pub(crate) fn a_failed_disk_saves_nothing_while_its_program_is_killed() {
+    let disk = Disk::new();
+    let write = |bytes| {
+        let file = disk.open("log");
+        file.write_all_at(bytes, 0).and_then(|()| file.sync_all())
+    };
+    write(b"old").unwrap();
+    disk.start();
+    disk.control.mark_failed_sync().unwrap();
+    disk.control.mark_down().unwrap();
+    write(b"new").unwrap_err();
+    disk.power_off(0);
+    assert_eq!(fs::read(disk.root.join("log")).unwrap(), b"old");
+    write(b"new").unwrap();
+}
+
 /// A harness with a thread and a child that both wait for its disk.
 pub(crate) fn run_harness(folder: &Path) {
     let (disk, path) = (Disk::at(folder), folder.join("held"));

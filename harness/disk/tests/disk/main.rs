@@ -47,6 +47,7 @@ fn run_tests() -> ExitCode {
         crashes::memory_is_bounded_without_syncs,
         crashes::a_slow_sync_delays_no_other_file_and_no_kill,
         crashes::a_failed_sync_drops_its_pages_and_is_reported_once_to_each_handle,
+        crashes::a_failed_disk_saves_nothing_while_its_program_is_killed,
         crashes::a_crash_point_and_a_kill_hit_only_one_user,
         cache::a_write_that_never_leaves_the_kernel_is_not_read_later,
         cache::a_shared_disk_keeps_a_withdrawn_write_and_can_still_lose_others,
