@@ -90,7 +90,7 @@ impl Strategy for AdaptiveNemesis {
             Observation::Recovered => {
                 agenda.observe_recovery_check(executor.pass_recovery_check(now));
                 if executor.needs_longer_wait() {
-                    agenda.repeat_last(executor.has_failed_over());
+                    agenda.repeat_last();
                 }
             }
             Observation::Search(all) => {

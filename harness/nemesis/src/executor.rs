@@ -155,10 +155,6 @@ impl Executor {
         matches!(self.trial.steps.front(), Some(Step::Writes { count, .. }) if *count > SHORT_ABSENCE.0)
     }
 
-    pub(super) fn has_failed_over(&self) -> bool {
-        self.known.reaction_time().is_some()
-    }
-
     pub(super) fn fresh_id(&mut self) -> FaultId {
         self.next_id += 1;
         FaultId(self.next_id - 1)
@@ -252,7 +248,6 @@ impl Executor {
                     .await_reaction(now, false, cluster)
                     .min(self.deadline(limit.min(self.timeouts.recovery)));
             }
-            Step::PartOfFailover(percent) => until = self.deadline(self.failover_time() * percent / 100),
             Step::PartOfStart(percent) => until = self.deadline(self.start_time * percent / 100),
             Step::Writes { count, limit } => {
                 if self.writes < count {
@@ -307,11 +302,6 @@ impl Executor {
         if self.broken.is_empty() { end } else { end.min(self.trial.deadlines.last_repair) }
     }
 
-    /// The duration of the quickest observed failover, kept between 250 ms and 2 s.
-    fn failover_time(&self) -> Duration {
-        self.known.quickest_reaction().unwrap_or(CALM).clamp(CALM / 2, CALM * 4)
-    }
-
     /// The time in which a crashed node is likely to serve again.
     fn return_time(&self) -> Duration {
         self.start_time + self.pace()
@@ -341,8 +331,6 @@ impl Executor {
     fn rest(&self, cluster: &Cluster<'_>) -> Duration {
         match self.trial.down_since {
             Some(down) if cluster.nodes.len() == 1 => (self.since.since(down) * 2).clamp(CALM, MAX_REST),
-            // A new leader may not have shown itself yet.
-            _ if self.trial.hit_leader.is_some() => CALM * 3,
             _ => CALM,
         }
     }
@@ -375,11 +363,6 @@ impl Executor {
         if kind.is_outage() || kind.ends_process() && !kind.is_disk_error() {
             self.trial.down_since.get_or_insert(self.since);
         }
-        // A trial that measures the failover of a sharded system cuts off only one shard leader. A random
-        // minority might contain most leaders, or all copies of a shard.
-        let is_plain = matches!(self.trial.steps.get(1), Some(Step::React { may_repeat: true }));
-        let cuts_one_owner = kind == FaultKind::Partition && is_plain && owners.len() > 1;
-        let fault = if cuts_one_owner { Fault::Partition { shape: Shape::Leader } } else { fault };
         // Prepare fallbacks: the cluster may be too small for the shape, or the target may be unknown or
         // down.
         let others = match kind {

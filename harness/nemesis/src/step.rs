@@ -22,8 +22,6 @@ pub(super) enum Step {
     Sleep(Duration),
     /// Sleeps for this percentage of the system's usual time to react.
     Linger(u32),
-    /// Sleeps for this percentage of the observed time of a failover.
-    PartOfFailover(u32),
     /// Sleeps for this percentage of the observed time of a start.
     PartOfStart(u32),
     /// Waits until `count` writes were acknowledged, but at most for `limit`.

@@ -180,16 +180,9 @@ impl Agenda {
     }
 
     /// Queues the latest trial again, so that it can wait longer for a reaction.
-    ///
-    /// The later trials of a replicated system are timed by the duration of a failover. If no failover was
-    /// observed yet, the repetition therefore comes before those trials.
-    pub(super) fn repeat_last(&mut self, has_failed_over: bool) {
+    pub(super) fn repeat_last(&mut self) {
         let trial = self.last.clone().filter(|trial| !self.queue.contains(trial));
-        if self.is_cluster && !has_failed_over {
-            self.insert_behind(Trial::is_basic, trial);
-        } else {
-            self.queue.extend(trial);
-        }
+        self.queue.extend(trial);
     }
 
     /// The deadlines for the trial that has just begun.

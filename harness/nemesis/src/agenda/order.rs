@@ -50,7 +50,7 @@ impl Agenda {
         rounds.sort_by_key(|round| self.count(round));
         let is_overdue = rounds.get(1).is_some_and(|round| self.count(round) > 0);
         rounds.retain(|round| *round != LAST || is_overdue && self.count(round) == 0);
-        self.insert_behind(Trial::is_basic, rounds);
+        self.insert_behind_basic(rounds);
     }
 
     /// Adds the trials that only a search has. They depend on the leader and on the calls between services,
@@ -82,13 +82,9 @@ impl Agenda {
         wanted.iter().enumerate().filter(is_due).map(|(_, trial)| trial.clone()).collect()
     }
 
-    /// Inserts `trials` into the queue, behind the leading trials for which `is_first` holds.
-    pub(super) fn insert_behind(
-        &mut self,
-        is_first: fn(&Trial) -> bool,
-        trials: impl IntoIterator<Item = Trial>,
-    ) {
-        let position = self.queue.iter().take_while(|trial| is_first(trial)).count();
+    /// Inserts `trials` into the queue, behind the basic trials at its front.
+    fn insert_behind_basic(&mut self, trials: Vec<Trial>) {
+        let position = self.queue.iter().take_while(|trial| trial.is_basic()).count();
         self.queue.splice(position..position, trials);
     }
 
@@ -116,20 +112,12 @@ impl Agenda {
     }
 
     fn queue_cluster(&mut self, is_replicated: bool) {
-        // Drop repeated trials of the kinds of fault that storms inject many times anyway.
-        for trial in std::mem::take(&mut self.queue) {
-            let is_repeated = self.count(&trial) > 0 || self.queue.contains(&trial);
-            let is_in_storms = trial.kind().is_some_and(|kind| self.patterns.storm_kinds.contains(&kind));
-            if !(is_repeated && is_in_storms) {
-                self.queue.push(trial);
-            }
-        }
         if is_replicated && self.kinds.contains(&FaultKind::Kill) {
             self.rare.push(Trial::CrashDuring(RareState::CatchUp));
         }
         let early = [vec![Trial::Storm], self.untried(&self.rare), vec![Trial::Storm; 2]].concat();
         // Storms come after the basic trials, which measure the failover time that storms need.
-        self.insert_behind(Trial::is_basic, early);
+        self.insert_behind_basic(early);
     }
 
     /// Queues the trials of operator actions. Crashes during an action are repeated in every run, because

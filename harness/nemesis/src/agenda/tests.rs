@@ -111,13 +111,12 @@ fn a_short_run_has_each_kind_before_it_has_each_service() {
 }
 
 #[test]
-fn a_cluster_has_its_named_trials_in_the_first_run_and_then_mostly_storms() {
+fn a_cluster_has_storms_after_the_basic_trials_and_early_catch_up_only_once() {
     let mut search = Runs::new(true, &[Partition, Kill, Pause, PowerOff], &[RoleInfo::PEER], 5);
     let first = search.run(300);
     assert_eq!(first[..5], ["kill", "partition", "pause", "storm", "crash during catch-up"]);
-    assert_eq!(count(&first, "power-off all"), 1);
     let second = search.run(300);
-    assert!(count(&second, "storm") * 2 >= second.len(), "{second:?}");
+    assert_eq!(second[..6], ["partition", "kill", "pause", "storm", "storm", "storm"]);
 }
 
 #[test]

@@ -130,7 +130,7 @@ impl Patterns {
                 pause(250, rng),
             ],
             _ if kind.is_outage() => {
-                vec![self.at_leader(kind, rng), Step::React { may_repeat: true }, linger(rng)]
+                vec![self.at(kind, Target::Leader, rng), Step::React { may_repeat: true }, linger(rng)]
             }
             _ => vec![self.any(kind, rng), Step::Linger(100)],
         }
@@ -180,15 +180,6 @@ impl Patterns {
 
     fn any(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
         Step::Inject(self.choices.fault(kind, rng))
-    }
-
-    fn at_leader(&mut self, kind: FaultKind, rng: &mut Rng) -> Step {
-        Step::Inject(match kind {
-            FaultKind::Partition => Fault::Partition {
-                shape: if rng.random_ratio(1, 3) { Shape::Minority } else { Shape::Leader },
-            },
-            _ => self.choices.fault(kind, rng).at(Target::Leader),
-        })
     }
 }
 

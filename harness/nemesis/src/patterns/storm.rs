@@ -1,18 +1,18 @@
 //! A storm: many outages in a row, with one recovery check at the end.
 //!
 //! Most replication bugs need several faults, each while the system is still handling the previous one. A
-//! fixed interval would be too long for one system, and leave another no time to accept writes. So the waits
-//! depend on the observed failover time. Measure the effect of any change here with `cargo xtask nemeses`.
+//! fixed interval would be too long for one system, and leave another no time to accept writes. So each fault
+//! lasts until a failover. Measure the effect of any change here with `cargo xtask nemeses`.
 
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::{FaultKind, Rng};
+use rashomon_core::{FaultKind, Rng, Target};
 use rashomon_plan::MaxDown;
 
 use super::Patterns;
 use crate::bag::Bag;
-use crate::step::Step;
+use crate::step::{Step, pause};
 
 /// A storm begins no further fault after this time, provided that it has injected every kind once.
 const LENGTH: Duration = Duration::from_secs(20);
@@ -40,14 +40,18 @@ impl Patterns {
         let mut is_overlapping = false;
         for number in 1..=MAX_FAULTS {
             let Some(kind) = kinds.draw(rng) else { break };
-            steps.push(if rng.random_bool(0.5) { self.at_leader(kind, rng) } else { self.any(kind, rng) });
+            steps.push(if rng.random_bool(0.5) {
+                self.at(kind, Target::Leader, rng)
+            } else {
+                self.any(kind, rng)
+            });
             // Heal the previous fault only now, so that its nodes rejoin a cluster that has just lost other
             // nodes.
             if is_overlapping {
                 steps.push(Step::Heal);
             }
             steps.push(Step::Failover);
-            steps.push(Step::PartOfFailover(rng.random_range(2..=40)));
+            steps.push(pause(200, rng));
             is_overlapping = may_overlap && rng.random_bool(0.5);
             if !is_overlapping {
                 steps.push(Step::Heal);
@@ -55,7 +59,7 @@ impl Patterns {
                 if !may_overlap {
                     steps.push(Step::Serve);
                 }
-                steps.push(Step::PartOfFailover(rng.random_range(0..=20)));
+                steps.push(pause(100, rng));
             }
             if number >= self.storm_kinds.len() {
                 steps.push(Step::EndAfter(LENGTH));
