@@ -103,11 +103,11 @@ impl Driver {
             (valid, findings.into_iter().next().map(|finding| finding.symptom))
         };
         let repeated = reruns.iter().filter(|run| symptom(run) == symptom(failed)).count();
-        let text = match repeated {
+        let summary = match repeated {
             0 => format!("the failure did not repeat in {RERUNS} other runs of seed {seed}"),
             _ => format!("the failure repeated in {repeated} of {RERUNS} other runs of seed {seed}"),
         };
-        failed.add_note(Note { kind: NoteKind::Reproduction, text, excerpt })?;
+        failed.add_note(Note { kind: NoteKind::Reproduction, text: summary, excerpt })?;
         let difference = reruns.iter().find_map(|run| Difference::of_service(seed, [failed, run]));
         if let Some(difference) = &difference {
             failed.add_note(difference.note())?;
