@@ -194,7 +194,7 @@ fn simulate<'a>(binary: &Path, variant: Variant<'a>, seed: u64, plan: &Value) ->
     let mut words = vec![text(&variant.system["name"]).to_owned(), format!("--seed={seed}")];
     words.extend(variant.bug.map(|bug| format!("--bug={bug}")));
     let name = words.join(" ");
-    words.extend(["--no-shrink".to_owned(), format!("--plan={}", file.display())]);
+    words.extend(["--no-shrink".to_owned(), "--no-trace".to_owned(), format!("--plan={}", file.display())]);
     let run = runs::command(binary, "sim", &words, out.path())?;
     ensure!((0..=2).contains(&run.exit), "{name} has no verdict:\n{}", run.log);
     eprintln!("{name}: exit {}, {}", run.exit, runs::seconds(run.wall));

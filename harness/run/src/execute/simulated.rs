@@ -35,7 +35,7 @@ pub fn simulated(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     let source = Source::Plan(plan);
-    let start = |_: &Path, trace: &RunTrace| start_traced(source, trace);
+    let start = |_: &Path, trace: &RunTrace| start_stored(source, settings, trace);
     seeded(plan.seed, || {
         execute(source, Subject::of(plan, true), folder, settings, observer, interrupted, start)
     })
@@ -65,7 +65,7 @@ pub fn scheduled_in(
     seeded(schedule.plan.seed, || {
         let subject = Subject::of(&schedule.script(), true);
         execute(source, subject, folder, settings, observer, interrupted, |_, trace| {
-            start_traced(source, trace)
+            start_stored(source, settings, trace)
         })
     })
 }
@@ -167,9 +167,17 @@ fn simulate_in_this_thread(
 }
 
 /// Starts the world of a run that has a folder.
-fn start_traced(source: Source<'_>, trace: &RunTrace) -> Result<Box<dyn RunWorld>, WorldError> {
-    let config = Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) };
-    let mut world = source.plan().system.simulate(config)?;
+fn start_stored(
+    source: Source<'_>,
+    settings: &Settings,
+    trace: &RunTrace,
+) -> Result<Box<dyn RunWorld>, WorldError> {
+    let system = &source.plan().system;
+    let config = Config { logs: true, ..config(source) };
+    if settings.no_trace {
+        return Ok(Box::new(system.simulate(config)?));
+    }
+    let mut world = system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config })?;
     let trace = trace.clone();
     world.trace_into(move |event| trace.record(event));
     Ok(Box::new(world))

@@ -57,6 +57,9 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    /// Record no trace, which makes a long run faster. The report then shows no messages and states.
+    #[arg(long)]
+    pub(crate) no_trace: bool,
     /// Allow a valid verdict even if two runs of the same seed differ.
     #[arg(long)]
     pub(crate) allow_nondeterminism: bool,
@@ -69,7 +72,7 @@ pub(crate) struct SimArguments {
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
         let plan = &schedule.plan;
-        let driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
+        let driver = start_driver(arguments, plan)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
         let outcome = rashomon_run::scheduled(&schedule, &settings, &mut NoObserver, &driver.interrupted);
         return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
@@ -79,15 +82,20 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
     // An error in this plan is an error for every seed.
     let plan = request.drawn(first)?;
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let driver = Driver::for_plan(Environment::Simulation, &plan, &arguments.output)?
-        .with_jobs(arguments.jobs.map_or(cores, usize::from));
+    let driver = start_driver(arguments, &plan)?;
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(&plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
     Ok(match arguments.seeds.filter(|_| starts()) {
         None => one(arguments, &plan, &driver),
         Some(count) => many(arguments, &request, &plan, count, &driver),
     })
+}
+
+fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, CommandError> {
+    let mut driver = Driver::for_plan(Environment::Simulation, plan, &arguments.output)?;
+    driver.shared.no_trace = arguments.no_trace;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    Ok(driver.with_jobs(arguments.jobs.map_or(cores, usize::from)))
 }
 
 /// Runs a single seed, and writes the complete folder of the run.
