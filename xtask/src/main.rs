@@ -2,9 +2,7 @@
 //!
 //! A benchmark measures and prints. It never asserts a time, since that depends on the machine.
 
-mod bugs;
 mod check;
-mod clean;
 mod disks;
 mod experiments;
 mod findings;
@@ -14,8 +12,6 @@ mod memory;
 mod nemeses;
 mod network;
 mod runs;
-mod shrink;
-mod startup;
 mod trace;
 
 use std::path::PathBuf;
@@ -37,17 +33,8 @@ enum Command {
     Findings(findings::Arguments),
     /// Run the experiments of `docs/experiments`, and check their results against the expected ones.
     Experiments(experiments::Arguments),
-    /// Measure how often and how fast each seeded bug is found in real processes.
-    Bugs(bugs::Arguments),
     /// Count the seeded bugs that the search and random faults find in simulated black boxes.
     Nemeses(nemeses::Arguments),
-    /// Run a correct system many times, and count the verdicts.
-    Clean(clean::Arguments),
-    /// Measure the time until the first operation succeeds, and the time that a run needs after its time
-    /// limit.
-    Startup(startup::Arguments),
-    /// Shrink the first failing seed of each seeded bug, and compare the sizes.
-    Shrink(shrink::Arguments),
     /// Measure time and memory for checking histories, also of other checkers.
     Check(check::Arguments),
     /// Measure operations a second and the memory of the harness over a long run.
@@ -74,11 +61,7 @@ fn main() -> Result<()> {
     match Arguments::parse().command {
         Command::Findings(arguments) => findings::run(&arguments),
         Command::Experiments(arguments) => experiments::run(&arguments),
-        Command::Bugs(arguments) => bugs::run(&arguments),
         Command::Nemeses(arguments) => nemeses::run(&arguments),
-        Command::Clean(arguments) => clean::run(&arguments),
-        Command::Startup(arguments) => startup::run(&arguments),
-        Command::Shrink(arguments) => shrink::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),

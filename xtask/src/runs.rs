@@ -38,12 +38,7 @@ impl Run {
         self.verdict["totals"][name].as_u64().unwrap_or(0)
     }
 
-    /// The first finding: which checker, which anomaly, and when its last event happened.
-    pub(crate) fn finding(&self) -> Option<(String, String, Duration)> {
-        self.finding_of(|_| true)
-    }
-
-    /// Like `finding`, but only among the anomalies whose names `is_wanted` accepts.
+    /// The first anomaly whose name `is_wanted` accepts: its checker, its name, and when it ended.
     pub(crate) fn finding_of(&self, is_wanted: impl Fn(&str) -> bool) -> Option<(String, String, Duration)> {
         let checkers = self.verdict["checkers"].as_array()?;
         checkers

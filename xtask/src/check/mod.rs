@@ -116,18 +116,8 @@ impl Bench<'_> {
         names.sort_unstable();
         names.dedup();
         println!("\n{}\n", table.title);
-        let columns = [
-            "history",
-            "ops",
-            "clients",
-            "file",
-            "reading",
-            "checking",
-            "processors",
-            "aim",
-            "memory",
-            "verdict",
-        ];
+        let columns =
+            ["history", "ops", "clients", "file", "reading", "checking", "processors", "memory", "verdict"];
         let columns = [&columns, names.as_slice()].concat();
         println!("| {} |", columns.join(" | "));
         println!("|{}", "---|".repeat(columns.len()));
@@ -209,14 +199,13 @@ impl Bench<'_> {
 fn cells_of(row: &Row, measured: &Measurement) -> String {
     let reading = if measured.reading > 0.0 { seconds(measured.reading) } else { "with checking".to_owned() };
     format!(
-        "| {} | {} | {} | {:.1} MB | {reading} | {} | {} | {} | {:.0} MB | {} |",
+        "| {} | {} | {} | {:.1} MB | {reading} | {} | {} | {:.0} MB | {} |",
         row.name,
         row.ops,
         row.clients,
         measured.file as f64 / 1e6,
         seconds(measured.checking),
         seconds(measured.processor),
-        row.aim,
         measured.memory / 1e6,
         measured.verdict,
     )

@@ -18,7 +18,6 @@ struct Set {
     model: &'static str,
     kind: &'static str,
     contains: fn(&Measurement) -> bool,
-    aim: &'static str,
 }
 
 fn is_named(file: &Measurement, name: &str) -> bool {
@@ -31,7 +30,6 @@ const ETCD: Set = Set {
     model: "cas-register",
     kind: "porcupine-etcd",
     contains: |_| true,
-    aim: "5 ms, each file a fifth",
 };
 const KV: Set = Set { folder: "porcupine/kv", model: "kv", kind: "porcupine-kv", ..ETCD };
 
@@ -39,21 +37,15 @@ const KV: Set = Set { folder: "porcupine/kv", model: "kv", kind: "porcupine-kv",
 /// finds the few operations that prove the violation.
 const SETS: [Set; 6] = [
     ETCD,
-    Set { name: "etcd, valid files", contains: |file| file.verdict == "valid", aim: "", ..ETCD },
+    Set { name: "etcd, valid files", contains: |file| file.verdict == "valid", ..ETCD },
     Set {
         name: "etcd, invalid files, with minimal cores",
         contains: |file| file.verdict == "invalid",
-        aim: "",
         ..ETCD
     },
-    Set { name: "kv, all files", aim: "", ..KV },
-    Set { name: "kv, c50-ok", contains: |file| is_named(file, "c50-ok.txt"), aim: "20 ms", ..KV },
-    Set {
-        name: "kv, c50-bad, with a minimal core",
-        contains: |file| is_named(file, "c50-bad.txt"),
-        aim: "50 ms",
-        ..KV
-    },
+    Set { name: "kv, all files", ..KV },
+    Set { name: "kv, c50-ok", contains: |file| is_named(file, "c50-ok.txt"), ..KV },
+    Set { name: "kv, c50-bad, with a minimal core", contains: |file| is_named(file, "c50-bad.txt"), ..KV },
 ];
 
 /// The measurements of one file.
@@ -69,10 +61,10 @@ pub(super) fn measure(bench: &mut Bench<'_>, histories: &Path) -> Result<()> {
     }
     println!("\n{TITLE}\n");
     println!(
-        "| files | number | reading, sum | checking, sum | slowest | aim | porcupine: checking, sum | slowest | \
+        "| files | number | reading, sum | checking, sum | slowest | porcupine: checking, sum | slowest | \
          smallest ratio of a file | median ratio |"
     );
-    println!("|---|---|---|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|---|");
     for folder in [ETCD.folder, KV.folder] {
         let sets: Vec<&Set> = SETS.iter().filter(|set| set.folder == folder).collect();
         let files = measure_folder(bench, &histories.join(folder), sets[0])?;
@@ -145,12 +137,11 @@ fn row(set: &Set, files: &[File]) -> Result<String> {
         )
     };
     Ok(format!(
-        "| {} | {} | {} | {} | {} | {} | {porcupine} |",
+        "| {} | {} | {} | {} | {} | {porcupine} |",
         set.name,
         files.len(),
         sum(|file| file.reading),
         sum(|file| file.checking),
         seconds(slowest),
-        set.aim,
     ))
 }

@@ -19,12 +19,10 @@ pub(super) struct Row {
     pub(super) more: &'static [&'static str],
     /// The expected verdict.
     pub(super) wanted: &'static str,
-    /// The time that checking alone should take.
-    pub(super) aim: &'static str,
 }
 
 const fn row(name: &'static str, kind: &'static str, ops: u64, clients: u64) -> Row {
-    Row { name, kind, ops, clients, more: &[], wanted: "valid", aim: "" }
+    Row { name, kind, ops, clients, more: &[], wanted: "valid" }
 }
 
 const STALE: &[&str] = &["--info", "1%", "--violation", "stale-read"];
@@ -37,37 +35,26 @@ pub(super) const TABLES: [Table; 4] = [
 ];
 
 const MONITORED: [Row; 10] = [
+    Row { more: STALE, wanted: "invalid", ..row("register, 1% info, one stale read", "register", 1000, 10) },
+    row("register", "register", 100_000, 5),
+    row("register", "register", 1_000_000, 5),
+    row("register", "register", 1_000_000, 10),
     Row {
         more: STALE,
         wanted: "invalid",
-        aim: "1 ms",
-        ..row("register, 1% info, one stale read", "register", 1000, 10)
-    },
-    Row { aim: "20 ms", ..row("register", "register", 100_000, 5) },
-    Row { aim: "150 ms", ..row("register", "register", 1_000_000, 5) },
-    Row { aim: "150 ms", ..row("register", "register", 1_000_000, 10) },
-    Row {
-        more: STALE,
-        wanted: "invalid",
-        aim: "150 ms",
         ..row("register, 1% info, one stale read", "register", 1_000_000, 30)
     },
     row("FIFO queue", "queue", 1000, 10),
-    Row { aim: "600 ms", ..row("FIFO queue", "queue", 1_000_000, 10) },
-    Row { aim: "1,000 ms", ..row("priority queue", "priority-queue", 1_000_000, 10) },
-    Row { aim: "2,000 ms", ..row("stack", "stack", 1_000_000, 10) },
+    row("FIFO queue", "queue", 1_000_000, 10),
+    row("priority queue", "priority-queue", 1_000_000, 10),
+    row("stack", "stack", 1_000_000, 10),
     row("register with cas", "cas-register", 1_000_000, 10),
 ];
 
 const SEARCHED: [Row; 3] = [
-    Row { aim: "110 ms", ..row("register", "register", 100_000, 5) },
-    Row {
-        more: STALE,
-        wanted: "invalid",
-        aim: "50 ms",
-        ..row("register, 1% info, one stale read", "register", 1000, 10)
-    },
-    Row { more: &["--info", "1%"], aim: "6,200 ms", ..row("register, 1% info", "register", 100_000, 5) },
+    row("register", "register", 100_000, 5),
+    Row { more: STALE, wanted: "invalid", ..row("register, 1% info, one stale read", "register", 1000, 10) },
+    Row { more: &["--info", "1%"], ..row("register, 1% info", "register", 100_000, 5) },
 ];
 
 const TRANSACTIONS: [Row; 11] = [
