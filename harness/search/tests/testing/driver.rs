@@ -254,3 +254,15 @@ fn a_sweep_that_tests_nothing_is_no_pass() {
     let error = driver().sweep(0..1, |_, _| run(Fault::Refuses)).unwrap_err();
     assert_contains(&error.to_string(), &["exactly once"]);
 }
+
+#[test]
+fn the_report_of_a_sweep_has_its_verdict() {
+    for (vacuous_seeds, expected) in [(0..2, Validity::Unknown), (2..3, Validity::Valid)] {
+        let test = |driver: Driver, seed| {
+            let millis = if vacuous_seeds.contains(&seed) { 500 } else { 1500 };
+            run_with(driver.time_limit(Duration::from_millis(millis)), Fault::Refuses)
+        };
+        let outcome = driver().sweep(0..3, test).unwrap();
+        assert_eq!(assert_reported(&outcome, expected).verdict().unwrap().unwrap().info.seed, Some(1));
+    }
+}

@@ -1,5 +1,6 @@
 //! Runs a test of async code with many seeds, and finds out whether a failure repeats.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::channel;
@@ -32,7 +33,8 @@ impl Driver {
     ) -> Result<TestOutcome, TestError> {
         let begun = Instant::now();
         let mut sweep = Sweep::default();
-        let mut shown: Option<FinishedRun> = None;
+        // The latest run with each verdict.
+        let mut latest = BTreeMap::new();
         let mut difference = None;
         for seed in environment::seeds(&seeds)? {
             let mut run = self.run_seed(seed, &test)?;
@@ -41,19 +43,23 @@ impl Driver {
                 difference = self.repeat(seed, &test, &mut run).map_err(RunError::from)?;
             }
             sweep.cases.push(case(seed, &run));
-            if let Some(previous) = shown.replace(run) {
+            if let Some(previous) = latest.insert(run.verdict.valid, run) {
                 previous.folder.remove().map_err(RunError::from)?;
             }
             if sweep.is_over {
                 break;
             }
         }
-        let shown = shown.expect("a sweep has a seed");
-        shown.folder.make_latest().map_err(RunError::from)?;
-        index::write(&self.test.out).map_err(RunError::from)?;
-        let info = RunInfo { run: None, ..shown.verdict.info.clone() }.timed(begun.elapsed());
+        let (_, worst) = latest.last_key_value().expect("a sweep has a seed");
+        let info = RunInfo { run: None, ..worst.verdict.info.clone() }.timed(begun.elapsed());
         let planned = sweep.cases.len() as u64;
         let mut suite = sweep.into_suite("drive", info, Shard::WHOLE, planned);
+        // A vacuous run does not end the sweep, so the last run may have another verdict than the sweep.
+        let shown = if suite.valid == Validity::Valid { latest.pop_first() } else { latest.pop_last() };
+        let (_, shown) = shown.expect("a sweep has a seed");
+        latest.into_values().try_for_each(|run| run.folder.remove()).map_err(RunError::from)?;
+        shown.folder.make_latest().map_err(RunError::from)?;
+        index::write(&self.test.out).map_err(RunError::from)?;
         let notes = shown.verdict.notes.iter().filter(|note| note.kind == NoteKind::Reproduction);
         suite.notes.extend(notes.cloned());
         let kept = vec![Kept::unshrunk(shown, NotShrunk::Disabled)];
