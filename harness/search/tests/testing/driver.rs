@@ -266,3 +266,14 @@ fn the_report_of_a_sweep_has_its_verdict() {
         assert_eq!(assert_reported(&outcome, expected).verdict().unwrap().unwrap().info.seed, Some(1));
     }
 }
+
+#[test]
+fn a_sweep_notices_a_panic_while_the_system_starts() {
+    let test = |driver, _| {
+        std::panic::catch_unwind(|| panic!("the compactor did not start")).unwrap_err();
+        run_with(driver, Fault::Refuses)
+    };
+    let outcome = driver().sweep(0..1, test).unwrap();
+    assert_reported(&outcome, Validity::Invalid);
+    assert_contains(&outcome.failures[0].anomaly, &["the compactor did not start"]);
+}

@@ -28,6 +28,7 @@ use super::model::{ModelChecker, ModelClients, ModelWorkload};
 use super::validation::check_names;
 use super::{TestError, TestOutcome};
 pub use faults::{ActiveFault, FaultLog};
+use panics::PanicWatch;
 
 /// A running system, with its client and the clock of its runtime. Implement the methods with `async fn`.
 pub trait Service {
@@ -126,6 +127,7 @@ pub fn drive(workload: &str) -> Driver {
         timeout: Duration::from_secs(1),
         test: CurrentTest::find(),
         sweep: None,
+        panics: None,
     }
 }
 
@@ -140,6 +142,8 @@ pub struct Driver {
     test: CurrentTest,
     /// Receives the run, if it belongs to a sweep.
     sweep: Option<Sender<FinishedRun>>,
+    /// The watch of a sweep, which also covers the start of the system.
+    panics: Option<Arc<PanicWatch>>,
 }
 
 impl Driver {
@@ -230,7 +234,8 @@ impl Driver {
         let policy =
             Policy { deadline: self.timeout, attempt: self.timeout, sessions: false, ..Policy::default() };
         let nodes = NodeId::first(plan.nodes);
-        let (thread, turns) = world::start(plan, self.test.settings(seed), self.timeout);
+        let panics = self.panics.filter(|watch| watch.is_of_this_thread()).unwrap_or_else(PanicWatch::start);
+        let (thread, turns) = world::start(plan, self.test.settings(seed), self.timeout, panics);
         let served = task::serve(service, &nodes, policy, turns).await;
         let run = thread.join().unwrap_or_else(|cause| std::panic::resume_unwind(cause));
         served?;

@@ -14,6 +14,7 @@ const WORKER: &str = "tokio-";
 static WATCHES: Mutex<Vec<Weak<PanicWatch>>> = Mutex::new(Vec::new());
 
 /// Collects the panics on the thread of one test, and on worker threads, until it is dropped.
+#[derive(Debug)]
 pub(super) struct PanicWatch {
     thread: ThreadId,
     /// The thread and the message of each panic.
@@ -29,6 +30,10 @@ impl PanicWatch {
         watches.retain(|other| other.strong_count() > 0);
         watches.push(Arc::downgrade(&watch));
         watch
+    }
+
+    pub(super) fn is_of_this_thread(&self) -> bool {
+        self.thread == thread::current().id()
     }
 
     /// Adds the panics to the facts of the run. A worker thread may belong to another test, so its panic is

@@ -11,6 +11,7 @@ use rashomon_results::{Case, Note, NoteKind, RunInfo, Shard, StoreError, index};
 use rashomon_run::{FinishedRun, RunError, seeded};
 
 use super::Driver;
+use super::panics::PanicWatch;
 use crate::shrink::sim::{Kept, NotShrunk};
 use crate::sweep::{Difference, Sweep, SweepOutcome, seed_name};
 use crate::testing::{TestError, TestOutcome, environment};
@@ -68,9 +69,12 @@ impl Driver {
 
     fn run_seed(&self, seed: u64, test: &Test<'_>) -> Result<FinishedRun, TestError> {
         let (sender, runs) = channel();
-        let driver = Driver { seed, sweep: Some(sender), ..self.clone() };
+        let run = || {
+            let panics = Some(PanicWatch::start());
+            test(Driver { seed, sweep: Some(sender), panics, ..self.clone() }, seed)
+        };
         let command = self.test.settings(seed).command;
-        match catch_unwind(AssertUnwindSafe(|| seeded(Seed(seed), || test(driver, seed)))) {
+        match catch_unwind(AssertUnwindSafe(|| seeded(Seed(seed), run))) {
             Ok(Ok(_)) => {}
             Ok(Err(TestError::Run(reason))) => {
                 return Err(TestError::Run(format!("{reason}\nTo repeat it: {command}")));

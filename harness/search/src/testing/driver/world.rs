@@ -45,6 +45,7 @@ pub(super) fn start(
     plan: Plan,
     settings: Settings,
     timeout: Duration,
+    panics: Arc<PanicWatch>,
 ) -> (JoinHandle<Result<FinishedRun, RunError>>, Turns) {
     let (command_sender, commands) = channel();
     let (answers, answer_receiver) = channel();
@@ -54,7 +55,7 @@ pub(super) fn start(
     let world = Box::new(ServiceWorld {
         nodes: NodeId::first(plan.nodes),
         now: Time::ZERO,
-        panics: PanicWatch::start(),
+        panics,
         timeout,
         commands: command_sender,
         answers: answer_receiver,
