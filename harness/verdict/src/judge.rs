@@ -75,7 +75,7 @@ pub(crate) fn decide(
         checkers.push(rows::efficiency(between_nodes + of_services, record.totals.ops, &checkers));
     }
     if !rules.invariants.is_empty() {
-        checkers.insert(0, rows::invariants(&rules.invariants, &record));
+        checkers.insert(0, rows::invariants(&rules.invariants, &rules.skipped_invariants, &record));
     }
     if let Some(fraction) = guarantees.availability {
         rows::require_availability(&mut checkers, fraction);

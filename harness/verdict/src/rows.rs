@@ -36,7 +36,7 @@ pub(crate) fn of_checks(checks: Vec<Check>, described: usize) -> Vec<Verdict> {
 }
 
 /// The verdict of the system's invariants. Without a violation, each of them must have seen something.
-pub(crate) fn invariants(checked: &[InvariantInfo], record: &Record) -> Verdict {
+pub(crate) fn invariants(checked: &[InvariantInfo], skipped: &[String], record: &Record) -> Verdict {
     let names: Vec<&str> = checked.iter().map(|one| one.name.as_str()).collect();
     let promise = |name: &str| checked.iter().find(|one| one.name == name).map(|one| one.promise.as_str());
     let needs_probes = checked.iter().any(|one| !one.needs_recovery);
@@ -66,7 +66,9 @@ pub(crate) fn invariants(checked: &[InvariantInfo], record: &Record) -> Verdict 
             let states = needs_states.then(|| format!("{} node states", record.states));
             let evidence: Vec<String> = probes.into_iter().chain(states).collect();
             let invariants = counted(names.len() as u64, "invariant", "invariants");
-            Verdict::valid(INVARIANTS, format!("{invariants} held over {}", evidence.join(" and ")))
+            let others =
+                if skipped.is_empty() { String::new() } else { format!("; {} skipped", skipped.len()) };
+            Verdict::valid(INVARIANTS, format!("{invariants} held over {}{others}", evidence.join(" and ")))
         }
         Some(first) => {
             let summary = format!("{} does not hold: {}", first.name, first.because);
@@ -74,7 +76,7 @@ pub(crate) fn invariants(checked: &[InvariantInfo], record: &Record) -> Verdict 
             Verdict { class, ..Verdict::invalid(INVARIANTS, summary, anomalies) }
         }
     };
-    verdict.with_stat("probes", record.probes).with_stat("invariants", names)
+    verdict.with_stat("probes", record.probes).with_stat("invariants", names).with_stat("skipped", skipped)
 }
 
 /// Makes the verdict on availability invalid if less than this fraction of all operations succeeded.
@@ -145,12 +147,12 @@ mod tests {
             invariant: "election-safety".into(),
             because: "n1 and n2 both lead term 3".to_owned(),
         };
-        let invalid = invariants(&promises, &record(9, vec![(Time(1), violation)]));
+        let invalid = invariants(&promises, &[], &record(9, vec![(Time(1), violation)]));
         assert_eq!(invalid.anomalies[0].details["promise"], "one leader");
         assert_eq!(invalid.valid, Validity::Invalid);
         assert_eq!(invalid.anomalies[0].name, "election-safety");
-        assert_eq!(invariants(&promises, &record(9, vec![])).valid, Validity::Valid);
-        assert_eq!(invariants(&promises, &record(0, vec![])).valid, Validity::Unknown);
+        assert_eq!(invariants(&promises, &[], &record(9, vec![])).valid, Validity::Valid);
+        assert_eq!(invariants(&promises, &[], &record(0, vec![])).valid, Validity::Unknown);
     }
 
     #[test]
@@ -162,7 +164,7 @@ mod tests {
             (Record { states: 3, ..record(0, vec![]) }, Validity::Valid),
             (record(9, vec![]), Validity::Unknown),
         ] {
-            assert_eq!(invariants(&checked, &record).valid, valid);
+            assert_eq!(invariants(&checked, &[], &record).valid, valid);
         }
     }
 

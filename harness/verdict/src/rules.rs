@@ -32,6 +32,9 @@ pub struct Rules {
     pub known: Vec<KnownEntry>,
     /// The invariants that were checked.
     pub(crate) invariants: Vec<InvariantInfo>,
+    /// The names of the system's other invariants. They need a simulation, or timely nodes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) skipped_invariants: Vec<String>,
     pub(crate) settle: Duration,
     pub(crate) is_program: bool,
     pub(crate) is_durable: bool,
@@ -80,6 +83,12 @@ impl Rules {
                     promise: one.promise.to_owned(),
                     needs_recovery: one.needs_recovery(),
                 })
+                .collect(),
+            skipped_invariants: system
+                .invariants()
+                .iter()
+                .filter(|one| invariants.iter().all(|checked| checked.name != one.name))
+                .map(|one| one.name.to_owned())
                 .collect(),
             settle: system.settle,
             is_program: system.kind.is_program(),
