@@ -31,7 +31,7 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, original: &Original) -> Option<
     // The longest idle period of the original run is enough for the system to recover between two faults.
     let idle = whole.periods().into_iter().filter(|period| period.is_idle);
     let recovery = idle.map(|period| period.length).fold(MIN_RECOVERY, Duration::max);
-    let mut best = reproduce(search, whole, recovery)?;
+    let mut best = reproduce(search, original, recovery)?;
     best = fewer_faults(search, &best, recovery);
     // Try again without shortening the run: the failure may need only the time that the removed faults took.
     best = fewer_faults(search, &best, Duration::MAX);
@@ -65,7 +65,8 @@ type Attempt<'a> = &'a mut dyn FnMut(&mut Candidate, Candidate) -> bool;
 
 /// Finds a first candidate that fails. Tries the faults near the anomaly, and then the whole run. If none
 /// fails often enough, tries them all again and allows one more miss.
-fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duration) -> Option<Candidate> {
+fn reproduce(search: &mut LiveShrinker<'_>, original: &Original, recovery: Duration) -> Option<Candidate> {
+    let whole = &original.whole;
     let count = whole.faults.len();
     let singles = (0..count.min(SINGLE_GUESSES)).map(|only| whole.keeping(|rank| rank == only));
     let sizes = successors(Some(2), |size| Some(size * 2)).take_while(|size| *size < count);
@@ -81,6 +82,7 @@ fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duratio
     let rounds =
         rounds.into_iter().map(|round| Candidate { faults: round.to_vec(), ..*whole }.idle_at_most(recovery));
     guesses.splice(count.min(SINGLE_GUESSES)..count.min(SINGLE_GUESSES), rounds);
+    guesses.splice(0..0, races(original).into_iter().map(|race| race.idle_at_most(recovery)));
     guesses.extend([whole.clone(), whole.clone().without_leaders()]);
     for misses in 1..=search.budget.tries * 2 {
         if misses > search.budget.tries {
@@ -91,6 +93,17 @@ fn reproduce(search: &mut LiveShrinker<'_>, whole: &Candidate, recovery: Duratio
         }
     }
     None
+}
+
+/// If the fault nearest to the anomaly is `preempt`, candidates that only hold one kind of call. That call is
+/// then held more often, so a race is likelier than in the original run.
+fn races(original: &Original) -> Vec<Candidate> {
+    let mut race = original.whole.clone();
+    race.faults.retain(|timed| matches!(timed.fault, Fault::Preempt { .. }));
+    if race.faults.iter().all(|timed| timed.rank != 0) {
+        return Vec::new();
+    }
+    original.held_calls.chunks(1).take(SINGLE_GUESSES).map(|name| with_calls(&race, name)).collect()
 }
 
 /// Removes faults, beginning with those far from the anomaly. Gaps between the remaining faults are cut to
@@ -109,18 +122,22 @@ fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration)
     if left.len() == from.faults.len() { from.clone() } else { with(&left) }
 }
 
+/// Lets each `preempt` hold only the system calls with these names.
+fn with_calls(from: &Candidate, names: &[String]) -> Candidate {
+    let mut candidate = from.clone();
+    for timed in &mut candidate.faults {
+        if let Fault::Preempt { calls, .. } = &mut timed.fault {
+            *calls = names.to_vec();
+        }
+    }
+    candidate
+}
+
 /// Restricts `preempt` to the system calls that the failure needs. `held` begins with the likeliest.
 fn fewer_calls(search: &mut LiveShrinker<'_>, from: &Candidate, held: &[String]) -> Option<Candidate> {
-    let with = |names: &[String]| {
-        let mut candidate = from.clone();
-        for timed in &mut candidate.faults {
-            if let Fault::Preempt { calls, .. } = &mut timed.fault {
-                *calls = names.to_vec();
-            }
-        }
-        candidate
-    };
-    if held.is_empty() || with(held) == with(&[]) {
+    let with = |names: &[String]| with_calls(from, names);
+    let has_one_call = held.chunks(1).any(|name| with(name) == *from);
+    if held.is_empty() || with(held) == with(&[]) || has_one_call {
         return None;
     }
     let threshold = Threshold { failures: 2, misses: search.tally(from).misses() + 1 };

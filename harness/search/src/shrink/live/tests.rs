@@ -309,16 +309,14 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
     assert_eq!(shrink_crash(point, &["number 8", "number 2"]), "power off all nodes at `write db` number 2");
 }
 
-/// Unlike [`FakeRunner`], this does not validate its plans: `preempt` needs a machine that allows ptrace.
-struct RaceOfTwoCalls;
+/// Fails if the function accepts the description of a plan. Unlike [`FakeRunner`], this does not validate its
+/// plans: `preempt` needs a machine that allows ptrace.
+struct Race(fn(&str) -> bool);
 
-impl Runner for RaceOfTwoCalls {
+impl Runner for Race {
     fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
-        let outcome = |text: String| {
-            let holds_both = text.starts_with("preempt all nodes for")
-                || text.contains("munmap") && text.contains("fcntl");
-            if holds_both { AttemptOutcome::Failed } else { AttemptOutcome::Valid }
-        };
+        let outcome =
+            |text: String| if self.0(&text) { AttemptOutcome::Failed } else { AttemptOutcome::Valid };
         Some(plans.iter().map(sentence).map(outcome).collect())
     }
 
@@ -329,12 +327,24 @@ impl Runner for RaceOfTwoCalls {
     fn improved(&mut self, _: &Plan) {}
 }
 
-#[test]
-fn preempt_keeps_only_the_calls_that_the_failure_needs() {
+fn shrink_race(fails: fn(&str) -> bool) -> String {
     let mut original = original();
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
     original.held_calls = ["read", "munmap", "futex", "write", "fcntl", "close"].map(String::from).into();
-    let text = sentence(&shrink(&original, BUDGET, &mut RaceOfTwoCalls).plan.unwrap());
+    sentence(&shrink(&original, BUDGET, &mut Race(fails)).plan.unwrap())
+}
+
+#[test]
+fn preempt_keeps_only_the_calls_that_the_failure_needs() {
+    let text = shrink_race(|text| {
+        text.starts_with("preempt all nodes for") || text.contains("munmap") && text.contains("fcntl")
+    });
     assert!(text.starts_with("preempt all nodes before `fcntl`, `munmap` for"), "{text}");
+}
+
+#[test]
+fn a_rare_race_is_reproduced_by_holding_only_its_call() {
+    let text = shrink_race(|text| text.contains("munmap"));
+    assert!(text.starts_with("preempt all nodes before `munmap` for"), "{text}");
 }
