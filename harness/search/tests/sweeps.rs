@@ -5,8 +5,7 @@ use std::sync::Once;
 use rashomon_core::Validity;
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::registry::{self, Extensions};
-use rashomon_plan::{Faults, Plan, PlanFile, System};
-use rashomon_run::interpreter::scenarios;
+use rashomon_plan::{Faults, Plan, PlanFile, System, scenarios};
 use rashomon_search::sweep::check;
 
 fn register_systems() {
