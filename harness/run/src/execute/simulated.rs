@@ -173,11 +173,10 @@ fn start_stored(
     trace: &RunTrace,
 ) -> Result<Box<dyn RunWorld>, WorldError> {
     let system = &source.plan().system;
-    let config = Config { logs: true, ..config(source) };
     if settings.no_trace {
-        return Ok(Box::new(system.simulate(config)?));
+        return Ok(Box::new(system.simulate(config(source))?));
     }
-    let mut world = system.simulate(Config { trace: MAX_TRACE_EVENTS, ..config })?;
+    let mut world = system.simulate(Config { trace: MAX_TRACE_EVENTS, logs: true, ..config(source) })?;
     let trace = trace.clone();
     world.trace_into(move |event| trace.record(event));
     Ok(Box::new(world))

@@ -57,7 +57,7 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    /// Record no trace, which makes a long run faster. The report then shows no messages and states.
+    /// Record no messages, states and logs of nodes, which makes a long run faster.
     #[arg(long)]
     pub(crate) no_trace: bool,
     /// Allow a valid verdict even if two runs of the same seed differ.
