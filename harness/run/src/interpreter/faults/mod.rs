@@ -15,7 +15,7 @@ use rashomon_core::{
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, System, is_first_start};
 use rashomon_results::services::ALL;
-use rashomon_results::{ScheduleEntry, Tries, disruption};
+use rashomon_results::{ScheduleEntry, Tries, UntestedFault, disruption};
 use rashomon_verdict::{InjectedFault, Record};
 
 use breakpoints::Breakpoints;
@@ -186,6 +186,10 @@ impl Faults {
         if kind == FaultKind::Wipe || kind.damages_files() {
             for node in disruption.nodes() {
                 self.roles.record_loss(*node);
+            }
+            if disruption.nodes().iter().any(|node| self.sharing.contains(node)) {
+                let reason = "the files in {shared} were left intact".to_owned();
+                record.untested.push(UntestedFault { partial: true, ..UntestedFault::new(kind, reason) });
             }
         }
         let mut fault = InjectedFault {
