@@ -36,6 +36,7 @@ Examples:
   rashomon sim raft --seeds 2000 --bug vote-not-persisted
   rashomon sim raft --seed 42
   rashomon sim --plan runs/latest/shrunk.json")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
