@@ -28,7 +28,7 @@ impl RecordedFaults {
         let mut commands = Vec::new();
         let mut points = BTreeMap::new();
         for (number, recorded) in faults.iter().enumerate() {
-            let id = FaultId(recorded.id.unwrap_or(number as u32));
+            let id = recorded.id_at(number);
             if is_first_start(recorded.point.as_ref()) {
                 continue;
             }

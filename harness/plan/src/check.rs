@@ -81,7 +81,7 @@ pub(super) fn nemesis(
                     ("\"recorded\"".into(), format!("fault {} of those recorded: {reason}", number + 1))
                 };
                 recorded(fault, system, nodes, world).map_err(wrong)?;
-                let id = fault.id.unwrap_or(number as u32);
+                let id = fault.id_at(number).0;
                 if !ids.insert(id) {
                     return Err(wrong(format!("another one has the id {id}")));
                 }

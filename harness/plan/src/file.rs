@@ -8,7 +8,7 @@ use std::time::Duration;
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    DiskKind, Disruption, FabricKind, Fault, FaultKind, Map, NodeId, NodeNames, Point, Value,
+    DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Value,
 };
 use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
@@ -260,6 +260,13 @@ pub struct RecordedFault {
     pub fault: Fault,
     /// The nodes and links that the fault targeted.
     pub disruption: Disruption,
+}
+
+impl RecordedFault {
+    /// The id of this fault, which has this index in its list.
+    pub fn id_at(&self, index: usize) -> FaultId {
+        FaultId(self.id.unwrap_or(index as u32))
+    }
 }
 
 /// Scripted faults.

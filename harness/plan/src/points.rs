@@ -73,8 +73,9 @@ impl Nemesis {
             Nemesis::Recorded(faults) => (0..)
                 .zip(faults.iter().cloned())
                 .filter_map(|(number, recorded)| {
+                    let id = recorded.id_at(number);
                     let fault = recorded.fault.at(Target::Nodes(recorded.disruption.nodes().to_vec()));
-                    Some((Some(FaultId(recorded.id.unwrap_or(number))), fault, recorded.point?))
+                    Some((Some(id), fault, recorded.point?))
                 })
                 .collect(),
         }

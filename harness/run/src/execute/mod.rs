@@ -391,6 +391,7 @@ fn perform(
     rules.add_custom_faults(&record);
     record.untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
+    record.notes.extend(notes::missed_points(&plan, &record));
     record.connections = world.connections().map(Connections::opened).unwrap_or_default();
     world.take_node_logs().iter().try_for_each(|(node, entries)| folder.write_node_log(*node, entries))?;
 
