@@ -99,9 +99,8 @@ fn restart_points<'a>(
 /// long run goes on when each call of a recovery has been tried.
 pub(super) fn restarts(search: &CrashSearch, roles: &Roles, is_long: bool) -> u32 {
     match restart_points(search, roles).map(|(.., tries)| tries.score(FaultKind::Reset)).min() {
-        None => 0,
-        Some(0) => MAX_RESTARTS,
-        Some(_) => is_long.into(),
+        Some(level) if level == 0 || is_long => MAX_RESTARTS,
+        _ => 0,
     }
 }
 
@@ -121,6 +120,8 @@ pub(super) struct Round {
     stall: Duration,
     /// The node that the round restarts first.
     pub(super) restarted: Option<NodeId>,
+    /// Whether the round ends after its first fault.
+    has_one_fault: bool,
 }
 
 impl Round {
@@ -140,10 +141,14 @@ impl Round {
             hits: 0,
             stall,
             restarted: None,
+            has_one_fault: false,
         }
     }
 
-    /// Creates a round that restarts one node, and resets each of the least tried calls of its recovery once.
+    /// Creates a round that restarts one node, and resets each untried call of its recovery once.
+    ///
+    /// When all calls have been tried, a round resets only one. A second reset may end the process, whose
+    /// next start would repair the damage of the first.
     pub(super) fn with_restart(search: &CrashSearch, roles: &Roles, rng: &mut Rng) -> Option<Round> {
         let kind = FaultKind::Reset;
         let points = || restart_points(search, roles);
@@ -153,6 +158,7 @@ impl Round {
         Some(Round {
             turns: own.map(|(point, ..)| (point.clone(), 1)).collect(),
             restarted: Some(*roles.nodes(role).choose(rng)?),
+            has_one_fault: level > 0,
             // The first miss shows that the recovery is over.
             misses: MAX_MISSES - 1,
             ..Round::new(kind, Time::MAX, search, roles)
@@ -232,6 +238,9 @@ impl Round {
         for (_, turns) in self.turns.iter_mut().filter(|(own, _)| own.matches(point)) {
             *turns = turns.saturating_sub(1);
         }
+        if self.has_one_fault {
+            self.turns.clear();
+        }
         match self.kind {
             FaultKind::Kill => vec![pause(100, rng), Step::Heal, Step::Recover],
             FaultKind::Stall => {
@@ -288,7 +297,30 @@ mod tests {
         assert_eq!(turns(Round::with_restart(&search, roles, rng).unwrap()), [None, None, Some(1)]);
         assert_eq!(restarts(&search, roles, false), MAX_RESTARTS);
         search.hit(&points[2], FaultKind::Reset);
-        assert_eq!([false, true].map(|is_long| restarts(&search, roles, is_long)), [0, 1]);
+        assert_eq!([false, true].map(|is_long| restarts(&search, roles, is_long)), [0, MAX_RESTARTS]);
+    }
+
+    #[test]
+    fn a_restart_resets_all_new_calls_and_later_only_one() {
+        let role = RoleInfo::PEER.name;
+        let points = ["load", "register"].map(|name| {
+            let point = json!({"from": role, "to": role, "reply-to": name, "during": "recovery"});
+            from_value::<Point>(point).unwrap()
+        });
+        let mut search = CrashSearch::new(&Random::default());
+        search.observe(points.clone().map(|point| (point, 1)).into(), SHORT_ROUND, 0);
+        let roles = &Roles::assign(&[RoleInfo::PEER], &NodeId::first(2)).unwrap();
+        let rng = &mut Seed(1).rng();
+        let mut resets_second_call = |search: &CrashSearch| {
+            let mut round = Round::with_restart(search, roles, rng).unwrap();
+            round.hit(&points[0], rng);
+            round.choose(Time(0), search, roles, rng).is_some()
+        };
+        assert!(resets_second_call(&search));
+        for point in &points {
+            search.hit(point, FaultKind::Reset);
+        }
+        assert!(!resets_second_call(&search));
     }
 
     #[test]

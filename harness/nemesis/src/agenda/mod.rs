@@ -388,8 +388,9 @@ impl Agenda {
             round.draw_length(self.left(now) / 4, rng);
         }
         // Allow extra time to reach every message point: services may restart slowly, and each call between
-        // them can have a bug of its own.
-        if self.options.search && (!self.calls.is_empty() || round.has_clients()) {
+        // them can have a bug of its own. A test takes that time only to reset the calls of a driver.
+        let has_calls = !self.calls.is_empty() || round.has_clients();
+        if self.options.search && has_calls || kind == FaultKind::Reset && round.has_clients() {
             round.first_pass = end.max(self.deadlines().end(now, length * 5));
         }
         Some(round)
