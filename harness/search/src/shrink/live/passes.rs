@@ -106,11 +106,16 @@ fn races(original: &Original) -> Vec<Candidate> {
     original.held_calls.chunks(1).take(SINGLE_GUESSES).map(|name| with_calls(&race, name)).collect()
 }
 
+/// The threshold for a candidate that leaves out faults or calls of `from`. It allows at least the misses
+/// that the user asked for, since `from` may have been accepted after a few lucky runs.
+fn removal_threshold(search: &mut LiveShrinker<'_>, from: &Candidate) -> Threshold {
+    Threshold { failures: 2, misses: search.budget.tries.max(search.tally(from).misses() + 1) }
+}
+
 /// Removes faults, beginning with those far from the anomaly. Gaps between the remaining faults are cut to
 /// `idle`.
 fn fewer_faults(search: &mut LiveShrinker<'_>, from: &Candidate, idle: Duration) -> Candidate {
-    let threshold =
-        Threshold { failures: 2, misses: search.budget.tries.max(search.tally(from).misses() + 1) };
+    let threshold = removal_threshold(search, from);
     let mut ranks: Vec<usize> = from.faults.iter().map(|fault| fault.rank).collect();
     ranks.sort_by_key(|rank| Reverse(*rank));
     let with = |ranks: &[usize]| from.keeping(|rank| ranks.contains(&rank)).idle_at_most(idle);
@@ -140,7 +145,7 @@ fn fewer_calls(search: &mut LiveShrinker<'_>, from: &Candidate, held: &[String])
     if held.is_empty() || with(held) == with(&[]) || has_one_call {
         return None;
     }
-    let threshold = Threshold { failures: 2, misses: search.tally(from).misses() + 1 };
+    let threshold = removal_threshold(search, from);
     let singles: Vec<Candidate> = held.chunks(1).take(SINGLE_GUESSES).map(with).collect();
     if let Some(found) = search.accept("fewer calls", &singles, threshold) {
         return singles.into_iter().nth(found);

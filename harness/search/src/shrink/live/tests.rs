@@ -311,9 +311,9 @@ fn a_skip_shrinks_to_the_lowest_that_fails() {
 
 /// Fails if the function accepts the description of a plan. Unlike [`FakeRunner`], this does not validate its
 /// plans: `preempt` needs a machine that allows ptrace.
-struct Race(fn(&str) -> bool);
+struct Race<F>(F);
 
-impl Runner for Race {
+impl<F: FnMut(&str) -> bool> Runner for Race<F> {
     fn run(&mut self, _: &str, plans: &[Plan]) -> Option<Vec<AttemptOutcome>> {
         let outcome =
             |text: String| if self.0(&text) { AttemptOutcome::Failed } else { AttemptOutcome::Valid };
@@ -327,7 +327,7 @@ impl Runner for Race {
     fn improved(&mut self, _: &Plan) {}
 }
 
-fn shrink_race(fails: fn(&str) -> bool) -> String {
+fn shrink_race(fails: impl FnMut(&str) -> bool) -> String {
     let mut original = original();
     original.whole = original.whole.keeping(|rank| rank == 0);
     original.whole.faults[0].fault = from_value(json!({"fault": "preempt"})).unwrap();
@@ -346,5 +346,18 @@ fn preempt_keeps_only_the_calls_that_the_failure_needs() {
 #[test]
 fn a_rare_race_is_reproduced_by_holding_only_its_call() {
     let text = shrink_race(|text| text.contains("munmap"));
+    assert!(text.starts_with("preempt all nodes before `munmap` for"), "{text}");
+}
+
+#[test]
+fn one_miss_does_not_rule_out_the_call_of_a_race() {
+    let mut has_missed = false;
+    let text = shrink_race(|text| {
+        if text.contains("before `munmap` for") && !has_missed {
+            has_missed = true;
+            return false;
+        }
+        text.starts_with("preempt all nodes for") || text.contains("munmap")
+    });
     assert!(text.starts_with("preempt all nodes before `munmap` for"), "{text}");
 }
