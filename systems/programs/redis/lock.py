@@ -35,10 +35,20 @@ def reply():
         return [reply() for _ in range(int(line[1:]))]
     raise ConnectionError(line)
 
+def acquire(key, work):
+    """Waits for the lock. Returns its token, or -1 if it stays taken."""
+    for _ in range(100):
+        token = call("EVAL", ACQUIRE, 1, key, work, LEASE)
+        if token >= 0:
+            break
+        time.sleep(0.005)
+    return token
+
 def work(key, work):
-    token = call("EVAL", ACQUIRE, 1, key, work, LEASE)
+    token = acquire(key, work)
     if token < 0:
-        return dict(type="error", code=11, text="the lock is taken")
+        # Code 11 would say that Redis is unavailable, and count as an error.
+        return dict(type="error", code=22, text="the lock is taken")
     read = call("EVAL", ACCESS, 1, key, work, token, "read", "", sys.argv[2])
     time.sleep(0.02)
     wrote = read < 0 or call("EVAL", ACCESS, 1, key, work, token, "write", read + 1, sys.argv[2])
