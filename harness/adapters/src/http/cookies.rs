@@ -5,8 +5,9 @@
 
 use std::cmp::Reverse;
 use std::convert::Infallible;
+use std::time::SystemTime;
 
-use cookie_store::{CookieStore, RawCookie};
+use cookie_store::{CookieExpiration, CookieStore, RawCookie};
 use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
 use hyper::{HeaderMap, Request};
 use url::Url;
@@ -32,6 +33,14 @@ impl Cookies {
     /// Whether no cookie has a value.
     pub(super) fn is_empty(&self) -> bool {
         self.0.iter_unexpired().all(|cookie| cookie.value_trimmed().is_empty())
+    }
+
+    /// The name and the end of each cookie that has `Max-Age` or `Expires`.
+    pub(super) fn expiries(&self) -> impl Iterator<Item = (&str, SystemTime)> {
+        self.0.iter_unexpired().filter_map(|cookie| match cookie.expires {
+            CookieExpiration::AtUtc(end) => Some((cookie.name(), end.into())),
+            CookieExpiration::SessionEnd => None,
+        })
     }
 
     /// The names and values for a request for `path`. Cookies with longer paths come first.

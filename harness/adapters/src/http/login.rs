@@ -3,8 +3,12 @@
 //! The clients of a node share one login. If the server rejects the credentials, the attempt ends as with any
 //! other error status, and the next attempt logs in first. This module never repeats the rejected request,
 //! since that request may have had an effect.
+//!
+//! Clients also log in again before a cookie of their login expires. A server may accept a request without
+//! that cookie as a guest's, and such a write would then look lost.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use cookie_store::RawCookie;
 use hyper::{HeaderMap, Request, StatusCode};
@@ -30,6 +34,8 @@ const MIN_SECRET_COOKIE: usize = 8;
 /// Minimum length of a string that is hidden because of its field name. This excludes
 /// `"token_type": "Bearer"`.
 const MIN_OTHER_TOKEN: usize = 16;
+/// A login is renewed this long before one of its cookies expires, so that the cookie outlasts the request.
+const RENEWAL_MARGIN: Duration = Duration::from_millis(500);
 /// Cookies against cross-site request forgery, each with the header in which a client must repeat its value.
 const CSRF: [(&str, &str); 2] = [("csrftoken", "x-csrftoken"), ("XSRF-TOKEN", "x-xsrf-token")];
 
@@ -42,12 +48,37 @@ pub(super) struct Credentials {
     since: Option<Instant>,
     pub(super) token: String,
     cookies: Cookies,
+    /// The names of the cookies that the login has set with an expiry.
+    expiring: Vec<String>,
+    /// When the first of those expires. Later replies may extend or delete them.
+    expiry: Option<SystemTime>,
 }
 
 impl Credentials {
+    /// Takes the cookies from the headers of the reply to a login at `path`.
+    fn new(number: u64, path: &str, headers: &HeaderMap) -> Credentials {
+        let mut new =
+            Credentials { number, is_valid: true, since: Some(Instant::now()), ..Credentials::default() };
+        new.store_cookies(path, headers);
+        new.expiring = new.cookies.expiries().map(|(name, _)| name.to_owned()).collect();
+        new.update_expiry();
+        new
+    }
+
+    /// Whether a request that begins now can use this login.
+    fn is_usable(&self) -> bool {
+        self.is_valid && self.expiry.is_none_or(|expiry| SystemTime::now() + RENEWAL_MARGIN < expiry)
+    }
+
+    fn update_expiry(&mut self) {
+        let of_login =
+            self.cookies.expiries().filter(|(name, _)| self.expiring.iter().any(|own| own == name));
+        self.expiry = of_login.map(|(_, expiry)| expiry).min();
+    }
+
     /// Whether the login is so new that it cannot have expired.
     pub(super) fn is_fresh(&self) -> bool {
-        self.since.is_some_and(|since| since.elapsed() < std::time::Duration::from_millis(500))
+        self.since.is_some_and(|since| since.elapsed() < Duration::from_millis(500))
     }
 
     /// Adds the cookies to the headers of a request.
@@ -99,13 +130,7 @@ impl Session {
         let masked = without_strings(&document).to_string();
         let reply = HttpReply { body: masked.as_bytes(), ..*reply };
         reply.mismatch(&login.expect, &document).map_err(|error| error.to_string())?.map_or(Ok(()), Err)?;
-        let mut new = Credentials {
-            number: self.credentials().number + 1,
-            is_valid: true,
-            since: Some(Instant::now()),
-            ..Credentials::default()
-        };
-        new.store_cookies(path, headers);
+        let mut new = Credentials::new(self.credentials().number + 1, path, headers);
         if let Some(selector) = login.fields.get("token") {
             let token =
                 selector.one(&document).filter(|token| token.is_number() || token.is_string() && token != "");
@@ -115,7 +140,9 @@ impl Session {
             // The token may come with its scheme, as in `Bearer abc`.
             hide_token("token", TOKEN, new.token.rsplit(' ').next().unwrap_or_default());
         } else if new.cookies.is_empty() {
-            return Err(format!("`login` has no `token`, and the reply sets no cookie: {reply}"));
+            return Err(format!(
+                "`login` has no `token`, and the reply sets no cookie, or only expired ones: {reply}"
+            ));
         }
         *self.credentials() = new;
         Ok(())
@@ -125,7 +152,10 @@ impl Session {
     pub(super) fn observe(&self, sent: &Credentials, path: &str, status: StatusCode, headers: &HeaderMap) {
         let mut current = self.credentials();
         if current.number == sent.number {
+            // An expired cookie leaves the store, so its expiry must end the login first.
+            current.is_valid = current.is_usable();
             current.store_cookies(path, headers);
+            current.update_expiry();
             // For an expired session, some frameworks send 403, or redirect to their login page.
             current.is_valid &= ![401, 403, 419, 302, 303, 307].contains(&status.as_u16());
         }
@@ -168,7 +198,7 @@ pub(super) struct LoginEndpoint {
 impl LoginEndpoint {
     async fn log_in(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Result<(), Attempt> {
         let _turn = timeout_at(until, self.turn.lock()).await.map_err(|_| "timed out".to_owned())?;
-        if self.session.credentials().is_valid {
+        if self.session.credentials().is_usable() {
             return Ok(());
         }
         let mut login = request.clone();
@@ -201,5 +231,48 @@ impl Endpoint for LoginEndpoint {
 
     fn close_connections(&self) {
         self.server.close_connections();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::header::SET_COOKIE;
+
+    use super::*;
+
+    fn setting(cookie: &str) -> HeaderMap {
+        HeaderMap::from_iter([(SET_COOKIE, cookie.parse().unwrap())])
+    }
+
+    /// A session whose login has set this cookie.
+    fn logged_in(cookie: &str) -> Session {
+        Session(Arc::new(Mutex::new(Credentials::new(1, "/", &setting(cookie)))))
+    }
+
+    fn reply(session: &Session, cookie: &str) {
+        let sent = session.credentials().clone();
+        session.observe(&sent, "/", StatusCode::OK, &setting(cookie));
+    }
+
+    #[test]
+    fn a_login_ends_before_its_cookie_expires() {
+        let session = logged_in("id=1; Max-Age=3600");
+        assert!(session.credentials().is_usable());
+        let mut credentials = session.credentials();
+        credentials.expiry = credentials.expiry.map(|expiry| expiry - Duration::from_hours(1));
+        drop(credentials);
+        assert!(!session.credentials().is_usable());
+        reply(&session, "other=1");
+        assert!(!session.credentials().is_usable(), "a late reply does not bring the login back");
+    }
+
+    #[test]
+    fn only_the_cookies_of_the_login_decide_its_expiry() {
+        let session = logged_in("id=1; Max-Age=3600");
+        let first = session.credentials().expiry.unwrap();
+        reply(&session, "message=saved; Max-Age=60");
+        assert_eq!(session.credentials().expiry, Some(first));
+        reply(&session, "id=1; Max-Age=7200");
+        assert!(session.credentials().expiry > Some(first));
     }
 }
