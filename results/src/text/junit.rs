@@ -137,8 +137,12 @@ fn xml_properties(properties: Properties) -> Vec<Property> {
 
 /// The text without secrets, colours and control characters.
 fn xml(text: &str) -> XmlString {
-    // A secret would no longer match after escaping. `XmlString` removes tabs, which would join words.
-    XmlString::new(redact(text).replace('\t', "    "))
+    // A secret would no longer match after escaping. `XmlString` removes tabs, which would join words, and it
+    // keeps two characters that XML forbids.
+    let text = redact(text).replace('\t', "    ").replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+    // Escape sequences other than colours can hide all text that follows them.
+    let parts: Vec<String> = text.split("\u{1b}[").map(|part| part.replace('\u{1b}', "")).collect();
+    XmlString::new(parts.join("\u{1b}["))
 }
 
 /// The metadata of a run, with the field names of the JSON documents.

@@ -85,3 +85,11 @@ fn unknown_is_an_error_there_and_not_a_failure() {
     assert!(text.contains("errors=\"3\"") && text.contains("failures=\"0\""), "{text}");
     assert!(text.contains("&lt;&amp;&gt;") && !text.contains('\u{1b}'), "{text}");
 }
+
+#[test]
+fn junit_has_only_characters_of_xml_and_loses_no_text() {
+    let mut verdict = sample(Wanted::default()).verdict;
+    verdict.problems.push(Problem::new(Cause::Harness, "\u{1b}[31mred\u{ffff}\u{1b}]0; the rest"));
+    let text = junit::render("raft-1", &verdict);
+    assert!(text.contains("red\u{fffd}]0; the rest") && !text.contains(['\u{1b}', '\u{ffff}']), "{text}");
+}

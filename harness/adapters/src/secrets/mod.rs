@@ -129,14 +129,18 @@ fn json_forms(value: &str) -> [String; 4] {
     [json.to_owned(), python, go, php]
 }
 
+/// A string as it appears in a URL, in a form, and in a path that keeps its slashes.
+fn url_forms(value: &str) -> [String; 3] {
+    let url = escaped(value);
+    [url.replace("%20", "+"), url.replace("%2F", "/"), url]
+}
+
 /// Registers a secret in all its encodings. Returns the encodings that were not registered before.
 fn insert(placeholder: &str, value: &str) -> Vec<String> {
-    let (json, mut new) = (json_forms(value), Vec::new());
+    let (json, url, mut new) = (json_forms(value), url_forms(value), Vec::new());
     let public = PUBLIC.read().unwrap_or_else(PoisonError::into_inner);
     let mut secrets = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
-    for form in
-        [value, &escaped(value)].into_iter().chain(json.iter().map(String::as_str)).chain(value.lines())
-    {
+    for form in [value].into_iter().chain(url.iter().chain(&json).map(String::as_str)).chain(value.lines()) {
         if form.len() >= MIN_LENGTH
             && secrets.iter().all(|(known, _)| known != form)
             && !public.iter().any(|text| text.contains(form))
@@ -377,6 +381,14 @@ mod tests {
     fn a_placeholder_is_not_redacted_again() {
         hide("OKAPI", "OKAPI");
         assert_eq!(redact(&redact("an OKAPI")), "an {env.OKAPI}");
+    }
+
+    #[test]
+    fn a_secret_is_replaced_in_urls_and_forms() {
+        hide("ENCODED", "okapi 7/+");
+        for text in ["okapi%207%2F%2B", "okapi+7%2F%2B", "okapi%207/%2B"] {
+            assert_eq!(redact(text), "{env.ENCODED}");
+        }
     }
 
     #[test]
