@@ -19,6 +19,7 @@ const MAX_LINE: u64 = 16 << 20;
 
 /// Why a history cannot be read.
 #[derive(Debug, Error)]
+#[non_exhaustive]
 pub enum HistoryError {
     /// The text does not follow the format.
     #[error("line {line}: {reason}")]

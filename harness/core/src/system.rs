@@ -41,6 +41,12 @@ pub struct BugInfo {
     pub plan: Option<&'static str>,
 }
 
+impl BugInfo {
+    /// A bug that shows only in simulation, and needs no plan. Start from this, since fields may be added.
+    pub const DEFAULT: BugInfo =
+        BugInfo { name: "", summary: "", anomaly: "", found_in: FoundIn::Sim, plan: None };
+}
+
 /// Allowed behaviour that looks like a bug and must not be reported as one.
 ///
 /// A control has a plausible invariant that does *not* hold. Only a run that violates this invariant shows
@@ -88,6 +94,10 @@ pub struct OptionInfo {
 }
 
 impl OptionInfo {
+    /// A count that is always 0. Start from this, since fields may be added.
+    pub const DEFAULT: OptionInfo =
+        OptionInfo { name: "", summary: "", unit: Unit::Count, default: 0, range: (0, 0) };
+
     /// A plan may set a time option to at most this multiple of the highest value of its range.
     pub const MAX_FACTOR: u64 = 100;
 
@@ -97,7 +107,7 @@ impl OptionInfo {
         summary: &'static str,
         names: &'static [&'static str],
     ) -> OptionInfo {
-        OptionInfo { name, summary, unit: Unit::Names(names), default: 0, range: (0, 0) }
+        OptionInfo { name, summary, unit: Unit::Names(names), ..OptionInfo::DEFAULT }
     }
 
     /// Converts a number to its representation in a plan.
@@ -127,6 +137,7 @@ impl OptionInfo {
 /// The unit of an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Unit {
     /// A number of items, such as entries or operations.
     Count,

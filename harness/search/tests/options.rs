@@ -45,7 +45,7 @@ fn ends(system: &System) -> Vec<Options> {
         let only = |value| Options::from_iter([(option.name.to_owned(), option.value(value))]);
         match option.unit {
             Unit::Names(names) => ends.extend((1..names.len() as u64).map(only)),
-            Unit::Count | Unit::Milliseconds => {
+            _ => {
                 ends.extend([0, u64::MAX].map(|end| farthest(system, option.default, end, &only)));
             }
         }

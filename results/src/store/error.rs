@@ -65,6 +65,7 @@ impl StoreError {
         match error {
             HistoryError::Malformed { line, reason } => StoreError::malformed(file, line, reason),
             HistoryError::Io { source, .. } => StoreError::io(file, "reading")(source),
+            other => StoreError::io(file, "reading")(std::io::Error::other(other)),
         }
     }
 }

@@ -7,7 +7,7 @@ mod mutants;
 mod replica;
 
 use rashomon::core::{
-    BootError, Invariant, Links, Node, OptionInfo, Protocol, Setup, System, SystemInfo, Unit,
+    BootError, Invariant, Links, Node, OptionInfo, Protocol, Setup, System, SystemInfo,
 };
 
 use crate::registers::{self, Probe, Reply, Request};
@@ -22,9 +22,9 @@ const REMOVED_LEADER: OptionInfo =
 const SNAPSHOT_EVERY: OptionInfo = OptionInfo {
     name: "snapshot-every",
     summary: "entries between snapshots",
-    unit: Unit::Count,
     default: 256,
     range: (8, 512),
+    ..OptionInfo::DEFAULT
 };
 
 /// raft-rs over connections, as TiKV runs it.

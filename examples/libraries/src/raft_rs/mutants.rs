@@ -1,6 +1,6 @@
 //! Mistakes that a user of raft-rs can make. A test enables one with `.bug(NAME)`.
 
-use rashomon::core::{BugInfo, FoundIn};
+use rashomon::core::BugInfo;
 
 pub const SEND_BEFORE_PERSIST: BugInfo =
     mutant("send-before-persist", "sends `persisted_messages` before the write");
@@ -15,5 +15,5 @@ pub const ALL: &[BugInfo] =
     &[SEND_BEFORE_PERSIST, FORGET_VOTE, LOCAL_READ, REPLY_BY_INDEX, FORWARD, NO_REPORT_SNAPSHOT];
 
 const fn mutant(name: &'static str, summary: &'static str) -> BugInfo {
-    BugInfo { name, summary, anomaly: "any", found_in: FoundIn::Sim, plan: None }
+    BugInfo { name, summary, anomaly: "any", ..BugInfo::DEFAULT }
 }

@@ -83,6 +83,7 @@ impl From<HistoryError> for InputFailure {
                 InputFailure { line: Some(line), ..InputFailure::input(reason) }
             }
             HistoryError::Io { source, .. } => InputFailure::input(source),
+            other => InputFailure::input(other),
         }
     }
 }
@@ -212,7 +213,7 @@ fn read_cobra_logs(folder: &Path) -> Result<Recording, InputFailure> {
     let mut recording = formats::read_cobra(&logs).map_err(|error| match error {
         // A binary log has no lines; the reason names the byte.
         HistoryError::Malformed { reason, .. } => InputFailure::input(reason),
-        error @ HistoryError::Io { .. } => error.into(),
+        other => other.into(),
     })?;
     if skipped > 0 {
         recording.notes.push(format!("{skipped} files beside the logs were skipped: .debug and .error"));

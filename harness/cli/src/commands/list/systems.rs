@@ -83,8 +83,8 @@ fn details(system: &System) {
 fn describe(option: &OptionInfo) -> String {
     let OptionInfo { summary, default, .. } = option;
     match option.unit {
-        Unit::Count | Unit::Milliseconds => format!("{summary} [{default}]"),
         Unit::Names(names) => format!("{summary}: {} [{}]", names.join(", "), names[*default as usize]),
+        _ => format!("{summary} [{default}]"),
     }
 }
 
