@@ -547,6 +547,11 @@ impl Plan {
         self.nemesis.kinds()
     }
 
+    /// Whether no fault pauses a node or changes its clock. Invariants about timing hold only then.
+    pub fn has_timely_nodes(&self) -> bool {
+        !self.kinds().iter().any(|kind| matches!(kind, FaultKind::Pause | FaultKind::Clock))
+    }
+
     /// The plan in the format of a plan file.
     pub fn to_file(&self) -> PlanFile {
         PlanFile {

@@ -159,7 +159,9 @@ pub(super) fn shortcomings(
     let mut problems = Vec::new();
     // The row of the invariants says itself whether they saw anything.
     let has_only_invariants = !rules.has_clients && !rules.invariants.is_empty();
-    if totals.ops == 0 && !has_only_invariants {
+    if !rules.has_clients && rules.invariants.is_empty() && !rules.skipped_invariants.is_empty() {
+        problems.push(vacuous("the run has no clients, and it skipped every invariant"));
+    } else if totals.ops == 0 && !has_only_invariants {
         problems.push(vacuous("the history is empty"));
     } else if totals.ops > 0 && totals.ok == 0 {
         problems.push(vacuous(&format!("none of {} ops succeeded", totals.ops)));

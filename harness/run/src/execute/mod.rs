@@ -32,9 +32,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use rashomon_core::{
-    AnyProbe, Connections, FaultKind, History, Invariant, NodeNames, Roles, Time, Value, WorldError,
-};
+use rashomon_core::{AnyProbe, Connections, History, Invariant, NodeNames, Roles, Time, Value, WorldError};
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, secrets};
 use rashomon_results::terminal::Shown;
@@ -262,8 +260,7 @@ impl Subject {
     /// The plan's workload and checks. Recovery and timing invariants need a simulation; timing invariants
     /// also need a plan without timing faults.
     fn of(plan: &Plan, is_simulated: bool) -> Subject {
-        let kinds = plan.kinds();
-        let timely = is_simulated && !kinds.contains(&FaultKind::Pause) && !kinds.contains(&FaultKind::Clock);
+        let timely = is_simulated && plan.has_timely_nodes();
         let mut invariants = plan.system.invariants();
         invariants.retain(|invariant| {
             (timely || !invariant.needs_timely_nodes) && (is_simulated || !invariant.needs_recovery())

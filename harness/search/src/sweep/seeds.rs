@@ -4,14 +4,14 @@
 //! Those files show the same failure only if the system is deterministic, so the first run stays in memory
 //! until the two have been compared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use rashomon_core::{FaultKind, Validity};
 use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
-use rashomon_results::{Case, Coverage, RunInfo, RunVerdict, Shard, Status, Suite};
+use rashomon_results::{Case, Coverage, Note, NoteKind, RunInfo, RunVerdict, Shard, Status, Suite};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
 use serde_json::json;
@@ -102,6 +102,13 @@ impl SeedRun {
         SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference }
     }
 
+    /// The names of the invariants that this seed did not check.
+    fn skipped_invariants(&self) -> BTreeSet<&'static str> {
+        let invariants = self.plan.system.invariants().into_iter();
+        let is_timely = self.plan.has_timely_nodes();
+        invariants.filter(|one| one.needs_timely_nodes && !is_timely).map(|one| one.name).collect()
+    }
+
     /// The key by which the simplest run with a finding is selected. It matches the order of
     /// [`Suite::findings`].
     fn complexity(&self) -> (u64, u64) {
@@ -135,6 +142,8 @@ type Shrink<'a> = dyn Fn(&Plan, &Settings, FinishedRun) -> Result<Kept, RunError
 pub struct SeedResults {
     /// The simplest violation of each symptom.
     simplest: BTreeMap<String, SeedRun>,
+    /// The invariants that every seed has skipped; `None` before the first seed.
+    never_checked: Option<BTreeSet<&'static str>>,
     difference: Option<Difference>,
 }
 
@@ -154,6 +163,8 @@ impl SeedResults {
     pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun, keeps_going: bool) {
         sweep.is_over |= !keeps_going && seed.case.valid != Validity::Valid && !seed.case.vacuous;
         sweep.cases.push(seed.case.clone());
+        let skipped = seed.skipped_invariants();
+        self.never_checked.get_or_insert_with(|| skipped.clone()).retain(|name| skipped.contains(name));
         if self.difference.is_none() {
             self.difference.clone_from(&seed.difference);
         }
@@ -177,7 +188,7 @@ impl SeedResults {
         allows_nondeterminism: bool,
         shrink: &Shrink<'_>,
     ) -> Result<SweepOutcome, RunError> {
-        let SeedResults { mut simplest, mut difference } = self;
+        let SeedResults { mut simplest, never_checked, mut difference } = self;
         if !allows_nondeterminism {
             sweep.errors.extend(difference.iter().map(|difference| difference.note().text));
         }
@@ -195,6 +206,11 @@ impl SeedResults {
             kept.push(run);
         }
         suite.notes.extend(difference.iter().map(Difference::note));
+        suite.notes.extend(never_checked.into_iter().flatten().map(|name| {
+            let text =
+                format!("the invariant {name} was never checked: each seed had pauses or wrong clocks");
+            Note::new(NoteKind::Scope, text)
+        }));
         Ok(SweepOutcome { suite, kept, difference })
     }
 }

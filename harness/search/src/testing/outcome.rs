@@ -158,7 +158,8 @@ fn faults(run: &FinishedRun) -> Result<String, RunError> {
         let end = entries.iter().find(|end| end.id == entry.id && end.event == ScheduleEvent::Healed);
         let until = end.map_or_else(|| "the end".to_owned(), |end| end.time.to_string());
         let targets = resolved(disruption, &nodes);
-        lines.push(format!("{} from {} to {until}: {targets}", disruption.kind(), entry.time));
+        let separator = if targets.is_empty() { "" } else { ": " };
+        lines.push(format!("{} from {} to {until}{separator}{targets}", disruption.kind(), entry.time));
     }
     if lines.is_empty() {
         lines.push("none".to_owned());

@@ -223,8 +223,10 @@ fn a_fault_of_an_unknown_node_is_an_error() {
 
 #[test]
 fn a_sweep_ends_at_its_first_failure_and_repeats_it() {
-    let test =
-        |driver, seed| run_with(driver, if seed < 2 { Fault::Refuses } else { Fault::Wipes(NodeId(1)) });
+    // The seed of the sweep must win, or the command would not repeat the failure.
+    let test = |driver: Driver, seed| {
+        run_with(driver.seed(77), if seed < 2 { Fault::Refuses } else { Fault::Wipes(NodeId(1)) })
+    };
     assert_reported(&driver().sweep(0..2, test).unwrap(), Validity::Valid);
     let outcome = driver().sweep(0..5, test).unwrap();
     assert_reported(&outcome, Validity::Invalid);

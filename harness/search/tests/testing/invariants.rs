@@ -4,16 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, BugInfo, Context, FoundIn, Invariant, Node, NodeId, Protocol, Setup, System, SystemInfo,
-    Validity,
+    BootError, BugInfo, Context, Invariant, Node, NodeId, Protocol, Setup, System, SystemInfo, Validity,
 };
 use rashomon_search::testing::{Simulation, simulate};
 use serde::{Deserialize, Serialize};
 
 use crate::{assert_contains, assert_reported};
 
-const SILENT: BugInfo =
-    BugInfo { name: "silent", summary: "", anomaly: "", found_in: FoundIn::Sim, plan: None };
+const SILENT: BugInfo = BugInfo { name: "silent", ..BugInfo::DEFAULT };
 const COUNTS_ITSELF: BugInfo = BugInfo { name: "counts-itself", ..SILENT };
 /// A node stops sending after a second, so a node that restarts later misses it.
 const STOPS: BugInfo = BugInfo { name: "stops", ..SILENT };
@@ -83,6 +81,7 @@ impl System for Discovery {
                 assert!(*peers <= 2, "{peers} peers");
                 Ok(())
             }),
+            Invariant::new("prompt", "a node is never late", |_, _, _| Ok(())).if_nodes_are_timely(),
             Invariant::once_recovered("all-peers", "a node knows all its peers", |nodes| {
                 for Probe::Knows { peers } in nodes.values() {
                     assert_eq!(*peers, 2);
@@ -108,6 +107,13 @@ fn an_invariant_that_saw_nothing_is_no_pass() {
     let outcome = test().seeds(0..2).bug("silent").run().unwrap();
     assert_reported(&outcome, Validity::Unknown);
     assert_contains(&outcome.to_string(), &["no node emitted a probe"]);
+}
+
+#[test]
+fn a_sweep_names_an_invariant_that_every_seed_has_skipped() {
+    let text = |faults| test().seeds(0..2).faults(faults).run().unwrap().to_string();
+    assert_contains(&text("pause"), &["the invariant prompt was never checked"]);
+    assert!(!text("partition").contains("never checked"));
 }
 
 #[test]

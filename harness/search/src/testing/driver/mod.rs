@@ -148,8 +148,12 @@ pub struct Driver {
 
 impl Driver {
     /// Sets the seed of the workload. Default: 0. The variable `RASHOMON_SEED` replaces it.
+    ///
+    /// A driver that a [sweep](Driver::sweep) hands out keeps the seed of the sweep.
     pub fn seed(mut self, seed: u64) -> Driver {
-        self.seed = seed;
+        if self.sweep.is_none() {
+            self.seed = seed;
+        }
         self
     }
 

@@ -27,6 +27,27 @@ impl Driver {
     /// `test` creates a runtime and an empty system, and [runs](Driver::run) the driver that it gets. With
     /// the feature `seeded-entropy`, each call has a fresh thread whose entropy follows the seed. A failed
     /// seed runs three more times, and the outcome says how often the failure repeated.
+    ///
+    /// ```
+    /// # use rashomon_search::testing::{self as rashomon, Service, TestError};
+    /// # async fn start_cluster(seed: u64) -> impl Service { Cluster }
+    /// # fn block_on<T>(future: impl Future<Output = T>) -> T { unimplemented!() }
+    /// # struct Cluster;
+    /// # impl Service for Cluster {
+    /// #     async fn request(&self, _: rashomon_core::NodeId, request: rashomon_core::Value)
+    /// #         -> Result<rashomon_core::Value, rashomon::RequestError> { Ok(request) }
+    /// #     fn now(&self) -> std::time::Duration { unimplemented!() }
+    /// #     async fn sleep(&self, _: std::time::Duration) {}
+    /// # }
+    /// fn is_linearizable() -> Result<(), TestError> {
+    ///     let outcome = rashomon::drive("register").nodes(3).sweep(0..50, |driver, seed| {
+    ///         // `block_on` creates a runtime with one thread and a virtual clock.
+    ///         block_on(async { driver.run(&start_cluster(seed).await).await })
+    ///     })?;
+    ///     outcome.assert_valid();
+    ///     Ok(())
+    /// }
+    /// ```
     pub fn sweep(
         self,
         seeds: Range<u64>,
