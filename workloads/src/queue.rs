@@ -72,11 +72,7 @@ impl Queue {
     pub const AT_LEAST_ONCE: WorkloadInfo = WorkloadInfo {
         name: "at-least-once-queue",
         summary: "put unique elements into queues, and take each out at least once, in any order",
-        notes: "If the queue is empty, `dequeue` returns `null`. An element may be returned more than once, \
-                but must not be lost.\n\n\
-                At the end of the run, clients dequeue through each node until it returns `null`. An \
-                acknowledged element that has not come out by then is lost, unless a `dequeue` with an \
-                unknown outcome may have taken it.",
+        notes: "The rules of `queue` apply, except that an element may be returned more than once.",
         checkers: &["total-queue", "stats", "availability"],
         ..Queue::INFO
     };

@@ -234,16 +234,16 @@ fn explore(binary: &Path, finding: &Value, budget: &str, seed: u64) -> Result<Me
     search_result(run.exit, &run.verdict, &expected_anomalies(finding), run.wall, budget)
 }
 
-/// Returns the first expected anomaly in the stored verdicts of these cases, and the number of its run.
-fn first_expected<'a>(cases: &[&Value], expected: &[&'a str]) -> Result<Option<(&'a str, usize)>> {
-    for (index, case) in cases.iter().enumerate().filter(|(_, case)| case["valid"] == "invalid") {
+/// Returns the first expected anomaly in the stored verdicts of these cases.
+fn first_expected<'a>(cases: &[&Value], expected: &[&'a str]) -> Result<Option<&'a str>> {
+    for case in cases.iter().filter(|case| case["valid"] == "invalid") {
         let path = Path::new(field(case, "run")?).join("verdict.json");
         let context = || format!("reading {}", path.display());
         let json = fs::read(&path).with_context(context)?;
         let verdict: Value = serde_json::from_slice(&json).with_context(context)?;
         for anomaly in elements(&verdict["checkers"]).flat_map(|checker| elements(&checker["anomalies"])) {
             if let Some(name) = expected.iter().copied().find(|name| anomaly["name"] == *name) {
-                return Ok(Some((name, index + 1)));
+                return Ok(Some(name));
             }
         }
     }
@@ -262,7 +262,7 @@ fn search_result(
     let valid = cases.iter().filter(|case| case["valid"] == "valid").count();
     let seconds = wall.as_secs();
     let (text, problem) = match (exit, first_expected(&cases, expected)?) {
-        (1, Some((anomaly, run))) => (format!("{anomaly} after {seconds} s, in run {run}"), None),
+        (1, Some(anomaly)) => (format!("`{anomaly}` after {seconds} s"), None),
         (1, None) if cases.iter().any(|case| case["valid"] == "invalid") => {
             (format!("**missed**: another failure ended the search after {seconds} s"), None)
         }
@@ -356,7 +356,7 @@ mod tests {
         fs::write(run.path().join("verdict.json"), verdict.to_string()).unwrap();
         for (exit, valid, anomaly, expected) in [
             (0, "valid", "stale-read", "**missed** in 5m"),
-            (1, "invalid", "stale-read", "stale-read after 0 s, in run 1"),
+            (1, "invalid", "stale-read", "`stale-read` after 0 s"),
             (1, "invalid", "lost-write", "**missed**: another failure ended the search after 0 s"),
             (2, "unknown", "stale-read", "**unknown**: 0 of 1 runs were valid"),
             (255, "valid", "stale-read", "**error**: exit code 255"),

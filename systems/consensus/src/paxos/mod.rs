@@ -50,9 +50,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against [probes](Probe), the events that nodes report about their own
-//! state.
-//!
 //! | invariant               | says                                                                  | section  |
 //! |-------------------------|-----------------------------------------------------------------------|----------|
 //! | `agreement`             | one value is chosen for a slot                                        | 2.1      |

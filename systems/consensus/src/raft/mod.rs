@@ -43,9 +43,6 @@
 //!
 //! # What must hold
 //!
-//! The harness checks these invariants against [probes](Probe), the events that nodes report about their own
-//! state.
-//!
 //! | invariant              | says                                                                 | section  |
 //! |------------------------|----------------------------------------------------------------------|----------|
 //! | `election-safety`      | at most one leader is elected in a term                              | 5.2      |
