@@ -6,9 +6,7 @@ mod storage;
 mod mutants;
 mod replica;
 
-use rashomon::core::{
-    BootError, Invariant, Links, Node, OptionInfo, Protocol, Setup, System, SystemInfo,
-};
+use rashomon::core::{BootError, Invariant, Links, Node, OptionInfo, Protocol, Setup, System, SystemInfo};
 
 use crate::registers::{self, Probe, Reply, Request};
 use proto::RaftMessage;
