@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix:
         suite: ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' || '["slow", "nightly", "advisories"]') }}
-    timeout-minutes: ${{ matrix.suite == 'nightly' && 360 || 75 }}
+    timeout-minutes: ${{ matrix.suite == 'nightly' && 360 || matrix.suite == 'slow' && 180 || 75 }}
     container:
       # The fixture `programs` expects the anomalies of the versions in Debian 12.
       image: rust:1.95-bookworm
