@@ -125,7 +125,7 @@ fn a_scenario_with_clients_is_refused() {
 fn a_failed_assertion_is_a_violation_with_its_place() {
     let outcome = test().bug("counts-itself").run().unwrap();
     assert_reported(&outcome, Validity::Invalid);
-    assert_contains(&outcome.to_string(), &["only-peers", file!(), "3 peers"]);
+    assert_contains(&outcome.to_string(), &["`only-peers` failed", file!(), "3 peers"]);
 }
 
 #[test]

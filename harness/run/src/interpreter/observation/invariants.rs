@@ -73,7 +73,8 @@ fn violation_of(invariant: &'static str, check: impl FnOnce() -> Result<(), Viol
         Err(panic) => {
             // The message of `assert_eq!` has several lines, but a summary has one.
             let lines: Vec<&str> = panic.lines().map(str::trim).collect();
-            Some(Violation { invariant, because: lines.join("; ") })
+            let because = format!("the invariant `{invariant}` failed: {}", lines.join("; "));
+            Some(Violation { invariant, because })
         }
     }
 }
