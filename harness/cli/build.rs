@@ -1,9 +1,13 @@
 //! Embeds the pages of the book for `rashomon docs`. A published crate has its own copy of them.
+//!
+//! Also passes on the optimisation level, which Cargo gives only to build scripts.
 
 use std::path::Path;
 use std::{env, fs, io};
 
 fn main() -> io::Result<()> {
+    println!("cargo::rustc-env=OPT_LEVEL={}", env::var("OPT_LEVEL").expect("Cargo sets it"));
+
     let book = if Path::new("docs").is_dir() { "docs" } else { "../../docs" };
     println!("cargo::rerun-if-changed={book}");
     let read = |page: &str| {

@@ -148,7 +148,7 @@ impl<O: Objects> TransactionStream<O> {
             BatchesRead { count: chunks.len(), more: Ok(chunks.len() == batches.len()) }
         };
         let result = self.read_batches(fill, budget);
-        debug_assert!(result.is_ok(), "the events of a history are in a valid order");
+        assert!(result.is_ok(), "the events of a history are in a valid order");
         self.conclude(budget)
     }
 

@@ -72,7 +72,7 @@ fn dispatch(command: Command) -> Result<Exit, CommandError> {
     if let Some(task) = kubernetes::Task::of(&command)? {
         return kubernetes::run(&task);
     }
-    if cfg!(debug_assertions) && is_cpu_bound(&command) {
+    if env!("OPT_LEVEL") == "0" && is_cpu_bound(&command) {
         errln!("note: this build is not optimised; `cargo run --release --` is much faster");
     }
     Ok(match command {

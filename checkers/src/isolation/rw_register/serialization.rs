@@ -205,7 +205,7 @@ impl<'a> Search<'a> {
     }
 
     fn execute(&mut self, transaction: u32) {
-        debug_assert!(self.positions[transaction as usize] == NOT_EXECUTED, "it is executed once");
+        assert!(self.positions[transaction as usize] == NOT_EXECUTED, "it is executed once");
         let accesses = self.history.accesses;
         for version in accesses.reads_of(transaction).filter_map(|read| accesses.version(read)) {
             self.readers_left[version as usize] -= 1;

@@ -107,7 +107,7 @@ impl Sweep<'_> {
         // This toggle places `op`: a read is among the waiting reads, and a toggle is the first of its kind
         // to return.
         self.toggle(element, present)?;
-        debug_assert!(self.is_placed[op as usize], "the operation took effect before it returned");
+        assert!(self.is_placed[op as usize], "the operation took effect before it returned");
         Some(())
     }
 

@@ -111,7 +111,7 @@ fn an_interrupted_zoo_names_what_was_not_run() {
 
     let Ended { stdout, stderr, .. } = interrupt_zoo(folder.path(), "raft");
     let mut lines = stderr.lines();
-    if cfg!(debug_assertions) {
+    if env!("OPT_LEVEL") == "0" {
         assert!(lines.next().unwrap().contains("cargo run --release"), "{stderr}");
     }
     assert_eq!(lines.next(), Some("raft correct: interrupted"));

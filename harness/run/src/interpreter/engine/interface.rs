@@ -87,7 +87,7 @@ impl<'a> Interpreter<'a> {
 
     /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
     pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
-        debug_assert!(self.load == Load::default(), "another load is active");
+        assert!(self.load == Load::default(), "another load is active");
         if let Some(interval) = load.interval {
             self.workload.set_mean(interval);
         }
