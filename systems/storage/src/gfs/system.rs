@@ -67,12 +67,15 @@ pub(super) struct Config {
 impl Config {
     fn new(setup: &Setup) -> Result<Config, BootError> {
         setup.require_below(&HEARTBEAT, &SERVER_TIMEOUT)?;
-        // A chunk has to fit into a message.
-        let chunk_size = u32::try_from(setup.positive(&CHUNK_SIZE)?).ok().filter(|size| *size <= 256);
+        // The longest record of the workload has to fit into a chunk, and a chunk into a message.
+        let chunk_size = setup.option(&CHUNK_SIZE)?;
+        if !(3..=256).contains(&chunk_size) {
+            return Err(BootError(format!("`chunk-size` must be from 3 to 256 blocks, not {chunk_size}")));
+        }
         Ok(Config {
             master: setup.roles.nodes(MASTER.name)[0],
             copies: setup.positive(&COPIES)? as usize,
-            chunk_size: chunk_size.ok_or_else(|| BootError("at most 256 blocks in a chunk".to_owned()))?,
+            chunk_size: chunk_size as u32,
             lease: setup.milliseconds(&LEASE)?,
             heartbeat: setup.milliseconds(&HEARTBEAT)?,
             server_timeout: setup.milliseconds(&SERVER_TIMEOUT)?,
