@@ -271,3 +271,17 @@ fn the_start_of_a_client_does_not_count_against_the_timeout() {
     let run = Test { has_client_program: true, script: "", ..store("slow-start") }.run().exits(0);
     assert!(!run.screen.contains("timed out"), "{}", run.screen);
 }
+
+#[test]
+fn a_hang_on_a_damaged_file_is_invalid_even_if_no_request_meets_the_restart_of_the_control_run() {
+    let file =
+        "nodes = 3\nsettings.behaviour = 'hangs-on-damage'\nrecovery-timeout = '4s'\nnode.timeout = '4s'";
+    let damage = json!({"at": "1s", "do": {"fault": "bit-flip", "target": {"nodes": ["n3"]}}, "for": "1s"});
+    let plan = json!({"version": 1, "concurrency": 3, "time-limit": "3s", "nemesis": {"script": [damage]}});
+    let folder = folder(file, &plan.to_string());
+    let test = "test store.toml --plan plan.json --fabric loopback --seed 1 --rate 5";
+    let outcome = crate::support::store::run(&mut command(&folder, test));
+    outcome.ended.exits(1);
+    let checkers = outcome.verdicts[0]["checkers"].to_string();
+    assert!(checkers.contains("does not recover from `bit-flip`"), "{checkers}");
+}

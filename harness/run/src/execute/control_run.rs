@@ -66,7 +66,8 @@ pub(super) fn run(
         return None;
     }
     observer.event(&Event::Phase(Phase::Repeating));
-    let settings = Settings { out: folder.path().join(CONTROL_RUN), ..settings.clone() };
+    let settings =
+        Settings { out: folder.path().join(CONTROL_RUN), is_control_run: true, ..settings.clone() };
     match super::live::run(plan, repeats - 1, None, &settings, &mut NoObserver, interrupted) {
         Ok(control) => {
             original.control_run = Some(control.folder.id());

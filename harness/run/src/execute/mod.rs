@@ -252,6 +252,7 @@ impl Subject {
     fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
         let mut rules = Rules::of(plan, self.checkers, &self.invariants);
         rules.guarantees.availability = self.availability;
+        rules.guarantees.may_avoid_faults |= settings.is_control_run;
         #[cfg(feature = "live")]
         rules.known.extend_from_slice(settings.known(plan));
         rules

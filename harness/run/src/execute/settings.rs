@@ -17,7 +17,7 @@ const MAX_TRIES: u32 = 10;
 
 /// The settings of a run that are not stored in its plan.
 #[derive(Clone, Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Settings {
     /// The folder in which the run's folder is created.
     pub out: PathBuf,
@@ -47,6 +47,8 @@ pub struct Settings {
     pub budget: TimeBudget,
     /// The search that the run belongs to, if any.
     pub search: Option<SearchRun>,
+    /// Whether this is the control run of an inconclusive run.
+    pub is_control_run: bool,
 }
 
 impl Settings {
