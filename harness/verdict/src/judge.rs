@@ -187,7 +187,8 @@ fn settle(
         .filter(|row| row.valid == Validity::Invalid && row.class == symptom.class());
     let fails_again = similar.clone().flat_map(|row| &row.anomalies).any(|other| other.name == anomaly.name);
     let passes = control_run.status <= Status::Known && similar.count() == 0;
-    let hangs = matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), .. }));
+    let hangs =
+        matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), may_refuse: false, .. }));
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
         None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),

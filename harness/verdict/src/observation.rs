@@ -51,6 +51,9 @@ pub struct Late {
     pub delay: Option<Duration>,
     /// The nodes that had damaged files.
     pub damaged: Vec<NodeId>,
+    /// Whether one of those nodes had an open port, but was not ready. It may refuse to serve on purpose.
+    #[serde(default)]
+    pub may_refuse: bool,
 }
 
 impl Late {

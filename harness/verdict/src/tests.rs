@@ -59,6 +59,7 @@ fn timeout(from: u64, delay: u32) -> Late {
         until: time(from + 30),
         delay: Some(SECOND * delay),
         damaged: Vec::new(),
+        may_refuse: false,
     }
 }
 

@@ -272,16 +272,31 @@ fn the_start_of_a_client_does_not_count_against_the_timeout() {
     assert!(!run.screen.contains("timed out"), "{}", run.screen);
 }
 
-#[test]
-fn a_hang_on_a_damaged_file_is_invalid_even_if_no_request_meets_the_restart_of_the_control_run() {
-    let file =
-        "nodes = 3\nsettings.behaviour = 'hangs-on-damage'\nrecovery-timeout = '4s'\nnode.timeout = '4s'";
+/// Damages the log of a follower. At this low rate, hardly any request meets the restart of the control run.
+fn damage_log(behaviour: &str) -> Outcome {
+    let file = format!(
+        "nodes = 3
+        recovery-timeout = '4s'
+        settings.behaviour = '{behaviour}'
+        node.timeout = '4s'
+        node.ready = {{ log = 'listening as' }}"
+    );
     let damage = json!({"at": "1s", "do": {"fault": "bit-flip", "target": {"nodes": ["n3"]}}, "for": "1s"});
     let plan = json!({"version": 1, "concurrency": 3, "time-limit": "3s", "nemesis": {"script": [damage]}});
-    let folder = folder(file, &plan.to_string());
+    let folder = folder(&file, &plan.to_string());
     let test = "test store.toml --plan plan.json --fabric loopback --seed 1 --rate 5";
-    let outcome = crate::support::store::run(&mut command(&folder, test));
+    crate::support::store::run(&mut command(&folder, test))
+}
+
+#[test]
+fn a_start_that_hangs_on_a_damaged_file_is_a_violation() {
+    let outcome = damage_log("hangs-on-damage");
     outcome.ended.exits(1);
     let checkers = outcome.verdicts[0]["checkers"].to_string();
     assert!(checkers.contains("does not recover from `bit-flip`"), "{checkers}");
+}
+
+#[test]
+fn a_node_that_opens_its_port_may_refuse_to_get_ready_with_a_damaged_file() {
+    damage_log("refuses-damage").ended.exits(2).prints("may refuse to serve");
 }

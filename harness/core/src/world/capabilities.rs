@@ -81,6 +81,11 @@ pub trait Diagnostics {
 
     /// The nodes with a file that a fault has damaged, and that was not restored.
     fn damaged(&self) -> Vec<NodeId>;
+
+    /// Whether a node has opened a TCP port in its latest start, but has not got ready.
+    fn listens_unready(&self, _node: NodeId) -> bool {
+        false
+    }
 }
 
 /// Observes the TCP connections whose packets pass the harness.

@@ -1,16 +1,17 @@
 //! When a program is ready to serve clients.
 
 use std::collections::BTreeSet;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use procfs_core::net::{TcpNetEntries, TcpState};
+use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use rashomon_adapters::{Tls, http_status};
 use rashomon_core::{Reason, ReasonKind};
+use rashomon_linux::tree;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use url::{Position, Url};
@@ -115,16 +116,32 @@ pub(crate) fn check_url(url: &str, tls: Option<&Tls>) -> Result<(), Reason> {
 
 /// The TCP ports in the network of this thread that accept connections from other machines.
 pub(crate) fn open_ports() -> BTreeSet<u16> {
+    let addresses = listeners("/proc/thread-self").into_iter().map(|socket| socket.local_address);
+    let open = addresses.filter(|address| !address.ip().to_canonical().is_loopback());
+    open.map(|address| address.port()).collect()
+}
+
+/// Whether a process below this supervisor listens on a TCP port. Unlike [`open_ports`], this also works for
+/// nodes that share a network.
+pub(crate) fn has_listener(supervisor: i32) -> bool {
+    tree::descendants(supervisor).unwrap_or_default().into_iter().any(|pid| {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        let files: BTreeSet<PathBuf> =
+            descriptors.filter_map(|entry| fs::read_link(entry.path()).ok()).collect();
+        let is_own = |socket: &TcpNetEntry| files.contains(Path::new(&format!("socket:[{}]", socket.inode)));
+        listeners(&format!("/proc/{pid}")).iter().any(is_own)
+    })
+}
+
+/// The listening TCP sockets in the network of the process or thread that has this folder in `/proc`.
+fn listeners(folder: &str) -> Vec<TcpNetEntry> {
     // The parser uses only the byte order.
     let is_little_endian = cfg!(target_endian = "little");
     let system =
         ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
-    let table = |name| TcpNetEntries::from_file(format!("/proc/thread-self/net/{name}"), &system).ok();
+    let table = |name| TcpNetEntries::from_file(format!("{folder}/net/{name}"), &system).ok();
     let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
-    let open = sockets.filter(|socket| {
-        socket.state == TcpState::Listen && !socket.local_address.ip().to_canonical().is_loopback()
-    });
-    open.map(|socket| socket.local_address.port()).collect()
+    sockets.filter(|socket| socket.state == TcpState::Listen).collect()
 }
 
 /// The last bytes of a file.

@@ -11,6 +11,7 @@ use rashomon_core::{
 use super::{LiveWorld, doing, processes};
 use crate::process::NodeProcess;
 use crate::process::lifecycle::ProcessState;
+use crate::supervisor::ready::has_listener;
 
 impl Breakpoints for LiveWorld {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
@@ -99,6 +100,14 @@ impl Diagnostics for LiveWorld {
 
     fn damaged(&self) -> Vec<NodeId> {
         self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
+    }
+
+    fn listens_unready(&self, node: NodeId) -> bool {
+        let state = &self.states[&node];
+        match state.lifecycle.process() {
+            Some(process) => state.is_starting() && has_listener(process.pid()),
+            None => matches!(state.lifecycle.state(), ProcessState::Crashed(_)) && state.timed_out_listening,
+        }
     }
 }
 

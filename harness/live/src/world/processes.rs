@@ -98,6 +98,7 @@ impl LiveWorld {
                 "was not ready within {limit}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
             );
+            self.state_mut(node).timed_out_listening = self.listens_unready(node);
             if let Some(process) = self.state_mut(node).process() {
                 // The node stays down either way.
                 process.kill().or_log("killing a node");

@@ -53,6 +53,11 @@ pub(crate) fn run(
         "cannot-start" => panic!("corrupt log"),
         "never-listens" => thread::sleep(Duration::MAX),
         "hangs-on-damage" if is_damaged => thread::sleep(Duration::MAX),
+        "refuses-damage" if is_damaged => {
+            let _listener = TcpListener::bind((ip, PORT))?;
+            eprintln!("the log is damaged; waiting for an operator");
+            thread::sleep(Duration::MAX);
+        }
         "race" => eprintln!("WARNING: DATA RACE\n  main.put()"),
         _ => {}
     }

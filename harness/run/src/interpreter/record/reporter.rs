@@ -128,7 +128,9 @@ impl<'a> Reporter<'a> {
         let until = world.now();
         let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline));
         let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
-        Late { deadline, from: until - period, until, delay, damaged }
+        let may_refuse =
+            world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| nodes.listens_unready(*node)));
+        Late { deadline, from: until - period, until, delay, damaged, may_refuse }
     }
 
     /// Whether the machine was so busy during the last `period` that a correct system may be late.
