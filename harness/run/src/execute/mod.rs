@@ -245,10 +245,6 @@ impl Subject {
     }
 
     /// What a run of this plan is checked against.
-    #[cfg_attr(
-        not(feature = "live"),
-        expect(unused_variables, reason = "only system files have known findings")
-    )]
     fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
         let mut rules = Rules::of(plan, self.checkers, &self.invariants);
         rules.guarantees.availability = self.availability;
