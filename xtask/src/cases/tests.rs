@@ -63,7 +63,8 @@ fn every_step_and_every_folder_of_fixtures_belongs_to_a_suite_or_the_workflow() 
     let repository = repository().unwrap();
     let script = fs::read_to_string(repository.join(".ci/run")).unwrap();
     let workflow = fs::read_to_string(repository.join(".github/workflows/ci.yml")).unwrap();
-    let jobs = workflow.lines().find(|line| line.trim_start().starts_with("suite:")).unwrap();
+    let (_, matrix) = workflow.split_once("suite:").unwrap();
+    let (jobs, _) = matrix.split_once("}}").unwrap();
     let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     let called: BTreeSet<&str> = lines
         .flat_map(|line| line.split_whitespace().skip_while(|word| !["run", "optional"].contains(word)))
