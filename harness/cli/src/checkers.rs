@@ -31,6 +31,24 @@
 //! ```
 
 pub use rashomon_checkers::registry::ExternalChecker;
-pub use rashomon_checkers::{Budget, Call, Checker, Model, Operation, Operations, Report, by_name};
+pub use rashomon_checkers::{Budget, Call, Checker, Model, Operation, Operations, Report};
 pub use rashomon_core::history::Pair;
 pub use rashomon_core::{Anomaly, Class, History, HistoryError, Kind, Op, Process, Verdict};
+
+/// Finds a built-in checker. Here it reports a read that misses an earlier write:
+///
+/// ```
+/// use rashomon::checkers::{Budget, History, by_name};
+/// use rashomon::core::Validity;
+///
+/// let lines = r#"{"index":0,"time":0,"type":"invoke","process":0,"f":"write","key":"x","value":1}
+/// {"index":1,"time":1,"type":"ok","process":0,"f":"write","key":"x","value":1}
+/// {"index":2,"time":2,"type":"invoke","process":1,"f":"read","key":"x","value":null}
+/// {"index":3,"time":3,"type":"ok","process":1,"f":"read","key":"x","value":null}"#;
+/// let history = History::read(lines.as_bytes()).unwrap();
+///
+/// let checker = by_name("linearizable-register").unwrap();
+/// assert_eq!(checker.check(&history, &Budget::unlimited()).valid, Validity::Invalid);
+/// ```
+///
+pub use rashomon_checkers::by_name;

@@ -54,4 +54,16 @@
 //! ```
 
 pub use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
-pub use rashomon_workloads::{KeyedWorkload, Request, RequestExample, Workload, WorkloadInfo, by_name};
+pub use rashomon_workloads::{KeyedWorkload, Request, RequestExample, Workload, WorkloadInfo};
+
+/// Finds a built-in workload, for example to check its history with your own checker:
+///
+/// ```
+/// use rashomon::workloads::{WorkloadInfo, by_name};
+///
+/// let register = *by_name("register").unwrap();
+/// let audited = WorkloadInfo { name: "audited-register", checkers: &["audit", "stats"], ..register };
+/// assert_eq!(audited.ops, ["read", "write", "cas"]);
+/// ```
+///
+pub use rashomon_workloads::by_name;
