@@ -51,7 +51,8 @@ pub struct Late {
     pub delay: Option<Duration>,
     /// The nodes that had damaged files.
     pub damaged: Vec<NodeId>,
-    /// Whether one of those nodes had an open port, but was not ready. It may refuse to serve on purpose.
+    /// Whether one of those nodes was not stuck in its start. It may refuse to serve on purpose, and other
+    /// nodes may wait for it.
     #[serde(default)]
     pub may_refuse: bool,
 }

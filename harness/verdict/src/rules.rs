@@ -167,7 +167,7 @@ pub struct Guarantees {
     /// it.
     pub is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
-    /// So is a control run, which only has to show that the system works without the suspected fault.
+    /// A control run sets this too: it only has to show that the system works without the suspected fault.
     pub may_avoid_faults: bool,
     /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
     /// only idle services.

@@ -272,17 +272,22 @@ fn the_start_of_a_client_does_not_count_against_the_timeout() {
     assert!(!run.screen.contains("timed out"), "{}", run.screen);
 }
 
-/// Damages the log of a follower. At this low rate, hardly any request meets the restart of the control run.
-fn damage_log(behaviour: &str) -> Outcome {
+fn fault(at: &str, kind: &str, node: &str) -> Value {
+    json!({"at": at, "do": {"fault": kind, "target": {"nodes": [node]}}, "for": "1s"})
+}
+
+/// Runs three nodes at such a low rate that hardly any request meets the restart of a control run. `node` has
+/// more lines of `[node]`.
+fn run_with_damage(behaviour: &str, node: &str, script: &[Value]) -> Outcome {
     let file = format!(
         "nodes = 3
         recovery-timeout = '4s'
         settings.behaviour = '{behaviour}'
-        node.timeout = '4s'
-        node.ready = {{ log = 'listening as' }}"
+        [node]
+        timeout = '4s'
+        {node}"
     );
-    let damage = json!({"at": "1s", "do": {"fault": "bit-flip", "target": {"nodes": ["n3"]}}, "for": "1s"});
-    let plan = json!({"version": 1, "concurrency": 3, "time-limit": "3s", "nemesis": {"script": [damage]}});
+    let plan = json!({"version": 1, "concurrency": 3, "time-limit": "5s", "nemesis": {"script": script}});
     let folder = folder(&file, &plan.to_string());
     let test = "test store.toml --plan plan.json --fabric loopback --seed 1 --rate 5";
     crate::support::store::run(&mut command(&folder, test))
@@ -290,13 +295,28 @@ fn damage_log(behaviour: &str) -> Outcome {
 
 #[test]
 fn a_start_that_hangs_on_a_damaged_file_is_a_violation() {
-    let outcome = damage_log("hangs-on-damage");
+    let outcome = run_with_damage("hangs-on-damage", "", &[fault("1s", "bit-flip", "n3")]);
     outcome.ended.exits(1);
     let checkers = outcome.verdicts[0]["checkers"].to_string();
     assert!(checkers.contains("does not recover from `bit-flip`"), "{checkers}");
 }
 
 #[test]
+fn killing_a_process_that_hangs_on_a_damaged_file_does_not_restore_the_file() {
+    let in_shell = r#"command = "sh -c 'test-store {behaviour} {node} {ip} {dir} {first}; exit $?'""#;
+    let script = [fault("1s", "bit-flip", "n3"), fault("3s", "kill-child", "n3")];
+    run_with_damage("hangs-on-damage", in_shell, &script).ended.exits(1).prints("n3 was not ready");
+}
+
+#[test]
 fn a_node_that_opens_its_port_may_refuse_to_get_ready_with_a_damaged_file() {
-    damage_log("refuses-damage").ended.exits(2).prints("may refuse to serve");
+    let ready = "ready = { log = 'listening as' }";
+    let outcome = run_with_damage("refuses-damage", ready, &[fault("1s", "bit-flip", "n3")]);
+    outcome.ended.exits(2).prints("may refuse to serve");
+}
+
+#[test]
+fn a_start_may_wait_for_another_node_that_refuses_a_damaged_file() {
+    let script = [fault("1s", "bit-flip", "n1"), fault("1s", "kill", "n3")];
+    run_with_damage("needs-primary", "", &script).ended.exits(2).prints("may refuse to serve");
 }

@@ -82,8 +82,8 @@ pub trait Diagnostics {
     /// The nodes with a file that a fault has damaged, and that was not restored.
     fn damaged(&self) -> Vec<NodeId>;
 
-    /// Whether a node has opened a TCP port in its latest start, but has not got ready.
-    fn listens_unready(&self, _node: NodeId) -> bool {
+    /// Whether a node is still starting and has no open TCP port, or was ended in that state for being late.
+    fn is_stuck_in_start(&self, _node: NodeId) -> bool {
         false
     }
 }

@@ -121,16 +121,18 @@ pub(crate) fn open_ports() -> BTreeSet<u16> {
     open.map(|address| address.port()).collect()
 }
 
-/// Whether a process below this supervisor listens on a TCP port. Unlike [`open_ports`], this also works for
-/// nodes that share a network.
-pub(crate) fn has_listener(supervisor: i32) -> bool {
-    tree::descendants(supervisor).unwrap_or_default().into_iter().any(|pid| {
-        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-        let files: BTreeSet<PathBuf> =
-            descriptors.filter_map(|entry| fs::read_link(entry.path()).ok()).collect();
-        let is_own = |socket: &TcpNetEntry| files.contains(Path::new(&format!("socket:[{}]", socket.inode)));
-        listeners(&format!("/proc/{pid}")).iter().any(is_own)
-    })
+/// Whether a process below this supervisor listens on a TCP port, or cannot be inspected. Unlike
+/// [`open_ports`], this also works for nodes that share a network.
+pub(crate) fn may_listen(supervisor: i32) -> bool {
+    let Ok(processes) = tree::descendants(supervisor) else { return true };
+    processes.into_iter().any(|pid| listens(pid).unwrap_or(true))
+}
+
+fn listens(pid: i32) -> io::Result<bool> {
+    let files = fs::read_dir(format!("/proc/{pid}/fd"))?.map(|entry| fs::read_link(entry?.path()));
+    let files: BTreeSet<PathBuf> = files.collect::<io::Result<_>>()?;
+    let is_own = |socket: &TcpNetEntry| files.contains(Path::new(&format!("socket:[{}]", socket.inode)));
+    Ok(listeners(&format!("/proc/{pid}")).iter().any(is_own))
 }
 
 /// The listening TCP sockets in the network of the process or thread that has this folder in `/proc`.

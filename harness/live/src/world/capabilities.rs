@@ -11,7 +11,7 @@ use rashomon_core::{
 use super::{LiveWorld, doing, processes};
 use crate::process::NodeProcess;
 use crate::process::lifecycle::ProcessState;
-use crate::supervisor::ready::has_listener;
+use crate::supervisor::ready::may_listen;
 
 impl Breakpoints for LiveWorld {
     fn set_breakpoints(&mut self, breakpoints: &[Breakpoint]) -> Result<(), WorldError> {
@@ -102,11 +102,11 @@ impl Diagnostics for LiveWorld {
         self.states.values().filter(|state| state.storage.has_damage()).map(|state| state.node).collect()
     }
 
-    fn listens_unready(&self, node: NodeId) -> bool {
+    fn is_stuck_in_start(&self, node: NodeId) -> bool {
         let state = &self.states[&node];
         match state.lifecycle.process() {
-            Some(process) => state.is_starting() && has_listener(process.pid()),
-            None => matches!(state.lifecycle.state(), ProcessState::Crashed(_)) && state.timed_out_listening,
+            Some(process) => state.is_starting() && !may_listen(process.pid()),
+            None => matches!(state.lifecycle.state(), ProcessState::Crashed(_)) && state.was_stuck_in_start,
         }
     }
 }

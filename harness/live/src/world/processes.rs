@@ -98,7 +98,7 @@ impl LiveWorld {
                 "was not ready within {limit}{}",
                 missing.map(|reason| format!(": {reason}")).unwrap_or_default()
             );
-            self.state_mut(node).timed_out_listening = self.listens_unready(node);
+            self.state_mut(node).was_stuck_in_start = self.is_stuck_in_start(node);
             if let Some(process) = self.state_mut(node).process() {
                 // The node stays down either way.
                 process.kill().or_log("killing a node");
@@ -182,10 +182,12 @@ impl LiveWorld {
             self.ask_if_job(node);
         }
         let state = &self.states[&node];
-        let is_restored = exit.has_damage
+        // An exit that a fault has caused does not show that the program has noticed the damage.
+        let has_refused = exit.has_damage
             && state.stopping.is_none()
             && !state.membership.has_left()
-            && self.state_mut(node).repair_files();
+            && !state.startup.has_lost_child();
+        let is_restored = has_refused && self.state_mut(node).repair_files();
         let restarts = self.restarts_after(node, status);
         let timeout = self.restart_timeout;
         let has_faults = self.faults.is_disruptive();
@@ -200,7 +202,7 @@ impl LiveWorld {
         if state.lifecycle.is_ready() || is_restored || state.stopping.is_some() {
             state.lifecycle.set_deadline(now + timeout);
         }
-        state.storage.set_beyond_repair(exit.has_damage && !is_restored && !exit.has_served);
+        state.storage.set_beyond_repair(has_refused && !is_restored && !exit.has_served);
         let (next, when) = if state.membership.has_left() {
             (Some(ProcessState::Killed), " after `leave`")
         } else if state.stopping.is_some() {

@@ -1,7 +1,7 @@
 //! A node and its behaviours.
 
 use std::io::{self, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -53,10 +53,15 @@ pub(crate) fn run(
         "cannot-start" => panic!("corrupt log"),
         "never-listens" => thread::sleep(Duration::MAX),
         "hangs-on-damage" if is_damaged => thread::sleep(Duration::MAX),
-        "refuses-damage" if is_damaged => {
+        "refuses-damage" | "needs-primary" if is_damaged => {
             let _listener = TcpListener::bind((ip, PORT))?;
             eprintln!("the log is damaged; waiting for an operator");
             thread::sleep(Duration::MAX);
+        }
+        "needs-primary" if ip != primary => {
+            while await_answer(primary).is_err() {
+                thread::sleep(Duration::from_millis(50));
+            }
         }
         "race" => eprintln!("WARNING: DATA RACE\n  main.put()"),
         _ => {}
@@ -83,6 +88,12 @@ pub(crate) fn run(
         }
     });
     Ok(())
+}
+
+fn await_answer(ip: &str) -> io::Result<()> {
+    let mut stream = TcpStream::connect((ip, PORT))?;
+    stream.write_all(b"GET /0 HTTP/1.1\r\n\r\n")?;
+    stream.read_exact(&mut [0])
 }
 
 /// Handles SIGTERM. Acknowledged writes are already synced, so there is nothing to flush.

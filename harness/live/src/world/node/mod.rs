@@ -45,8 +45,8 @@ pub(super) struct NodeState {
     pub(super) stopping: Option<Stopping>,
     /// Whether the supervisor has ended the program because it could not control its clock or disk.
     pub(super) has_lost_control: bool,
-    /// Whether the node had an open port when it was ended for not getting ready.
-    pub(super) timed_out_listening: bool,
+    /// Whether the node had no open port when it was ended for not getting ready.
+    pub(super) was_stuck_in_start: bool,
     pub(super) watch: LogWatch,
     /// The [stretch](crate::Tracer::stretch) of the trace that the process was last asked to record.
     pub(super) traced: Option<u64>,
@@ -84,7 +84,7 @@ impl NodeState {
             lifecycle: Lifecycle::new(),
             stopping: None,
             has_lost_control: false,
-            timed_out_listening: false,
+            was_stuck_in_start: false,
             watch: LogWatch::default(),
             traced: None,
             checks: None,

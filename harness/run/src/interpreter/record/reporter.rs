@@ -129,7 +129,7 @@ impl<'a> Reporter<'a> {
         let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline));
         let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
         let may_refuse =
-            world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| nodes.listens_unready(*node)));
+            world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| !nodes.is_stuck_in_start(*node)));
         Late { deadline, from: until - period, until, delay, damaged, may_refuse }
     }
 
