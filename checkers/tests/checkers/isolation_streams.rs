@@ -223,6 +223,16 @@ fn the_first_error_of_a_file_is_reported_for_any_workers() {
 }
 
 #[test]
+fn the_last_event_needs_no_line_end() {
+    let text = jsonl(&transactions("0 ok x+1\n--\n1 ok x=1\n--\n0 ok x=1,7"));
+    for check in [whole, streamed] {
+        let verdict = check(Format::Jsonl, text.trim_end()).unwrap();
+        assert!(!verdict.anomalies.is_empty(), "{verdict:?}");
+        assert_eq!(Ok(verdict), check(Format::Jsonl, &text));
+    }
+}
+
+#[test]
 fn a_broken_file_is_refused() {
     let history = transactions("0 ok x+1 y=\n--\n1 ok x=1 x+2 x=1,2\n--\n0 info x=\n1 fail x+5");
     for (from, to) in [

@@ -41,7 +41,8 @@ pub use rashomon_core::{Anomaly, Class, History, HistoryError, Kind, Op, Process
 /// use rashomon::checkers::{Budget, History, by_name};
 /// use rashomon::core::Validity;
 ///
-/// let lines = r#"{"index":0,"time":0,"type":"invoke","process":0,"f":"write","key":"x","value":1}
+/// let lines = r#"{"rashomon":"history","version":1}
+/// {"index":0,"time":0,"type":"invoke","process":0,"f":"write","key":"x","value":1}
 /// {"index":1,"time":1,"type":"ok","process":0,"f":"write","key":"x","value":1}
 /// {"index":2,"time":2,"type":"invoke","process":1,"f":"read","key":"x","value":null}
 /// {"index":3,"time":3,"type":"ok","process":1,"f":"read","key":"x","value":null}"#;

@@ -144,7 +144,7 @@ impl History {
         Ok(partner)
     }
 
-    /// Reads a history file. A last line without a line end is dropped: see [`History::torn`].
+    /// Reads a history file. An incomplete last line is dropped: see [`History::torn`].
     pub fn read(mut source: impl BufRead) -> Result<History, HistoryError> {
         let mut ops = Vec::new();
         let mut lines = Vec::new();
@@ -166,8 +166,10 @@ impl History {
                 if length as u64 == MAX_LINE {
                     return Err(HistoryError::at(number, format!("a line of more than {MAX_LINE} bytes")));
                 }
-                torn = true;
-                break;
+                if is_torn(&line) {
+                    torn = true;
+                    break;
+                }
             }
             if number == 1 {
                 check_header(&line)?;
@@ -207,7 +209,6 @@ impl History {
     }
 
     /// Whether the file ended in the middle of a line, because the run was killed.
-    #[doc(hidden)]
     pub fn torn(&self) -> bool {
         self.torn
     }
@@ -224,6 +225,11 @@ impl History {
     pub fn partner_of(&self, op: &Op) -> Option<&Op> {
         self.partner[self.position(op.index)?].map(|position| &self.ops[position as usize])
     }
+}
+
+/// Whether a last line without a line end was cut short. Some writers only omit the line end.
+pub fn is_torn(line: &[u8]) -> bool {
+    serde_json::from_slice::<serde::de::IgnoredAny>(line).is_err()
 }
 
 fn check_header(line: &[u8]) -> Result<(), HistoryError> {

@@ -4,6 +4,7 @@
 //! checks that indices grow, and counts operations.
 
 use memchr::memchr_iter;
+use rashomon_core::history::is_torn;
 use rashomon_core::{ErrorTally, History, HistoryError, Kind, Op, Process, Time};
 
 use super::format::Format;
@@ -77,7 +78,7 @@ impl LineParser {
             start = end + 1;
         }
         let rest = &text[start..];
-        if self.format == Format::Jsonl && self.position.lines > 0 && !rest.is_empty() {
+        if self.format == Format::Jsonl && self.position.lines > 0 && !rest.is_empty() && is_torn(rest) {
             self.counts.notes.push("the last line was torn and was left out".to_owned());
             return Ok(());
         }
