@@ -120,6 +120,10 @@ impl Cell {
         if self.column == Column::Default {
             // Some seeds would choose a much longer run. A search needs time for a dozen kinds of fault.
             plan["time-limit"] = json!(if self.command == "explore" { "40s" } else { "30s" });
+            // A search may try `bandwidth` only once, which has no effect unless packets wait for each other.
+            if self.command == "explore" {
+                plan["rate"] = json!(120);
+            }
             return plan;
         }
         let kinds: Vec<FaultKind> = self.faults().collect();
