@@ -3,9 +3,10 @@
 //! That program can replace a folder by a link at any time. So checking a path and then using it is not
 //! safe. Here, the kernel refuses links in the same call that opens the file.
 
-use std::fs::{self, DirEntry, File, ReadDir};
+use std::fs::{self, File, ReadDir};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
@@ -40,35 +41,35 @@ pub struct Found {
     pub path: PathBuf,
     /// Its type when it was listed.
     pub kind: fs::FileType,
-    entry: DirEntry,
+    folder: Arc<File>,
 }
 
 impl Found {
     /// Its attributes. For a link, they are those of the link itself.
     pub fn metadata(&self) -> io::Result<fs::Metadata> {
-        self.entry.metadata()
+        fs::symlink_metadata(path_of(&self.folder).join(self.path.file_name().unwrap_or_default()))
     }
 }
 
 struct Walk<'a> {
     root: &'a File,
-    /// The folder that is being listed.
-    current: Option<(PathBuf, ReadDir)>,
+    /// The folder that is being listed. It must stay open: with musl, a `DirEntry` finds its file by path.
+    current: Option<(PathBuf, Arc<File>, ReadDir)>,
     pending: Vec<PathBuf>,
 }
 
 impl Walk<'_> {
     fn advance(&mut self) -> io::Result<Option<Found>> {
         loop {
-            if let Some((folder, entries)) = &mut self.current
+            if let Some((parent, folder, entries)) = &mut self.current
                 && let Some(entry) = entries.next().transpose()?
             {
-                let path = folder.join(entry.file_name());
+                let path = parent.join(entry.file_name());
                 let kind = entry.file_type()?;
                 if kind.is_dir() {
                     self.pending.push(path.clone());
                 }
-                return Ok(Some(Found { path, kind, entry }));
+                return Ok(Some(Found { path, kind, folder: Arc::clone(folder) }));
             }
             self.current = None;
             let Some(path) = self.pending.pop() else { return Ok(None) };
@@ -76,7 +77,8 @@ impl Walk<'_> {
                 Err(error) if error.kind() == io::ErrorKind::CrossesDevices => continue,
                 result => result?,
             };
-            self.current = Some((path, fs::read_dir(path_of(&folder))?));
+            let entries = fs::read_dir(path_of(&folder))?;
+            self.current = Some((path, Arc::new(folder), entries));
         }
     }
 }
