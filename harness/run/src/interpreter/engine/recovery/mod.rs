@@ -235,19 +235,25 @@ impl Interpreter<'_> {
     /// [`LONG_RECOVERY`]. That fault could repair the system and hide the failure. A fault that is due sooner
     /// is not postponed: it is meant to interrupt the recovery.
     pub(super) fn holds_timed_faults(&self) -> bool {
-        let (Some(timeline), Some(Judgement::Pending(_))) =
+        let (Some(timeline), Some(Judgement::Pending(signal))) =
             (&self.recovery.timeline, &self.recovery.judgement)
         else {
             return false;
         };
         let Limits { timeout, settle, min_failure, .. } = timeline.limits;
-        let suspicious = LONG_RECOVERY..timeout + settle + min_failure;
+        let now = self.now();
+        // The deadline of a backlog counts from its last progress, which is the start of its samples.
+        let stalled_since = (timeline.series(signal).and_then(|series| series.samples.last()))
+            .filter(|_| matches!(signal, Signal::Backlog | Signal::BacklogAt(_)))
+            .filter(|last| last.result.is_error() && now.since(last.start) >= min_failure)
+            .map_or(timeline.healed, |last| last.start.max(timeline.healed));
+        let suspicious = timeline.healed + LONG_RECOVERY..stalled_since + timeout + settle + min_failure;
         self.enforces_recovery()
             && !self.faults.scheduler.has_trials()
             && self.meter.is_none()
             // A node at a breakpoint is blocked until its fault begins, so that fault must not wait.
             && self.faults.breakpoints.reached.is_none()
-            && suspicious.contains(&self.now().since(timeline.healed))
+            && suspicious.contains(&now)
     }
 
     /// The recovery from the latest fault, as it was last judged.

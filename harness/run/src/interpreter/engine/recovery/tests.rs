@@ -65,6 +65,28 @@ fn throttled_final_reads_still_report_a_record_that_hangs() {
     assert_verdict(&verdict, Status::Invalid, "unreadable");
 }
 
+#[test]
+fn a_timed_fault_waits_for_a_backlog_that_stalls_some_time_after_the_heal() {
+    let plan = r#""time-limit":"18s","rate":10,"nemesis":{"script":[
+        {"at":"1s","for":"1s","do":{"fault":"kill"}},{"at":"14s","for":"1s","do":{"fault":"kill"}}]}"#;
+    let (mut queued, mut done) = (Vec::new(), Vec::new());
+    let (mut kills, mut earlier_faults) = (Vec::new(), 0);
+    let verdict = run_program("g-set", plan, move |now, faults, call| {
+        if faults > earlier_faults {
+            kills.push(now);
+        }
+        earlier_faults = faults;
+        queued.extend(call.body.get("element").cloned());
+        // The second kill would repair the worker.
+        let is_stuck = matches!(kills[..], [first] if now > first + MS * 7000);
+        if !is_stuck {
+            done.append(&mut queued);
+        }
+        (MS, reply(call, "value", json!(done)))
+    });
+    assert_verdict(&verdict, Status::Invalid, "no work was done");
+}
+
 /// Tests a store in which the fault interrupts a write, whose key then stays locked for the time `lease`.
 fn run_with_locked_key(workload: &str, lease: Duration) -> RunVerdict {
     let mut locked = None;
