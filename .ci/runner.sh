@@ -1,5 +1,7 @@
 # The functions with which .ci/run starts steps and cases, and collects their results.
 export CARGO_TERM_COLOR=never NO_COLOR=1 RASHOMON_NO_SKIPS=1
+# CI compiles each crate once, so the cache of incremental builds would only cost time.
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 
 # Ordinary users must reach two things in this folder: Docker's plugins, and the file in which tests record retries.
 CI_FOLDER=$(mktemp -d -p /tmp)

@@ -9,7 +9,6 @@ use rashomon_core::{
     BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket,
     Validity, Value,
 };
-use rashomon_plan::registry::{Extensions, extend};
 use rashomon_plan::{Faults, Plan, parse};
 use rashomon_results::RunVerdict;
 use rashomon_run::in_memory;
@@ -17,7 +16,7 @@ use rashomon_verdict::check::Limits;
 use serde_json::json;
 
 /// One durable node, whose log is the list of requests that changed something.
-struct Store;
+pub(crate) struct Store;
 
 const EARLY_ANSWER: BugInfo = BugInfo {
     name: "early-answer",
@@ -68,7 +67,7 @@ impl System for Store {
 }
 
 #[derive(Default)]
-struct State {
+pub(crate) struct State {
     /// Registers, lists, queues, logs and the owners of locks, by their keys.
     values: BTreeMap<String, Value>,
     /// The offsets that consumers committed.
@@ -216,7 +215,7 @@ fn verdict(workload: &str, bugs: &str, seed: u64) -> RunVerdict {
 
 #[test]
 fn lost_writes_are_found_by_every_workload() {
-    extend(Extensions::default().system::<Store>()).unwrap();
+    crate::register_systems();
     for workload in Store::info().workloads {
         for seed in 0..5 {
             let verdict = verdict(workload, "[]", seed);

@@ -9,7 +9,6 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{
     BootError, Context, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_plan::registry::{Extensions, extend};
 use rashomon_plan::{Faults, Plan, parse};
 use rashomon_run::in_memory;
 use rashomon_verdict::check::Limits;
@@ -19,7 +18,7 @@ use serde_json::json;
 /// once.
 type Added = Vec<((NodeId, u64), Value)>;
 
-struct Gossip<const SETTLES: bool>;
+pub(crate) struct Gossip<const SETTLES: bool>;
 
 impl<const SETTLES: bool> Protocol for Gossip<SETTLES> {
     type Message = Added;
@@ -30,7 +29,7 @@ impl<const SETTLES: bool> Protocol for Gossip<SETTLES> {
     type Probe = ();
 }
 
-struct GossipNode {
+pub(crate) struct GossipNode {
     nodes: Vec<NodeId>,
     me: NodeId,
     added: BTreeMap<(NodeId, u64), Value>,
@@ -120,7 +119,7 @@ fn verdicts(system: &str, workload: &str, faults: &str) -> Vec<Validity> {
 
 #[test]
 fn final_reads_wait_until_the_system_has_settled() {
-    extend(Extensions::default().system::<Gossip<true>>().system::<Gossip<false>>()).unwrap();
+    crate::register_systems();
     for workload in Gossip::<true>::info().workloads {
         let settled = verdicts("gossip", workload, r#""partition""#);
         assert_eq!(settled, [Validity::Valid; 10], "{workload}");

@@ -7,7 +7,6 @@ use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{
     BootError, Cause, Context, Node, Protocol, Setup, System, SystemInfo, Ticket, Validity, Value,
 };
-use rashomon_plan::registry::{Extensions, extend};
 use rashomon_plan::{Faults, Plan, parse};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{Settings, simulated};
@@ -15,11 +14,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 /// Correct registers, except that `from` cannot be `null`.
-struct Registers(BTreeMap<String, i64>);
+pub(crate) struct Registers(BTreeMap<String, i64>);
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-enum Request {
+pub(crate) enum Request {
     Read { key: String },
     Write { key: String, value: i64 },
     Cas { key: String, from: i64, to: i64 },
@@ -84,7 +83,7 @@ impl Node<Registers> for Registers {
 
 #[test]
 fn the_log_is_in_the_report_and_a_rejected_request_is_no_pass() {
-    extend(Extensions::default().system::<Registers>()).unwrap();
+    crate::register_systems();
     let out = tempfile::tempdir().unwrap();
     let run = |workload: &str| {
         let file = json!({
@@ -100,12 +99,12 @@ fn the_log_is_in_the_report_and_a_rejected_request_is_no_pass() {
     let without_cas = run("read-write");
     assert_eq!(without_cas.verdict.valid, Validity::Valid, "{}", without_cas.verdict.summary);
     let read = |file| std::fs::read_to_string(without_cas.folder.path().join(file)).unwrap();
-    let log = "[   1.500000] INFO evidence: the timer fires\n[   1.500000] second line\n";
+    let log = "[   1.500000] INFO simulated::evidence: the timer fires\n[   1.500000] second line\n";
     assert_eq!(read("nodes/n1/stderr.log"), log);
     for text in ["the timer fires", r#"{"keys":0}"#, "`describe` has panicked"] {
         assert!(read("trace.jsonl").contains(text), "{text}");
     }
-    assert!(read("report.html").contains("INFO evidence: the timer fires"));
+    assert!(read("report.html").contains("INFO simulated::evidence: the timer fires"));
 
     let verdict = run("register").verdict;
     assert_eq!(verdict.valid, Validity::Unknown);

@@ -1,0 +1,21 @@
+//! Simulated runs of small systems that exist only for these tests.
+
+mod evidence;
+mod gossip;
+mod store;
+
+use std::sync::Once;
+
+use rashomon_plan::registry::{Extensions, extend};
+
+fn register_systems() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let systems = Extensions::default()
+            .system::<evidence::Registers>()
+            .system::<gossip::Gossip<true>>()
+            .system::<gossip::Gossip<false>>()
+            .system::<store::Store>();
+        extend(systems).unwrap();
+    });
+}
