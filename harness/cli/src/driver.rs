@@ -139,7 +139,9 @@ impl Driver {
             Environment::Simulation => {
                 rashomon_run::simulated(plan, settings, &mut NoObserver, &self.interrupted)
             }
-            Environment::Processes => rashomon_run::live(plan, settings, observer, &self.interrupted),
+            Environment::Processes | Environment::VirtualHost => {
+                rashomon_run::live(plan, settings, observer, &self.interrupted)
+            }
         }
     }
 

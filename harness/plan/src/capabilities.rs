@@ -18,6 +18,8 @@ pub enum Environment {
     Simulation,
     /// As real processes, connected by the network backend (`fabric`) that the plan names.
     Processes,
+    /// As model programs in virtual time, with which the harness tests itself.
+    VirtualHost,
 }
 
 /// The faults that a world supports. An `Err` explains why a capability is missing.
@@ -68,7 +70,7 @@ impl Capabilities {
         disk: Option<DiskKind>,
     ) -> Capabilities {
         let mut world = Capabilities::SIMULATION;
-        if environment == Environment::Simulation {
+        if environment != Environment::Processes {
             return world;
         }
         if let Some(refusals) = system.kind.external().and_then(ExternalProgram::refusals) {

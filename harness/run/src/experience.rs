@@ -54,7 +54,7 @@ impl Experience {
     }
 
     /// Whether the budget has time for a run of this plan.
-    pub fn fits(&self, plan: &Plan, budget: TimeBudget) -> bool {
+    pub fn fits(&self, plan: &Plan, budget: &TimeBudget) -> bool {
         let state = self.state();
         let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
         match plan.nemesis.adaptive() {
@@ -128,7 +128,7 @@ impl SearchRun {
     }
 
     /// Records that the run has ended, with its result if it has one.
-    pub fn end(self, run: Option<&FinishedRun>, budget: TimeBudget) {
+    pub fn end(self, run: Option<&FinishedRun>, budget: &TimeBudget) {
         let mut state = self.search.state();
         let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
         let Some(run) = run else { return };
@@ -183,8 +183,8 @@ mod tests {
         let mut plan = assemble(r#"{"version": 1, "system": "raft", "black-box": true}"#);
         let first = experience.begin(&mut plan);
         assert_eq!(first.exchange(learned.clone(), overhead), None);
-        assert!(!experience.fits(&plan, TimeBudget::start(overhead)));
-        assert!(experience.fits(&plan, TimeBudget::start(overhead * 2)));
+        assert!(!experience.fits(&plan, &TimeBudget::start(overhead)));
+        assert!(experience.fits(&plan, &TimeBudget::start(overhead * 2)));
         plan.seed.0 += 1;
         let second = experience.begin(&mut plan);
         assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));

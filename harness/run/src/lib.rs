@@ -11,6 +11,7 @@
     expect(dead_code, reason = "only real processes use some parts of the interpreter")
 )]
 
+mod host;
 mod budget;
 mod experience;
 #[cfg(feature = "live")]
@@ -32,6 +33,7 @@ pub use execute::{
 #[cfg(feature = "live")]
 pub use execute::{MaelstromTest, live, maelstrom, shell};
 pub use experience::{Experience, SearchRun};
+pub use host::{Host, VirtualHost};
 #[cfg(feature = "live")]
 pub use rashomon_live::{Access, acquire_tun, check_tun, try_tun};
 

@@ -1,18 +1,17 @@
 //! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
-use rashomon_core::{Cause, FabricKind, FaultKind};
+use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Plan};
-use rashomon_results::{Ended, Note, NoteKind, RunVerdict, SearchSpace, Shard, Status, counted};
-use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget, not_run};
-use rashomon_search::sweep::{Capacity, MAX_CLUSTERS, Sweep, seed_name, swept_case, workload_order};
+use rashomon_results::{SearchSpace, Shard, counted};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
+use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Sweep, seed_name, workload_order};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
@@ -22,9 +21,6 @@ use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
 use crate::output::results::{Highlights, conclude_suite, print, print_paragraph};
-
-/// How often a search asks whether the machine has room for another cluster.
-const POLL: Duration = Duration::from_millis(50);
 
 /// Search for bugs in real processes, with random workloads, loads and faults.
 ///
@@ -66,13 +62,11 @@ pub(crate) struct ExploreArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
-struct Exploration<'a> {
+struct Explore<'a> {
     arguments: &'a ExploreArguments,
     driver: Driver,
     bar: ProgressBar,
     experience: Experience,
-    /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
-    capacity: Option<Mutex<Capacity>>,
 }
 
 #[derive(Default)]
@@ -104,40 +98,36 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
     progress::list_roles(&first);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
+    let command = Explore { arguments, driver, bar, experience: Experience::default() };
     let search = Exploration {
-        arguments,
-        driver,
-        bar,
-        experience: Experience::default(),
+        runner: &command,
+        budget: command.driver.shared.budget.clone(),
+        jobs: command.driver.jobs(),
         capacity: is_adaptive.then(Mutex::default),
+        keep_going: arguments.keep_going,
+        experience: command.experience.clone(),
+        interrupted: &command.driver.interrupted,
     };
-    let positions = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).enumerate();
-    let plans = positions.map_while(|(count, position)| {
+    let plans = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(|position| {
         let seed = start.wrapping_add(position);
         let workload = &workloads[position as usize % workloads.len()];
         let plan =
             if position == 0 { Ok(first.clone()) } else { request.drawn_with_workload(seed, workload) };
-        if count > 0 && !search.await_turn(plan.as_ref().unwrap_or(&first)) {
-            return None;
-        }
-        let begun = plan.map(|mut plan| (search.experience.begin(&mut plan), plan));
-        Some(begun.map_err(|error| format!("seed {seed}: {error}")))
+        plan.map_err(|error| format!("seed {seed}: {error}"))
     });
     let mut results = Results::default();
-    let execute = |begun: Result<(SearchRun, Plan), String>| {
-        begun.map(|(link, plan)| (search.run(&plan, &link), link, plan))
-    };
-    let driver = &search.driver;
-    let sweep =
-        Sweep::run(plans.fuse(), driver.jobs(), &driver.interrupted, execute, |sweep, run| match run {
-            Ok((outcome, link, plan)) => search.record(sweep, &plan, link, outcome, &mut results),
-            Err(text) => {
-                results.error = Some((Exit::Usage, text));
-                search.stop(sweep);
+    let (sweep, error) = search.run(&first, plans, |outcome| {
+        if let Ok(run) = outcome {
+            if arguments.output.prints_each_run() {
+                print(&run);
             }
-        });
-    search.bar.finish_and_clear();
-    Ok(search.conclude(sweep, results, space(&request, &first), &first, &budget))
+            results.add(run);
+        }
+        command.bar.inc(1);
+    });
+    results.error = error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
+    command.bar.finish_and_clear();
+    Ok(command.conclude(sweep, results, space(&request, &first), &first, &budget))
 }
 
 /// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if
@@ -159,36 +149,7 @@ fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
     space
 }
 
-impl Exploration<'_> {
-    fn capacity(&self) -> Option<MutexGuard<'_, Capacity>> {
-        Some(self.capacity.as_ref()?.lock().expect("no thread panics while it holds the lock"))
-    }
-
-    /// Waits until the machine has room for a run. Returns false if the search ends first.
-    fn await_turn(&self, plan: &Plan) -> bool {
-        loop {
-            let running = self.experience.running();
-            let fits = self.experience.fits(plan, self.driver.shared.budget);
-            if self.driver.is_interrupted() || !fits && running == 0 {
-                return false;
-            }
-            let has_room = self.capacity().is_none_or(|mut capacity| {
-                capacity.measure(self.experience.testing());
-                running < capacity.limit()
-            });
-            if fits && has_room {
-                return true;
-            }
-            std::thread::sleep(POLL);
-        }
-    }
-
-    /// Ends the search, and interrupts its other runs.
-    fn stop(&self, sweep: &mut Sweep) {
-        sweep.is_over = true;
-        self.driver.interrupted.store(true, Ordering::Relaxed);
-    }
-
+impl PlanRunner for Explore<'_> {
     fn log(&self, plan: &Plan, text: &str) {
         self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.driver.elapsed().as_secs(), plan.seed));
     }
@@ -205,85 +166,9 @@ impl Exploration<'_> {
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
         rashomon_run::live(plan, &settings, observer, &self.driver.interrupted)
     }
+}
 
-    /// Adds a run to the results. The next run may begin as soon as `link` has ended.
-    fn record(
-        &self,
-        sweep: &mut Sweep,
-        plan: &Plan,
-        link: SearchRun,
-        outcome: Result<FinishedRun, RunError>,
-        results: &mut Results,
-    ) {
-        let budget = self.driver.shared.budget;
-        let has_overlapped = link.has_overlapped() && self.capacity.is_some();
-        if self.is_left_out(sweep, plan, outcome.as_ref(), has_overlapped) {
-            link.end(None, budget);
-            return;
-        }
-        let verdict = results.add(sweep, plan, outcome.as_ref(), self.driver.is_interrupted());
-        let text = match verdict.status {
-            // Print the reason now, because the summary at the end may omit this run.
-            Status::Unknown => format!("unknown: {}", verdict.summary.lines().next().unwrap_or_default()),
-            other => other.to_string(),
-        };
-        self.log(plan, &text);
-        if verdict.problems.iter().any(|problem| problem.cause == Cause::Starved)
-            && let Some(mut capacity) = self.capacity()
-        {
-            let half = capacity.limit() / 2;
-            capacity.restrict(half);
-        }
-        let is_invalid = verdict.status == Status::Invalid;
-        if results.error.is_some() || is_invalid && !self.arguments.keep_going {
-            self.stop(sweep);
-        }
-        link.end(outcome.as_ref().ok(), budget);
-        if let Ok(mut run) = outcome {
-            let program = plan.system.kind.program();
-            if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {
-                let text = "several clusters ran at once; if they share files outside {dir}, use --jobs 1";
-                run.verdict.notes.push(Note::new(NoteKind::Overlap, text.to_owned()));
-            }
-            if self.arguments.output.prints_each_run() {
-                print(&run);
-            }
-            results.highlights.add(run);
-        }
-        self.bar.inc(1);
-    }
-
-    /// Whether to omit a run from the results, because only the other runs of the search kept it from
-    /// finishing. For example, it was interrupted when another run found a violation.
-    fn is_left_out(
-        &self,
-        sweep: &Sweep,
-        plan: &Plan,
-        outcome: Result<&FinishedRun, &RunError>,
-        has_overlapped: bool,
-    ) -> bool {
-        match outcome {
-            Ok(FinishedRun { verdict, .. }) => {
-                sweep.is_over && verdict.ended == Ended::Interrupted && verdict.status != Status::Invalid
-            }
-            Err(_) if sweep.is_over => true,
-            // Two clusters may need the same socket or lock file.
-            Err(error)
-                if has_overlapped
-                    && error.is_usage()
-                    && let Some(mut capacity) = self.capacity() =>
-            {
-                capacity.restrict(1);
-                self.log(
-                    plan,
-                    &format!("it fails beside another cluster, so one runs at a time from now on: {error}"),
-                );
-                true
-            }
-            Err(_) => false,
-        }
-    }
-
+impl Explore<'_> {
     fn conclude(
         &self,
         mut sweep: Sweep,
@@ -355,35 +240,11 @@ impl Exploration<'_> {
 }
 
 impl Results {
-    fn add(
-        &mut self,
-        sweep: &mut Sweep,
-        plan: &Plan,
-        outcome: Result<&FinishedRun, &RunError>,
-        is_interrupted: bool,
-    ) -> RunVerdict {
-        let outcome = match outcome {
-            Ok(outcome) => outcome,
-            Err(error) => {
-                let verdict = not_run(plan, error.to_string());
-                // If an earlier run started, the system file is not at fault.
-                if error.is_usage() && !sweep.cases.is_empty() || is_interrupted {
-                    sweep.cases.push(swept_case(plan, &verdict));
-                } else {
-                    self.error = Some((error.into(), error.to_string()));
-                }
-                return verdict;
-            }
-        };
-        let verdict = outcome.verdict.clone();
-        if let Some(error) = &outcome.failure {
-            self.error = Some((Exit::Harness, error.to_string()));
-        }
-        if let Some(count) = verdict.totals.failovers {
+    fn add(&mut self, run: FinishedRun) {
+        if let Some(count) = run.verdict.totals.failovers {
             *self.failovers.get_or_insert(0) += count;
         }
-        self.restarts += verdict.totals.restarts.unwrap_or(0);
-        sweep.cases.push(swept_case(plan, &verdict));
-        verdict
+        self.restarts += run.verdict.totals.restarts.unwrap_or(0);
+        self.highlights.add(run);
     }
 }

@@ -13,7 +13,7 @@ use rashomon_core::{FaultKind, Seed, Time};
 use rashomon_nemesis::{can_select, select_trials};
 use rashomon_plan::{Avoidance, Learned, Nemesis, Pacing, Plan};
 use rashomon_results::trials::{TrialResult, TrialStatus};
-use rashomon_results::{Note, NoteKind, RunVerdict, Status, index};
+use rashomon_results::{Note, NoteKind, RunVerdict, Status};
 use rashomon_verdict::{InjectedFault, MAX_CONTROL_RUNS, clusters};
 
 use super::{FinishedRun, RunError, Settings};
@@ -25,7 +25,7 @@ const MAX_REDRAWS: usize = 5;
 /// The shortest time limit of a fresh cluster with random faults.
 const MIN_TIME_LIMIT: Duration = Duration::from_secs(15);
 
-/// Runs the plan against real processes.
+/// Runs the plan against real processes, or on the virtual host of the `settings`.
 ///
 /// An inconclusive run is followed by a control run, which lacks the suspected cause of the failure. If all
 /// runs of the plan share one cluster, this first waits until no other run uses it.
@@ -183,7 +183,6 @@ fn combine(mut runs: Vec<FinishedRun>, plan: &Plan, settings: &Settings) -> Resu
     }
     main.facts.clusters.insert(position, None);
     main.folder.make_latest()?;
-    main.write()?;
-    index::write(&settings.out)?;
+    main.publish(settings)?;
     Ok(main)
 }

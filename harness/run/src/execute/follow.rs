@@ -7,14 +7,18 @@ use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
 use rashomon_checkers::registry::find;
-use rashomon_core::{History, Op, Process, Validity};
+use rashomon_core::{History, Op, Process, Time, Validity};
 use rashomon_verdict::Facts;
 use rashomon_verdict::check::{self, Limits};
 
+use crate::Host;
 use crate::progress::{Event, Observer};
 
 /// Minimum pause between two checks of the history.
 const PAUSE: Duration = Duration::from_millis(200);
+/// In virtual time, the pause is at least the age of the run divided by this number, since checking a longer
+/// history takes more CPU time.
+const AGE_PER_PAUSE: u32 = 4;
 /// Maximum number of events in memory.
 const MAX_EVENTS: usize = 40_000;
 /// Maximum number of forgotten keys whose names are kept.
@@ -26,8 +30,16 @@ const LONGEST: Duration = Duration::from_secs(1);
 pub(crate) struct Follower<'a> {
     observer: &'a mut dyn Observer,
     history: Sender<Op>,
-    violations: Receiver<String>,
+    checking: Checking,
     has_violation: bool,
+}
+
+/// Where the checks run.
+enum Checking {
+    /// In a thread, which sends the first violation. In real time, clients must not wait for a check.
+    Thread(Receiver<String>),
+    /// Between two steps of a run in virtual time, so that it always ends at the same moment.
+    Inline { check: Box<PrefixCheck>, due: Time },
 }
 
 impl<'a> Follower<'a> {
@@ -36,21 +48,30 @@ impl<'a> Follower<'a> {
         observer: &'a mut dyn Observer,
         checkers: &[&'static str],
         isolation: Option<Level>,
+        host: &Host,
     ) -> Follower<'a> {
         let (history, received) = channel();
-        let (report, violations) = channel();
-        let checkers: Vec<&str> = checkers
-            .iter()
-            .copied()
-            .filter(|name| find(name).is_some_and(|entry| entry.is_conclusive))
-            .collect();
-        // The thread ends soon after the run, when no more events can come.
-        thread::spawn(move || {
-            if let Some(violation) = first_violation(&received, &checkers, isolation) {
-                let _ = report.send(violation);
+        let check = PrefixCheck::new(received, checkers, isolation);
+        let checking = if host.is_real() {
+            let (report, violations) = channel();
+            // The thread ends soon after the run, when no more events can come.
+            thread::spawn(move || check.first_violation().map(|violation| report.send(violation)));
+            Checking::Thread(violations)
+        } else {
+            Checking::Inline { check: Box::new(check), due: Time::ZERO }
+        };
+        Follower { observer, history, checking, has_violation: false }
+    }
+
+    fn new_violation(&mut self, now: Time) -> Option<String> {
+        match &mut self.checking {
+            Checking::Thread(violations) => violations.try_recv().ok(),
+            Checking::Inline { due, .. } if now < *due || self.has_violation => None,
+            Checking::Inline { check, due } => {
+                *due = now + PAUSE.max(now.since(Time::ZERO) / AGE_PER_PAUSE);
+                check.violation()
             }
-        });
-        Follower { observer, history, violations, has_violation: false }
+        }
     }
 }
 
@@ -60,8 +81,8 @@ impl Observer for Follower<'_> {
             // Sending fails once the history is too long to follow, which is harmless.
             Event::Op(op) => drop(self.history.send((*op).clone())),
             Event::Violation(_) => self.has_violation = true,
-            Event::Tick(_) => {
-                if let Ok(violation) = self.violations.try_recv() {
+            Event::Tick(now) => {
+                if let Some(violation) = self.new_violation(*now) {
                     self.has_violation = true;
                     self.observer.event(&Event::Violation(&violation));
                 }
@@ -81,35 +102,52 @@ impl Observer for Follower<'_> {
     }
 }
 
-/// Checks the events received so far, again and again, until they show a violation or no more can come.
-fn first_violation(received: &Receiver<Op>, checkers: &[&str], isolation: Option<Level>) -> Option<String> {
-    let mut window = Window::default();
-    let mut facts = Facts::default();
-    facts.rules.isolation = isolation;
-    let mut checkers = checkers.to_vec();
-    loop {
-        window.extend([received.recv().ok()?].into_iter().chain(received.try_iter()));
-        if window.ops.len() > MAX_EVENTS {
-            window.forget_keys();
-            checkers.retain(|checker| check::is_by_key(checker));
+/// Checks the events received so far.
+struct PrefixCheck {
+    received: Receiver<Op>,
+    window: Window,
+    checkers: Vec<&'static str>,
+    facts: Facts,
+}
+
+impl PrefixCheck {
+    fn new(received: Receiver<Op>, checkers: &[&'static str], isolation: Option<Level>) -> PrefixCheck {
+        let mut checkers = checkers.to_vec();
+        checkers.retain(|name| find(name).is_some_and(|entry| entry.is_conclusive));
+        let mut facts = Facts::default();
+        facts.rules.isolation = isolation;
+        PrefixCheck { received, window: Window::default(), checkers, facts }
+    }
+
+    /// Checks once, and returns the summary of a violation.
+    fn violation(&mut self) -> Option<String> {
+        self.window.extend(self.received.try_iter());
+        if self.window.ops.len() > MAX_EVENTS {
+            self.window.forget_keys();
+            self.checkers.retain(|checker| check::is_by_key(checker));
         }
-        if checkers.is_empty() {
+        if self.checkers.is_empty() {
             return None;
         }
-        let begun = Instant::now();
-        let history = History::excerpt(window.ops.clone()).ok()?;
+        let history = History::excerpt(self.window.ops.clone()).ok()?;
         let limits = Limits { time: LONGEST, ..Limits::default() };
-        let verdicts = check::ask(&checkers, &[], &facts, &history, limits);
-        let invalid = verdicts.iter().find(|verdict| verdict.valid == Validity::Invalid);
-        if let Some(verdict) = invalid {
-            return Some(verdict.summary.clone());
+        let verdicts = check::ask(&self.checkers, &[], &self.facts, &history, limits);
+        verdicts.into_iter().find(|verdict| verdict.valid == Validity::Invalid).map(|verdict| verdict.summary)
+    }
+
+    /// Checks again and again, until the events show a violation or no more can come.
+    fn first_violation(mut self) -> Option<String> {
+        loop {
+            self.window.extend(std::iter::once(self.received.recv().ok()?));
+            let begun = Instant::now();
+            let violation = self.violation();
+            let taken = begun.elapsed();
+            if violation.is_some() || self.checkers.is_empty() || taken >= LONGEST {
+                return violation;
+            }
+            // Leave most of the CPU time to the nodes.
+            thread::sleep(PAUSE.max(taken * 9));
         }
-        let taken = begun.elapsed();
-        if taken >= LONGEST {
-            return None;
-        }
-        // Leave most of the CPU time to the nodes.
-        thread::sleep(PAUSE.max(taken * 9));
     }
 }
 
@@ -157,7 +195,7 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{Kind, Time, Value};
+    use rashomon_core::{Kind, Value};
 
     use super::*;
     use crate::progress::NoObserver;
@@ -179,7 +217,7 @@ mod tests {
     #[test]
     fn a_violation_ends_the_run_before_its_history_is_complete() {
         let mut observer = NoObserver;
-        let mut follower = Follower::new(&mut observer, &["linearizable-register", "set"], None);
+        let mut follower = Follower::new(&mut observer, &["linearizable-register", "set"], None, &Host::Real);
         let ops = [
             op(0, Kind::Invoke, "write", 1.into()),
             op(1, Kind::Ok, "write", 1.into()),
@@ -208,7 +246,8 @@ mod tests {
                 .iter()
                 .for_each(|op| sender.send(op.clone()).unwrap());
             drop(sender);
-            assert_eq!(first_violation(&received, &["process-crash-register"], None).is_some(), is_violation);
+            let check = PrefixCheck::new(received, &["process-crash-register"], None);
+            assert_eq!(check.first_violation().is_some(), is_violation);
         }
     }
 

@@ -14,6 +14,7 @@ use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
+use crate::Host;
 use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
@@ -43,7 +44,7 @@ pub(super) fn run(
 ) -> Result<FinishedRun, RunError> {
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
-    let _log = start_log(&folder)?;
+    let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
     let custom =
         plan.system.kind.program().and_then(|program| {
             CustomTest::new(program, &plan.workload, folder.path(), &settings.executable)
@@ -61,11 +62,14 @@ pub(super) fn run(
         let may_be_known = subject.rules(plan, settings).may_be_known(None, |kind| kinds.contains(&kind));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
         let checkers = if may_be_allowed || may_be_known { &[] } else { subject.checkers };
-        follower = Follower::new(observer, checkers, plan.isolation);
+        follower = Follower::new(observer, checkers, plan.isolation, &settings.host);
         &mut follower
     };
     let outcome =
         execute(Source::Plan(plan), subject, folder, settings, observer, interrupted, |folder, trace| {
+            if let Host::Virtual(host) = &settings.host {
+                return host.start(plan);
+            }
             let (system, program) = match &plan.system.kind {
                 SystemKind::Reference(system) | SystemKind::ReferenceAsBlackBox(system) => {
                     (Some(system), None)

@@ -30,7 +30,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_core::{AnyProbe, Connections, History, Invariant, NodeNames, Roles, Time, Value, WorldError};
 use rashomon_plan::schedule::Schedule;
@@ -93,13 +93,27 @@ impl FinishedRun {
     pub fn add_note(&mut self, note: Note) -> Result<(), StoreError> {
         self.facts.record.notes.push(note.clone());
         self.verdict.notes.push(note);
-        self.write()
+        self.write_verdict()?;
+        self.write_reports()
     }
 
-    /// Writes the facts, the verdict and the reports.
-    fn write(&self) -> Result<(), StoreError> {
+    /// Writes the results of the run, and adds it to the index of runs.
+    fn publish(&self, settings: &Settings) -> Result<(), StoreError> {
+        self.write_verdict()?;
+        if settings.host.is_real() {
+            self.write_reports()?;
+            index::write(&settings.out)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the verdict with its facts.
+    fn write_verdict(&self) -> Result<(), StoreError> {
         self.folder.write_facts(&self.facts)?;
-        self.folder.write_verdict(&self.verdict)?;
+        self.folder.write_verdict(&self.verdict)
+    }
+
+    fn write_reports(&self) -> Result<(), StoreError> {
         #[cfg(feature = "live")]
         self.folder.write_junit(&self.verdict)?;
         self.folder.write_report_with(&self.verdict, Some(&self.history))
@@ -352,7 +366,7 @@ fn perform(
         source.with_clients(interpreter).with_rules(&rules).with_recorded_faults(recorded_faults);
     let (mut record, failure) = interpreter
         .with_stand_in(stand_in.as_mut())
-        .with_budget(settings.budget)
+        .with_budget(settings.budget.clone())
         .with_search(settings.search.clone())
         .run_with(shell.as_mut());
     let state = std::mem::take(&mut sink.state).finish();
@@ -422,7 +436,7 @@ fn execute(
     interrupted: &AtomicBool,
     start: impl FnOnce(&Path, &RunTrace) -> Result<Box<dyn RunWorld>, WorldError>,
 ) -> Result<FinishedRun, RunError> {
-    let begun = Instant::now();
+    let begun = settings.host.stopwatch();
     let commands = subject.commands.take();
     #[cfg(feature = "live")]
     let repeats = subject.repeats;
@@ -456,8 +470,7 @@ fn execute(
 
     observer.event(&Event::Phase(Phase::Reporting));
     let run = FinishedRun { folder, plan: stored_plan, verdict, history, failure, facts };
-    run.write()?;
-    index::write(&settings.out)?;
+    run.publish(settings)?;
     Ok(run)
 }
 

@@ -9,7 +9,7 @@ use rashomon_results::RunFolder;
 use rashomon_system_file::KnownEntry;
 use rashomon_verdict::check::Limits;
 
-use crate::{SearchRun, TimeBudget};
+use crate::{Host, SearchRun, TimeBudget};
 
 /// Maximum number of runs of the command that repeats a failed trial. A failure that shows in every third run
 /// is then missed less than 2% of the time.
@@ -43,6 +43,8 @@ pub struct Settings {
     pub keep_going: bool,
     /// Whether `command` accepts `--only`, so that a report can show the command for a single trial.
     pub selects_trials: bool,
+    /// The machine that runs the nodes.
+    pub host: Host,
     /// The time that the whole command may take.
     pub budget: TimeBudget,
     /// The search that the run belongs to, if any.

@@ -10,7 +10,7 @@ use rashomon_core::{History, Op, Trace, WorldError};
 pub use rashomon_entropy::seeded;
 use rashomon_plan::Plan;
 use rashomon_plan::schedule::Schedule;
-use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError, index};
+use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
 use rashomon_sim::Config;
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{CheckedRun, Facts, Rules, judge};
@@ -110,8 +110,7 @@ impl SimulatedRun {
         let verdict = judge(&checked, None);
         let (facts, history) = checked.into_parts();
         let run = FinishedRun { folder, plan: stored_plan, verdict, history, failure: None, facts };
-        run.write()?;
-        index::write(&settings.out)?;
+        run.publish(settings)?;
         Ok(run)
     }
 }

@@ -7,6 +7,8 @@
 #[cfg(feature = "live")]
 mod capacity;
 mod determinism;
+#[cfg(feature = "live")]
+mod exploration;
 mod seeds;
 mod workloads;
 #[cfg(test)]
@@ -26,6 +28,8 @@ use crate::{side_by_side, stop_if};
 #[cfg(feature = "live")]
 pub use capacity::{Capacity, MAX_CLUSTERS};
 pub use determinism::Difference;
+#[cfg(feature = "live")]
+pub use exploration::{Exploration, PlanRunner, SearchError};
 pub use seeds::{SeedResults, SeedRun, SweepOutcome, seed_name, swept_case};
 pub use workloads::workload_order;
 

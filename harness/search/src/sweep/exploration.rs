@@ -1,0 +1,221 @@
+//! The search of `rashomon explore`: one run after another, until a violation or the end of the budget.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use rashomon_core::Cause;
+use rashomon_plan::Plan;
+use rashomon_results::{Ended, Note, NoteKind, RunVerdict, Status};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, TimeBudget, not_run};
+
+use super::{Capacity, Sweep, swept_case};
+
+/// How often a search asks whether the machine has room for another cluster.
+const POLL: Duration = Duration::from_millis(50);
+
+/// Executes the runs of a search, and shows their progress.
+pub trait PlanRunner: Sync {
+    /// Runs a plan as a part of the search behind `link`.
+    fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError>;
+
+    /// Shows a line about the run of this plan.
+    fn log(&self, plan: &Plan, text: &str);
+}
+
+/// The error that ends a search: the harness has failed, or the system has never started.
+#[derive(Debug)]
+pub struct SearchError {
+    /// Whether the plan or the description of the system is wrong.
+    pub is_usage: bool,
+    /// The message.
+    pub text: String,
+}
+
+/// A search within a time budget.
+pub struct Exploration<'a> {
+    /// Executes the runs.
+    pub runner: &'a dyn PlanRunner,
+    /// The time for all runs.
+    pub budget: TimeBudget,
+    /// Maximum number of clusters at once.
+    pub jobs: usize,
+    /// Estimates how many clusters the machine can run at once. `None` if that number is fixed.
+    pub capacity: Option<Mutex<Capacity>>,
+    /// Whether the search goes on after a violation.
+    pub keep_going: bool,
+    /// What the runs have learned so far.
+    pub experience: Experience,
+    /// Interrupts the runs. The search sets it when it has its result.
+    pub interrupted: &'a AtomicBool,
+}
+
+impl Exploration<'_> {
+    /// Runs the first of the `plans`, and as many others as fit. `collect` gets each run that counts. An
+    /// invalid plan is reported only if a plan like `typical` would still fit.
+    pub fn run(
+        &self,
+        typical: &Plan,
+        plans: impl Iterator<Item = Result<Plan, String>> + Send,
+        mut collect: impl FnMut(Result<FinishedRun, RunError>) + Send,
+    ) -> (Sweep, Option<SearchError>) {
+        let plans = plans.enumerate().map_while(|(count, plan)| {
+            if count > 0 && !self.await_turn(plan.as_ref().unwrap_or(typical)) {
+                return None;
+            }
+            Some(plan.map(|mut plan| (self.experience.begin(&mut plan), plan)))
+        });
+        let execute = |begun: Result<(SearchRun, Plan), String>| {
+            begun.map(|(link, plan)| (self.runner.run(&plan, &link), link, plan))
+        };
+        let mut error = None;
+        let sweep = Sweep::run(plans.fuse(), self.jobs, self.interrupted, execute, |sweep, run| match run {
+            Ok((outcome, link, plan)) => {
+                if let Some(outcome) = self.record(sweep, &plan, link, outcome, &mut error) {
+                    collect(outcome);
+                }
+            }
+            Err(text) => {
+                error = Some(SearchError { is_usage: true, text });
+                self.stop(sweep);
+            }
+        });
+        (sweep, error)
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Relaxed)
+    }
+
+    fn capacity(&self) -> Option<MutexGuard<'_, Capacity>> {
+        Some(self.capacity.as_ref()?.lock().expect("no thread panics while it holds the lock"))
+    }
+
+    /// Waits until the machine has room for a run. Returns false if the search ends first.
+    fn await_turn(&self, plan: &Plan) -> bool {
+        loop {
+            let running = self.experience.running();
+            let fits = self.experience.fits(plan, &self.budget);
+            if self.is_interrupted() || !fits && running == 0 {
+                return false;
+            }
+            let has_room = self.capacity().is_none_or(|mut capacity| {
+                capacity.measure(self.experience.testing());
+                running < capacity.limit()
+            });
+            if fits && has_room {
+                return true;
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+
+    /// Ends the search, and interrupts its other runs.
+    fn stop(&self, sweep: &mut Sweep) {
+        sweep.is_over = true;
+        self.interrupted.store(true, Ordering::Relaxed);
+    }
+
+    /// Adds a run to the sweep, and returns it unless it is left out. The next run may begin as soon as `link`
+    /// has ended.
+    fn record(
+        &self,
+        sweep: &mut Sweep,
+        plan: &Plan,
+        link: SearchRun,
+        mut outcome: Result<FinishedRun, RunError>,
+        error: &mut Option<SearchError>,
+    ) -> Option<Result<FinishedRun, RunError>> {
+        let has_overlapped = link.has_overlapped() && self.capacity.is_some();
+        if self.is_left_out(sweep, plan, outcome.as_ref(), has_overlapped) {
+            link.end(None, &self.budget);
+            return None;
+        }
+        let verdict = self.add_case(sweep, plan, outcome.as_ref(), error);
+        let text = match verdict.status {
+            // Print the reason now, because the summary at the end may omit this run.
+            Status::Unknown => format!("unknown: {}", verdict.summary.lines().next().unwrap_or_default()),
+            other => other.to_string(),
+        };
+        self.runner.log(plan, &text);
+        if verdict.problems.iter().any(|problem| problem.cause == Cause::Starved)
+            && let Some(mut capacity) = self.capacity()
+        {
+            let half = capacity.limit() / 2;
+            capacity.restrict(half);
+        }
+        let is_invalid = verdict.status == Status::Invalid;
+        if error.is_some() || is_invalid && !self.keep_going {
+            self.stop(sweep);
+        }
+        link.end(outcome.as_ref().ok(), &self.budget);
+        if let Ok(run) = &mut outcome {
+            let program = plan.system.kind.program();
+            if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {
+                let text = "several clusters ran at once; if they share files outside {dir}, use --jobs 1";
+                run.verdict.notes.push(Note::new(NoteKind::Overlap, text.to_owned()));
+            }
+        }
+        Some(outcome)
+    }
+
+    /// Returns the verdict on a run, and adds its case. Sets `error` if the search cannot go on.
+    fn add_case(
+        &self,
+        sweep: &mut Sweep,
+        plan: &Plan,
+        outcome: Result<&FinishedRun, &RunError>,
+        error: &mut Option<SearchError>,
+    ) -> RunVerdict {
+        match outcome {
+            Ok(run) => {
+                if let Some(failure) = &run.failure {
+                    *error = Some(SearchError { is_usage: false, text: failure.to_string() });
+                }
+                sweep.cases.push(swept_case(plan, &run.verdict));
+                run.verdict.clone()
+            }
+            Err(failure) => {
+                let verdict = not_run(plan, failure.to_string());
+                // If an earlier run started, the system file is not at fault.
+                if failure.is_usage() && !sweep.cases.is_empty() || self.is_interrupted() {
+                    sweep.cases.push(swept_case(plan, &verdict));
+                } else {
+                    *error = Some(SearchError { is_usage: failure.is_usage(), text: failure.to_string() });
+                }
+                verdict
+            }
+        }
+    }
+
+    /// Whether to omit a run from the results, because only the other runs of the search kept it from
+    /// finishing. For example, it was interrupted when another run found a violation.
+    fn is_left_out(
+        &self,
+        sweep: &Sweep,
+        plan: &Plan,
+        outcome: Result<&FinishedRun, &RunError>,
+        has_overlapped: bool,
+    ) -> bool {
+        match outcome {
+            Ok(FinishedRun { verdict, .. }) => {
+                sweep.is_over && verdict.ended == Ended::Interrupted && verdict.status != Status::Invalid
+            }
+            Err(_) if sweep.is_over => true,
+            // Two clusters may need the same socket or lock file.
+            Err(error)
+                if has_overlapped
+                    && error.is_usage()
+                    && let Some(mut capacity) = self.capacity() =>
+            {
+                capacity.restrict(1);
+                self.runner.log(
+                    plan,
+                    &format!("it fails beside another cluster, so one runs at a time from now on: {error}"),
+                );
+                true
+            }
+            Err(_) => false,
+        }
+    }
+}
