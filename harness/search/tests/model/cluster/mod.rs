@@ -1,0 +1,125 @@
+//! The nodes of a model program, and the network between them.
+//!
+//! A call between nodes takes no time: it succeeds, is refused, or gets no answer. That is enough, because the
+//! harness sees only requests, exits and health checks.
+
+mod node;
+mod store;
+mod supervisor;
+mod service;
+mod flaws;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use rashomon_core::switch::Switch;
+use rashomon_core::{Event, FaultRecord, Link, NodeId, Rng, Roles, Time};
+use rashomon_plan::Plan;
+
+use crate::oracle::Oracle;
+use crate::program::{Program, millis};
+use crate::system_file::RECOVERY_TIMEOUT;
+pub(crate) use node::{Node, State};
+use store::Store;
+
+/// The period of all background work.
+pub(crate) const TICK: Duration = millis(100);
+
+pub(crate) struct Cluster {
+    pub(crate) program: Program,
+    pub(crate) now: Time,
+    pub(crate) ids: Vec<NodeId>,
+    pub(crate) apis: Vec<NodeId>,
+    /// The node that has the store. Without a role `db`, it is the `api`.
+    pub(crate) database: NodeId,
+    pub(crate) nodes: BTreeMap<NodeId, Node>,
+    pub(crate) store: Store,
+    pub(crate) switch: Switch,
+    pub(crate) faults: FaultRecord,
+    /// The events that the interpreter has not seen yet.
+    pub(crate) events: VecDeque<Event>,
+    pub(crate) restart_timeout: Duration,
+    /// Whether a fault has ever been injected.
+    pub(crate) had_fault: bool,
+    /// The number of replies to clients and tests.
+    pub(crate) replies: u64,
+    /// The number of jobs that all workers have done.
+    jobs_done: usize,
+    rng: Rng,
+    oracle: Arc<Mutex<Oracle>>,
+}
+
+/// What the sender of a message sees.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Contact {
+    Answered,
+    Refused,
+    Silent,
+}
+
+impl Cluster {
+    pub(crate) fn new(program: &Program, plan: &Plan, oracle: Arc<Mutex<Oracle>>) -> Cluster {
+        let ids = NodeId::first(plan.nodes);
+        let roles = Roles::assign(&plan.system.roles, &ids).unwrap();
+        let apis = roles.nodes("api").to_vec();
+        Cluster {
+            program: *program,
+            now: Time::ZERO,
+            database: if ids.len() == 1 { ids[0] } else { roles.nodes("db")[0] },
+            nodes: ids.iter().map(|id| (*id, Node::default())).collect(),
+            ids,
+            apis,
+            store: Store::default(),
+            switch: Switch::new(plan.seed.split("switch")),
+            faults: FaultRecord::default(),
+            events: VecDeque::new(),
+            restart_timeout: RECOVERY_TIMEOUT,
+            had_fault: false,
+            replies: 0,
+            jobs_done: 0,
+            rng: plan.seed.split("program").rng(),
+            oracle,
+        }
+    }
+
+    pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
+        self.nodes.get_mut(&id).unwrap()
+    }
+
+    pub(crate) fn oracle(&self) -> MutexGuard<'_, Oracle> {
+        self.oracle.lock().unwrap()
+    }
+
+    pub(crate) fn tick(&mut self) {
+        self.oracle().pass_time(TICK, self.faults.is_active());
+        for id in self.ids.clone() {
+            self.supervise(id);
+            if self.node(id).is_serving() {
+                self.read_clock(id);
+                self.work_in_background(id);
+            }
+        }
+    }
+
+    /// Sends a message and its reply.
+    pub(crate) fn contact(&mut self, from: NodeId, to: NodeId) -> Contact {
+        if !self.delivers(from, to) {
+            return Contact::Silent;
+        }
+        let node = self.node(to);
+        node.missed += u64::from(node.is_absent);
+        let is_ready = node.state == State::Ready;
+        if node.is_off || is_ready && node.process.is_paused || !self.delivers(to, from) {
+            Contact::Silent
+        } else if is_ready {
+            Contact::Answered
+        } else {
+            Contact::Refused
+        }
+    }
+
+    fn delivers(&mut self, from: NodeId, to: NodeId) -> bool {
+        !self.switch.route(self.now, Link { from, to }, 1).deliveries.is_empty()
+    }
+}

@@ -1,0 +1,141 @@
+//! Draws scenarios. Each choice shrinks towards the plainest one.
+
+use std::fmt::Debug;
+use std::ops::Range;
+use std::time::Duration;
+
+use proptest::prelude::*;
+use proptest::sample::{select, subsequence};
+
+use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
+use crate::scenario::Scenario;
+use crate::system_file::roles;
+
+/// A scenario for a program with this flaw, or for a correct one.
+pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
+    (select(designs(flaw)), select(&[10, 5, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
+        let load = (0..1000_u64, 2..7_u32);
+        let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
+        (traits(rate), faults(layout, flaw), load, command).prop_map(
+            move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {
+                program: Program { layout, workload, traits, flaw },
+                plan: format!("seed = {seed}\nrate = {rate}\nconcurrency = {clients}\n{faults}"),
+                budget,
+                keep_going,
+                ..Scenario::default()
+            },
+        )
+    })
+}
+
+/// The layouts and workloads in which a flaw can happen.
+fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
+    use Layout::{Balanced, Queue, Replicas, Single, Tiers};
+    use Workload::{HomePage, Records, Register, Set, TestsOnly};
+    let layouts: &[Layout] = match flaw {
+        Some(Flaw::StuckWorker) => &[Queue],
+        Some(Flaw::StuckReplica | Flaw::StaleReads) => &[Replicas],
+        Some(Flaw::NeverReconnects | Flaw::BrokenPool) => &[Tiers, Balanced, Replicas, Queue],
+        _ => &[Single, Tiers, Balanced, Replicas, Queue],
+    };
+    let workloads: &[Workload] = match flaw {
+        Some(Flaw::LockedKey) => &[Set, Register],
+        Some(Flaw::LosesWrites | Flaw::StaleReads) => &[Set, Records, Register],
+        _ => &[Set, Records, Register, HomePage, TestsOnly],
+    };
+    let all = layouts.iter().flat_map(|layout| workloads.iter().map(|workload| (*layout, *workload)));
+    // A register must be linearizable, so it would make asynchronous writes a flaw.
+    all.filter(|(layout, workload)| !layout.is_asynchronous() || *workload != Register).collect()
+}
+
+/// One of the `values` in a quarter of the cases, and otherwise the default.
+fn sometimes<T: Debug + Default>(values: impl Strategy<Value = T>) -> impl Strategy<Value = T> {
+    proptest::option::weighted(0.25, values).prop_map(Option::unwrap_or_default)
+}
+
+fn delay(milliseconds: Range<u64>) -> impl Strategy<Value = Duration> {
+    sometimes(milliseconds.prop_map(millis))
+}
+
+prop_compose! {
+    /// Traits with which a program keeps the promises of its system file, and carries this rate.
+    fn traits(rate: u64)(
+        slow_start in delay(100..3000),
+        cold_start in delay(500..3000),
+        latency in delay(10..300),
+        service_time in delay(1..500 / rate),
+        error_percent in sometimes(1..4_u32),
+        unanswered_request in sometimes(1..300_u64),
+        refuses_cleanly in sometimes(Just(true)),
+        lag in delay(100..3000),
+        job_time in delay(1..1000 / rate),
+        jobs_per_worker in sometimes(5 * rate..10 * rate),
+        breaker in delay(100..6000),
+        exits_without_database in sometimes(Just(true)),
+        restart_policy in sometimes(Just(true)),
+        health_checks in sometimes(Just(true)),
+        own_tests in sometimes(Just(true)),
+    ) -> Traits {
+        Traits {
+            slow_start, cold_start, latency, service_time, error_percent, unanswered_request, refuses_cleanly,
+            lag, job_time, jobs_per_worker, breaker, exits_without_database, restart_policy, health_checks,
+            own_tests,
+        }
+    }
+}
+
+/// The lines of a plan that describe its faults.
+fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
+    let mut pool = vec!["kill", "power-off", "pause", "stop", "restart", "clock"];
+    if layout != Layout::Single {
+        pool.extend(["partition", "isolate"]);
+    }
+    // Most plans have a kind of fault that can trigger the flaw.
+    let trigger = if flaw == Some(Flaw::NeedsMonotonicClock) { "clock" } else { "kill" };
+    let kinds =
+        (subsequence(pool, 1..3), proptest::bool::weighted(0.6)).prop_map(move |(mut kinds, has_trigger)| {
+            if has_trigger && !kinds.contains(&trigger) {
+                kinds[0] = trigger;
+            }
+            kinds
+        });
+    let timed = (kinds.clone(), 2..12_u64).prop_map(|(kinds, interval)| {
+        format!(
+            "time-limit = '{}s'\nnemesis = {{ kinds = {kinds:?}, interval = '{interval}s' }}",
+            interval * 6
+        )
+    });
+    let trials = (kinds.clone(), any::<bool>(), sometimes((10..40_u64).prop_map(Some))).prop_map(
+        |(kinds, search, limit)| {
+            let limit = limit.map(|limit| format!("time-limit = '{limit}s'\n")).unwrap_or_default();
+            format!("{limit}nemesis = {{ kinds = {kinds:?}, adaptive = true, search = {search} }}")
+        },
+    );
+    prop_oneof![
+        1 => Just("nemesis.kinds = []".to_owned()),
+        6 => kinds.prop_flat_map(move |kinds| script(layout, kinds)),
+        3 => timed,
+        6 => trials,
+    ]
+}
+
+/// Up to three faults, which may overlap. The last may still be active at the time limit.
+fn script(layout: Layout, kinds: Vec<&'static str>) -> impl Strategy<Value = String> {
+    let step = (select(kinds), select(roles(layout)), 1..25_u64, 1..8_u64);
+    (proptest::collection::vec(step, 1..4), 2..20_u64).prop_map(|(steps, rest)| {
+        let mut at = 0;
+        let mut lines = Vec::new();
+        for (kind, (role, _), gap, length) in steps {
+            at += gap;
+            let details = match kind {
+                "partition" => "shape = 'halves'".to_owned(),
+                "clock" => format!("target.role = '{role}', skew.ahead = '1m'"),
+                _ => format!("target.role = '{role}'"),
+            };
+            lines.push(format!(
+                "{{ at = '{at}s', for = '{length}s', do = {{ fault = '{kind}', {details} }} }}"
+            ));
+        }
+        format!("time-limit = '{}s'\nnemesis.script = [{}]", at + rest, lines.join(", "))
+    })
+}

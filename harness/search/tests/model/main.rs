@@ -1,0 +1,24 @@
+//! Tests the harness itself, with model programs in virtual time.
+//!
+//! A *model program* stands for an external program. It has *traits*, which are correct, and at most one
+//! *flaw*. Its system file, its plan, the interpreter, the nemesis and the judge are the real ones. Only the
+//! processes and the clock are simulated.
+//!
+//! The model knows whether its flaw has happened, so it is the oracle. It shares no logic with the judge.
+
+#![cfg(feature = "live")]
+
+mod program;
+mod system_file;
+mod oracle;
+mod cluster;
+mod world;
+mod scenario;
+mod outcome;
+
+mod draw;
+mod property;
+mod rules;
+
+#[path = "../../../../checkers/tests/checkers/cases.rs"]
+mod cases;

@@ -1,0 +1,84 @@
+//! What has really happened to a model program, and which verdicts that allows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_core::{FaultKind, NodeId};
+
+use crate::program::seconds;
+
+/// A timed fault may interrupt a recovery during its first 10 s, and so repair a process unnoticed. Damage
+/// that has stayed for this long without a fault is lasting.
+const LASTING: Duration = seconds(11);
+
+/// How far the flaw of a program has got.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Truth {
+    /// No flaw has happened. The verdict must be valid.
+    #[default]
+    Correct,
+    /// The flaw has happened, but it was soon repaired, or the clients may be unable to see it. Any verdict
+    /// is right.
+    Hidden,
+    /// The flaw has lasted, and a client could see it. The verdict must be invalid.
+    Evident,
+}
+
+/// When the harness must notice a broken process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Visibility {
+    /// Nothing in the test is sure to show the damage.
+    Never,
+    /// At the end of a trial or of the run. Only then does the harness run `verify` and repeat stale reads.
+    /// Between timed faults, it misses such damage if the next fault repairs it.
+    InChecks,
+    /// Requests or health checks show the damage all the time.
+    Always,
+}
+
+/// Follows all clusters of a scenario.
+#[derive(Debug, Default)]
+pub(crate) struct Oracle {
+    pub(crate) truth: Truth,
+    /// The processes that are visibly broken now, and for how long each has been so without a fault.
+    broken: BTreeMap<NodeId, (Visibility, Duration)>,
+    /// The kinds of fault that have hit a request, a message, a write or a clock.
+    pub(crate) effective_faults: BTreeSet<FaultKind>,
+    /// The number of faults in all clusters.
+    pub(crate) injections: usize,
+}
+
+impl Oracle {
+    /// Records damage that no restart repairs.
+    pub(crate) fn record_damage(&mut self, is_visible: bool) {
+        self.truth = self.truth.max(if is_visible { Truth::Evident } else { Truth::Hidden });
+    }
+
+    /// Records damage that ends with the process of this node.
+    pub(crate) fn record_broken_process(&mut self, node: NodeId, visibility: Visibility) {
+        self.record_damage(false);
+        if visibility != Visibility::Never {
+            self.broken.entry(node).or_insert((visibility, Duration::ZERO));
+        }
+    }
+
+    pub(crate) fn record_end_of_process(&mut self, node: NodeId) {
+        self.broken.remove(&node);
+    }
+
+    pub(crate) fn pass_time(&mut self, time: Duration, has_fault: bool) {
+        for (visibility, calm) in self.broken.values_mut() {
+            *calm = if has_fault { Duration::ZERO } else { *calm + time };
+            if *calm >= LASTING && *visibility == Visibility::Always {
+                self.truth = Truth::Evident;
+            }
+        }
+    }
+
+    /// Records that a trial or a cluster has ended. Damage that is still there is lasting.
+    pub(crate) fn record_end_of_test(&mut self) {
+        if !std::mem::take(&mut self.broken).is_empty() {
+            self.truth = Truth::Evident;
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! The verdict on any scenario agrees with the oracle.
+
+use std::cell::Cell;
+
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestRunner};
+use rashomon_core::{FaultKind, Seed};
+use rashomon_plan::Nemesis;
+use rashomon_results::{NoteKind, Status};
+use rashomon_run::FinishedRun;
+use rashomon_verdict::stored::{Options, judge_folder};
+
+use crate::cases::cases;
+use crate::draw;
+use crate::oracle::Truth;
+use crate::outcome::Outcome;
+use crate::program::{Flaw, Layout, Program, Workload};
+use crate::scenario::Scenario;
+
+pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCaseError> {
+    let is_right = match outcome.oracle.truth {
+        Truth::Correct => {
+            outcome.status == Status::Valid
+                || is_vacuous(outcome)
+                    && (has_untested_fault(outcome) || has_hidden_service(&scenario.program))
+        }
+        Truth::Hidden => true,
+        Truth::Evident => {
+            outcome.status == Status::Invalid || scenario.budget.is_some() && lacks_control_run(outcome)
+        }
+    };
+    prop_assert!(is_right, "{outcome}");
+    for run in &outcome.runs {
+        prop_assert!(run.failure.is_none(), "the harness has failed: {:?}", run.failure);
+        let stored = judge_folder(&run.folder, Options::default()).unwrap().verdict;
+        prop_assert_eq!(stored.status, run.verdict.status, "judged again: {}", stored.summary);
+    }
+    Ok(())
+}
+
+/// Whether the verdict says only that some runs have tested too little.
+fn is_vacuous(outcome: &Outcome) -> bool {
+    outcome.runs.iter().all(|run| run.verdict.status == Status::Valid || run.verdict.is_vacuous())
+}
+
+/// Whether the harness may be unable to see that the test depends on a service. The home page needs no
+/// worker, and the traffic of `[tests]` does not stand out from that of a service that polls.
+fn has_hidden_service(program: &Program) -> bool {
+    let design = (program.layout, program.workload);
+    !program.traits.health_checks
+        && matches!(
+            design,
+            (Layout::Queue, Workload::HomePage) | (Layout::Queue | Layout::Replicas, Workload::TestsOnly)
+        )
+}
+
+/// Whether a planned fault was not tested. A fault at a fixed time may meet no
+/// request or no running node, and a time limit may come before a fault.
+fn has_untested_fault(outcome: &Outcome) -> bool {
+    let Outcome { plan, oracle, runs, .. } = outcome;
+    let is_untested = |kind| kind != FaultKind::SlowDisk && !oracle.effective_faults.contains(&kind);
+    let steps = if let Nemesis::Script(script) = &plan.nemesis { script.steps.len() } else { 0 };
+    plan.kinds().into_iter().any(is_untested) || oracle.injections < steps * runs.len()
+}
+
+/// Whether the verdict is unknown because the budget had no time for a control run.
+fn lacks_control_run(outcome: &Outcome) -> bool {
+    let is_skipped = |run: &FinishedRun| {
+        run.facts.control_run.is_none()
+            && run.verdict.notes.iter().any(|note| note.kind == NoteKind::ControlRun)
+    };
+    outcome.status == Status::Unknown && outcome.runs.iter().any(is_skipped)
+}
+
+/// Checks scenarios with this flaw, until it was evident in `count` of them. Without a flaw, `count` must be
+/// valid. So the test fails if it rarely reaches its subject.
+fn check_scenarios(flaw: Option<Flaw>, count: u32) {
+    let mut config = ProptestConfig {
+        cases: cases(count),
+        max_global_rejects: cases(count) * 20,
+        max_shrink_iters: 200,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    if let RngSeed::Fixed(seed) = &mut config.rng_seed {
+        // Otherwise all flaws would get the same traits and plans.
+        *seed = Seed(*seed).split(&format!("{flaw:?}")).0;
+    }
+    let passed = Cell::new(0);
+    let has_failed = Cell::new(false);
+    let result = TestRunner::new(config).run(&draw::scenario(flaw), |scenario| {
+        let outcome = scenario.run();
+        check(&scenario, &outcome).inspect_err(|_| has_failed.set(true))?;
+        passed.set(passed.get() + u32::from(!has_failed.get()));
+        prop_assume!(match flaw {
+            Some(_) => outcome.oracle.truth == Truth::Evident,
+            None => outcome.status == Status::Valid,
+        });
+        Ok(())
+    });
+    result.unwrap_or_else(|error| panic!("{flaw:?}, after {} scenarios: {error}", passed.get()));
+}
+
+#[test]
+fn a_correct_program_is_valid() {
+    check_scenarios(None, 30);
+}
+
+#[test]
+fn a_lasting_flaw_that_a_client_could_see_is_invalid() {
+    for flaw in Flaw::ALL {
+        check_scenarios(Some(flaw), 4);
+    }
+}

@@ -1,0 +1,139 @@
+//! Runs a model program as `rashomon test` and `rashomon explore` would.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use rashomon_core::{DiskKind, FabricKind, Time};
+use rashomon_plan::{Environment, Faults, Plan, PlanFile};
+use rashomon_results::{RunInfo, Shard};
+use rashomon_run::progress::{Event, Observer};
+use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings, TimeBudget, VirtualHost};
+use rashomon_search::sweep::{Exploration, PlanRunner};
+
+use crate::outcome::Outcome;
+use crate::program::Program;
+use crate::system_file;
+use crate::world::ModelHost;
+
+const DEFAULT_RATE: u32 = 10;
+
+/// A program, a plan and a command. The same scenario always has the same outcome.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scenario {
+    pub(crate) program: Program,
+    /// A plan file in TOML, without `version` and `system`.
+    pub(crate) plan: String,
+    /// Further lines of the system file, such as `[[known]]` entries.
+    pub(crate) system_file: &'static str,
+    /// With a budget, the command is `explore`, and runs the plan with one seed after another.
+    pub(crate) budget: Option<Duration>,
+    pub(crate) keep_going: bool,
+}
+
+impl Scenario {
+    pub(crate) fn new(program: Program, plan: &str) -> Scenario {
+        Scenario { program, plan: plan.to_owned(), ..Scenario::default() }
+    }
+
+    pub(crate) fn run(&self) -> Outcome {
+        // Results are synced, which takes no time in memory.
+        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let plan = self.assemble(folder.path());
+        let model = Arc::new(ModelHost::new(self.program));
+        let host = Host::Virtual(model.clone());
+        let settings = Settings {
+            out: folder.path().to_owned(),
+            no_trace: true,
+            use_known: true,
+            keep_going: self.keep_going && self.budget.is_none(),
+            budget: self.budget.map(|length| TimeBudget::start_on(&host, length)).unwrap_or_default(),
+            host,
+            ..Settings::default()
+        };
+        let runner = Runner { model: &model, settings, interrupted: AtomicBool::new(false) };
+        let mut runs = Vec::new();
+        let (status, summary) = if self.budget.is_some() {
+            let search = Exploration {
+                runner: &runner,
+                budget: runner.settings.budget.clone(),
+                jobs: 1,
+                capacity: None,
+                keep_going: self.keep_going,
+                experience: Experience::default(),
+                interrupted: &runner.interrupted,
+            };
+            let plans =
+                (plan.seed.0..).map(|seed| Ok(Plan { seed: rashomon_core::Seed(seed), ..plan.clone() }));
+            let (mut sweep, error) = search.run(&plan, plans, |run| runs.extend(run));
+            sweep.errors.extend(error.map(|error| error.text));
+            let suite = sweep.into_suite("explore", RunInfo::default(), Shard::WHOLE, 1);
+            (suite.status, suite.summary)
+        } else {
+            runs.push(runner.test(&plan, None).unwrap_or_else(|error| panic!("{error}")));
+            (runs[0].verdict.status, runs[0].verdict.summary.clone())
+        };
+        let oracle = std::mem::take(&mut *model.oracle.lock().unwrap());
+        let clusters = model.clusters.load(Ordering::Relaxed);
+        Outcome {
+            status,
+            summary,
+            runs,
+            plan,
+            oracle,
+            clusters,
+            elapsed: model.now().since(Time::ZERO),
+            folder,
+        }
+    }
+
+    fn assemble(&self, folder: &Path) -> Plan {
+        let path = folder.join("model.toml");
+        std::fs::write(&path, system_file::text(&self.program) + self.system_file).unwrap();
+        let file: PlanFile =
+            rashomon_plan::parse("plan.toml", &format!("version = 1\n{}", self.plan)).unwrap();
+        let flags = PlanFile {
+            system: Some(path.display().to_string()),
+            rate: file.rate.or(Some(DEFAULT_RATE)),
+            // The defaults of these two depend on the machine.
+            fabric: Some(FabricKind::Tun),
+            disk: Some(DiskKind::default()),
+            ..file
+        };
+        let faults = Faults { environment: Environment::VirtualHost, ..Faults::default() };
+        Plan::assemble(flags, None, None, faults, 1).unwrap()
+    }
+}
+
+struct Runner<'a> {
+    model: &'a ModelHost,
+    settings: Settings,
+    interrupted: AtomicBool,
+}
+
+impl Runner<'_> {
+    fn test(&self, plan: &Plan, search: Option<SearchRun>) -> Result<FinishedRun, RunError> {
+        let settings = Settings { search, ..self.settings.clone() };
+        rashomon_run::live(plan, &settings, &mut TrialEnds(self.model), &self.interrupted)
+    }
+}
+
+impl PlanRunner for Runner<'_> {
+    fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
+        self.test(plan, Some(link.clone()))
+    }
+
+    fn log(&self, _plan: &Plan, _text: &str) {}
+}
+
+/// Reports the end of each trial to the oracle, but not its result.
+struct TrialEnds<'a>(&'a ModelHost);
+
+impl Observer for TrialEnds<'_> {
+    fn event(&mut self, event: &Event<'_>) {
+        if let Event::Trial(_) = event {
+            self.0.oracle.lock().unwrap().record_end_of_test();
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! The world of a model program. Towards the interpreter, it behaves like the live world on the `tun` fabric.
+//!
+//! It has no breakpoints, and no faults of single connections, files or threads.
+
+mod host;
+mod clients;
+mod smoke_test;
+mod faults;
+mod capabilities;
+
+use std::time::Duration;
+
+use rashomon_core::client::Policy;
+use rashomon_core::{
+    Call, Connections, Disruption, Event, FaultId, FaultRecord, Impact, Instrumentation, NodeId, Supervision,
+    TestCommand, Time, UserTests, World, WorldError,
+};
+use rashomon_results::Network;
+use rashomon_run::{Finished, RunWorld};
+
+use crate::cluster::{Cluster, Node, State, TICK};
+use clients::Clients;
+use host::Clock;
+pub(crate) use host::ModelHost;
+use smoke_test::SmokeTest;
+
+struct ModelWorld {
+    cluster: Cluster,
+    clients: Clients,
+    policy: Policy,
+    test: Option<(TestCommand, SmokeTest)>,
+    /// One entry for each process that a fault has asked to stop.
+    stops: Vec<FaultId>,
+    next_tick: Time,
+    clock: Clock,
+}
+
+impl ModelWorld {
+    fn new(cluster: Cluster, clock: Clock) -> ModelWorld {
+        ModelWorld {
+            cluster,
+            clients: Clients::default(),
+            policy: clients::policy(),
+            test: None,
+            stops: Vec::new(),
+            next_tick: Time::ZERO,
+            clock,
+        }
+    }
+
+    /// Carries out the next step, if one is due by `until`. Time passes only here.
+    fn step(&mut self, until: Time) -> bool {
+        let due = self.next_tick.min(self.clients.next_due());
+        let now = due.min(until).max(self.cluster.now);
+        self.clock.advance(now.since(self.cluster.now));
+        self.cluster.now = now;
+        if self.next_tick <= now {
+            self.next_tick = now + TICK;
+            self.cluster.tick();
+            if let Some((_, test)) = &mut self.test {
+                test.tick(&mut self.cluster);
+            }
+        } else if due <= now {
+            self.clients.step(&mut self.cluster);
+        }
+        due <= now
+    }
+
+    fn select(&self, condition: fn(&Node) -> bool) -> Vec<NodeId> {
+        self.cluster.nodes.iter().filter(|(_, node)| condition(node)).map(|(id, _)| *id).collect()
+    }
+}
+
+impl World for ModelWorld {
+    fn nodes(&self) -> &[NodeId] {
+        &self.cluster.ids
+    }
+
+    fn now(&self) -> Time {
+        self.cluster.now
+    }
+
+    fn call(&mut self, call: Call) {
+        self.clients.call(call, self.policy, self.cluster.now);
+    }
+
+    fn call_limit(&self) -> Duration {
+        self.policy.deadline
+    }
+
+    fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
+        self.cluster.had_fault = true;
+        self.cluster.oracle().injections += 1;
+        FaultRecord::inject(self, id, disruption)
+    }
+
+    fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
+        let kind = self.cluster.faults.kind(id);
+        let impact = FaultRecord::heal(self, id)?;
+        self.cluster.oracle().effective_faults.extend(kind.filter(|_| impact.took_effect));
+        for node in self.cluster.nodes.values_mut() {
+            node.deadline = self.cluster.now + self.cluster.restart_timeout;
+        }
+        Ok(impact)
+    }
+
+    fn verify_healed(&mut self) -> Result<(), WorldError> {
+        self.cluster.faults.verify_healed()?;
+        let stays_down = |event: &Event| matches!(event, Event::Exit { exit, .. } if !exit.restarts);
+        let is_pending = |node: &Node| node.is_coming_back() || node.process.stop_request.is_some();
+        let mut starting = self.cluster.ids.clone();
+        loop {
+            if self.cluster.events.iter().any(stays_down) {
+                return Err(WorldError::NotHealed("a program has exited".to_owned()));
+            }
+            starting.retain(|id| is_pending(&self.cluster.nodes[id]));
+            if starting.is_empty() {
+                break;
+            }
+            self.step(Time::MAX);
+        }
+        let down = self.select(|node| matches!(node.state, State::Killed | State::Crashed));
+        down.first().map_or(Ok(()), |id| Err(WorldError::NotHealed(format!("{id} is down"))))
+    }
+
+    fn end_warm_up(&mut self) -> Result<(), WorldError> {
+        Ok(())
+    }
+
+    fn running(&self) -> Vec<NodeId> {
+        self.select(Node::is_running)
+    }
+
+    fn ready(&self) -> Vec<NodeId> {
+        self.select(Node::is_serving)
+    }
+
+    fn poll(&mut self, until: Time) -> Option<Event> {
+        while self.cluster.events.is_empty() && self.step(until) {}
+        self.cluster.events.pop_front()
+    }
+
+    fn user_tests(&mut self) -> Result<&mut dyn UserTests, WorldError> {
+        Ok(self)
+    }
+
+    fn supervision(&mut self) -> Result<&mut dyn Supervision, WorldError> {
+        Ok(self)
+    }
+
+    fn connections(&self) -> Result<&dyn Connections, WorldError> {
+        Ok(self)
+    }
+
+    fn instrumentation(&mut self) -> Result<&mut dyn Instrumentation, WorldError> {
+        Ok(self)
+    }
+}
+
+impl RunWorld for ModelWorld {
+    fn is_real(&self) -> bool {
+        false
+    }
+
+    fn finish(&mut self) -> Result<Finished, WorldError> {
+        self.cluster.oracle().record_end_of_test();
+        Ok(Finished {
+            network: Network::new(self.cluster.switch.counts(), Vec::new()),
+            service_messages: None,
+        })
+    }
+}
