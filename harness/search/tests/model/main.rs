@@ -19,6 +19,7 @@ mod outcome;
 mod draw;
 mod property;
 mod rules;
+mod regressions;
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]
 mod cases;

@@ -4,7 +4,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, Time,
+    AnyProbe, Class, Cluster, Event as WorldEvent, JobsDone, NodeId, Op, ProbeKind, ProcessExit, TestCommand,
+    Time,
 };
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_plan::Nemesis;
@@ -294,14 +295,17 @@ impl Interpreter<'_> {
         let roles = &self.faults.roles;
         let role = roles.of(exit.node).map_or("", |role| role.name.as_str());
         let Some(has_readiness_check) = workers.get(role) else { return JobsDone::No };
-        let progress = self.workload.inner_mut().backlog().map_or(Time::ZERO, |backlog| backlog.progress());
-        if exit.ready_for.is_zero() || progress == Time::ZERO {
+        let progress = self.workload.inner_mut().backlog().map(|backlog| backlog.progress());
+        // Without a backlog, only `verify` sees whether jobs get done.
+        let may_have_jobs =
+            progress.map_or(program.test_command(TestCommand::Verify).is_some(), |at| at > Time::ZERO);
+        if exit.ready_for.is_zero() || !may_have_jobs {
             return JobsDone::No;
         }
         // With only `settle`, or beside another such role, this one may have nothing to do with the workload.
         let is_needed = program.has_jobs() && workers.len() == 1;
         let has_started = *has_readiness_check || roles.nodes(role).len() == 1;
-        if is_needed && has_started && progress > exit.at - exit.ready_for {
+        if is_needed && has_started && progress > Some(exit.at - exit.ready_for) {
             JobsDone::Yes
         } else {
             JobsDone::Possibly
