@@ -1,6 +1,6 @@
 //! Scenarios that once had a wrong verdict.
 
-use crate::program::{Layout, Program, Traits, Workload};
+use crate::program::{Flaw, Layout, Program, Traits, Workload, seconds};
 use crate::scenario::Scenario;
 
 #[test]
@@ -8,4 +8,16 @@ fn a_worker_may_be_recycled_if_only_verify_sees_its_jobs() {
     let traits = Traits { jobs_per_worker: 20, ..Traits::default() };
     let program = Program { layout: Layout::Queue, workload: Workload::TestsOnly, traits, flaw: None };
     Scenario::new(program, "nemesis.kinds = []").run().assert_valid();
+}
+
+#[test]
+fn a_stuck_replica_is_not_taken_for_a_slow_queue() {
+    // After a rare error, a read goes to the healthy replica. That must not look like progress.
+    let traits = Traits { error_percent: 1, lag: seconds(2), ..Traits::default() };
+    let flaw = Some(Flaw::StuckReplica);
+    let program = Program { layout: Layout::Replicas, workload: Workload::Records, traits, flaw };
+    for seed in 0..4 {
+        let plan = format!("seed = {seed}\nrate = 20\nnemesis.kinds = ['kill']");
+        Scenario::new(program, &plan).run().assert_invalid("no-progress");
+    }
 }

@@ -29,9 +29,12 @@ impl Interpreter<'_> {
         let is_pinned = self.workload.inner().is_pinned(&invocation);
         let roles = &self.faults.roles;
         let mut home = self.pool.home(thread);
-        if self.plan.is_unchecked() && thread < self.pool.concurrency() {
+        if self.plan.is_unchecked() && thread < self.pool.concurrency()
+            || self.plan.system.kind.is_program() && self.is_backlog_reader(thread)
+        {
             // Rotate through the nodes: the workload `recovery` may have a single client, which must reach
-            // every replica.
+            // every replica. And if the backlog were read at one node, a stuck replica would look like a slow
+            // queue.
             let servers = serving(roles, &request.body);
             home = servers[(thread + sequence as usize) % servers.len()];
         }

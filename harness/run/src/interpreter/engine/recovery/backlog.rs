@@ -56,6 +56,11 @@ impl Interpreter<'_> {
         self.recovery.backlog.clients != ClientState::Running
     }
 
+    /// Whether this client thread sends the reads of the backlog.
+    pub(crate) fn is_backlog_reader(&self, thread: usize) -> bool {
+        self.recovery.backlog.thread == Some(thread)
+    }
+
     /// Whether some acknowledged work is not visible yet.
     pub(crate) fn has_backlog(&mut self) -> bool {
         self.workload.inner_mut().backlog().is_some_and(|backlog| !backlog.is_empty())
@@ -174,7 +179,7 @@ impl Interpreter<'_> {
 
     /// Slows the reads of the backlog down if this is one of them, and it has timed out.
     pub(super) fn throttle_backlog_reads(&mut self, completed: &Completed) {
-        if self.recovery.backlog.thread == Some(completed.open.thread) {
+        if self.is_backlog_reader(completed.open.thread) {
             let mut throttle = std::mem::take(&mut self.recovery.backlog.throttle);
             throttle.observe(self, completed);
             self.recovery.backlog.throttle = throttle;
@@ -183,7 +188,7 @@ impl Interpreter<'_> {
 
     /// Records a read that has not found the canary at its node.
     pub(super) fn sample_canary(&mut self, completed: &Completed) {
-        if self.recovery.backlog.thread == Some(completed.open.thread)
+        if self.is_backlog_reader(completed.open.thread)
             && let Some(node) = completed.open.invocation.node
             && let Some(canary) = self.workload.inner_mut().backlog().and_then(|backlog| backlog.canary())
             && let Some(shown) = canary.shown
