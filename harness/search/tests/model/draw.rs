@@ -13,8 +13,8 @@ use crate::system_file::roles;
 
 /// A scenario for a program with this flaw, or for a correct one.
 pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
-    (select(designs(flaw)), select(&[10, 5, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
-        let load = (0..1000_u64, 2..7_u32);
+    (select(designs(flaw)), select(&[10, 5, 3, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
+        let load = (0..1000_u64, 2..10_u32);
         let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
         (traits(rate), faults(layout, flaw), load, command).prop_map(
             move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {
@@ -33,49 +33,55 @@ fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
     use Layout::{Balanced, Queue, Replicas, Single, Tiers};
     use Workload::{HomePage, Records, Register, Set, TestsOnly};
     let layouts: &[Layout] = match flaw {
-        Some(Flaw::StuckWorker) => &[Queue],
+        Some(Flaw::StuckWorker | Flaw::DropsJob) => &[Queue],
         Some(Flaw::StuckReplica | Flaw::StaleReads) => &[Replicas],
         Some(Flaw::NeverReconnects | Flaw::BrokenPool) => &[Tiers, Balanced, Replicas, Queue],
-        _ => &[Single, Tiers, Balanced, Replicas, Queue],
+        // Most traits belong to queues.
+        None => &[Single, Tiers, Balanced, Replicas, Queue, Queue, Queue],
+        Some(_) => &[Single, Tiers, Balanced, Replicas, Queue],
     };
     let workloads: &[Workload] = match flaw {
         Some(Flaw::LockedKey) => &[Set, Register],
-        Some(Flaw::LosesWrites | Flaw::StaleReads) => &[Set, Records, Register],
-        _ => &[Set, Records, Register, HomePage, TestsOnly],
+        Some(Flaw::LosesWrites | Flaw::DropsJob | Flaw::StaleReads) => &[Set, Records, Register],
+        _ => &[Set, Set, Records, Records, Register, HomePage, TestsOnly],
     };
     let all = layouts.iter().flat_map(|layout| workloads.iter().map(|workload| (*layout, *workload)));
     // A register must be linearizable, so it would make asynchronous writes a flaw.
     all.filter(|(layout, workload)| !layout.is_asynchronous() || *workload != Register).collect()
 }
 
-/// One of the `values` in a quarter of the cases, and otherwise the default.
+/// One of the `values` in a third of the cases, and otherwise the default.
 fn sometimes<T: Debug + Default>(values: impl Strategy<Value = T>) -> impl Strategy<Value = T> {
-    proptest::option::weighted(0.25, values).prop_map(Option::unwrap_or_default)
+    proptest::option::weighted(1.0 / 3.0, values).prop_map(Option::unwrap_or_default)
 }
 
+/// Half of the delays are the longest possible, since wrong verdicts are likeliest at the limits.
 fn delay(milliseconds: Range<u64>) -> impl Strategy<Value = Duration> {
-    sometimes(milliseconds.prop_map(millis))
+    let longest = Just(milliseconds.end);
+    sometimes(prop_oneof![milliseconds, longest].prop_map(millis))
 }
 
 prop_compose! {
     /// Traits with which a program keeps the promises of its system file, and carries this rate.
     fn traits(rate: u64)(
-        slow_start in delay(100..3000),
-        cold_start in delay(500..3000),
+        slow_start in delay(100..6000),
+        cold_start in delay(500..8000),
         latency in delay(10..300),
-        service_time in delay(1..500 / rate),
+        service_time in delay(1..700 / rate),
         error_percent in sometimes(1..4_u32),
         unanswered_request in sometimes(1..300_u64),
-        refuses_cleanly in sometimes(Just(true)),
+        refuses_cleanly in any::<bool>(),
         lag in delay(100..3000),
         job_time in delay(1..1000 / rate),
-        jobs_per_worker in sometimes(5 * rate..10 * rate),
-        breaker in delay(100..6000),
+        jobs_per_worker in sometimes(2 * rate..8 * rate),
+        breaker in delay(100..7000),
         exits_without_database in sometimes(Just(true)),
         restart_policy in sometimes(Just(true)),
         health_checks in sometimes(Just(true)),
         own_tests in sometimes(Just(true)),
     ) -> Traits {
+        // A worker that spent most of its time starting would not carry the rate.
+        let jobs_per_worker = jobs_per_worker * (1 + slow_start.as_secs());
         Traits {
             slow_start, cold_start, latency, service_time, error_percent, unanswered_request, refuses_cleanly,
             lag, job_time, jobs_per_worker, breaker, exits_without_database, restart_policy, health_checks,
@@ -113,29 +119,49 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
     );
     prop_oneof![
         1 => Just("nemesis.kinds = []".to_owned()),
-        6 => kinds.prop_flat_map(move |kinds| script(layout, kinds)),
+        3 => outage_and_repair(layout, trigger),
+        5 => kinds.prop_flat_map(move |kinds| script(layout, kinds)),
         3 => timed,
-        6 => trials,
+        5 => trials,
     ]
+}
+
+/// A fault at the store, and later a restart of the last role. That restart repairs most flaws, so the harness
+/// must notice them before it.
+fn outage_and_repair(layout: Layout, kind: &'static str) -> impl Strategy<Value = String> {
+    let (store, _) = roles(layout)[0];
+    let (last, _) = roles(layout).last().unwrap();
+    (1..6_u64, 12..30_u64).prop_map(move |(length, calm)| {
+        let repair = 2 + length + calm;
+        script_text(&[step(2, length, kind, store), step(repair, 2, "kill", last)], repair + 5)
+    })
 }
 
 /// Up to three faults, which may overlap. The last may still be active at the time limit.
 fn script(layout: Layout, kinds: Vec<&'static str>) -> impl Strategy<Value = String> {
-    let step = (select(kinds), select(roles(layout)), 1..25_u64, 1..8_u64);
-    (proptest::collection::vec(step, 1..4), 2..20_u64).prop_map(|(steps, rest)| {
+    let choice = (select(kinds), select(roles(layout)), 1..20_u64, 1..8_u64);
+    (proptest::collection::vec(choice, 1..4), 2..12_u64).prop_map(|(choices, rest)| {
         let mut at = 0;
-        let mut lines = Vec::new();
-        for (kind, (role, _), gap, length) in steps {
+        let mut steps = Vec::new();
+        for (kind, (role, _), gap, length) in choices {
             at += gap;
-            let details = match kind {
-                "partition" => "shape = 'halves'".to_owned(),
-                "clock" => format!("target.role = '{role}', skew.ahead = '1m'"),
-                _ => format!("target.role = '{role}'"),
-            };
-            lines.push(format!(
-                "{{ at = '{at}s', for = '{length}s', do = {{ fault = '{kind}', {details} }} }}"
-            ));
+            steps.push(step(at, length, kind, role));
         }
-        format!("time-limit = '{}s'\nnemesis.script = [{}]", at + rest, lines.join(", "))
+        script_text(&steps, at + rest)
     })
+}
+
+/// One step of a script. Its times are in seconds.
+pub(crate) fn step(at: u64, length: u64, kind: &str, role: &str) -> String {
+    let details = match kind {
+        "partition" => "shape = 'halves'".to_owned(),
+        "clock" => format!("target.role = '{role}', skew.ahead = '1m'"),
+        _ => format!("target.role = '{role}'"),
+    };
+    format!("{{ at = '{at}s', for = '{length}s', do = {{ fault = '{kind}', {details} }} }}")
+}
+
+/// The lines of a plan with these steps.
+pub(crate) fn script_text(steps: &[String], time_limit: u64) -> String {
+    format!("time-limit = '{time_limit}s'\nnemesis.script = [{}]", steps.join(", "))
 }

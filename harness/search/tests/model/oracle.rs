@@ -46,6 +46,8 @@ pub(crate) struct Oracle {
     pub(crate) effective_faults: BTreeSet<FaultKind>,
     /// The number of faults in all clusters.
     pub(crate) injections: usize,
+    /// Whether a fault has begun while another was active, or while a node was not ready.
+    pub(crate) has_overlap: bool,
 }
 
 impl Oracle {

@@ -123,10 +123,12 @@ pub(crate) enum Flaw {
     CrashesWithoutFault,
     /// After its clock was set back, all requests to an `api` fail.
     NeedsMonotonicClock,
+    /// The worker drops one early job, without any fault.
+    DropsJob,
 }
 
 impl Flaw {
-    pub(crate) const ALL: [Flaw; 11] = [
+    pub(crate) const ALL: [Flaw; 12] = [
         Flaw::LosesWrites,
         Flaw::LockedKey,
         Flaw::NeverReconnects,
@@ -138,6 +140,7 @@ impl Flaw {
         Flaw::HangsAtRestart,
         Flaw::CrashesWithoutFault,
         Flaw::NeedsMonotonicClock,
+        Flaw::DropsJob,
     ];
 }
 

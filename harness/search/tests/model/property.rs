@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use rashomon_core::{FaultKind, Seed};
 use rashomon_plan::Nemesis;
+use rashomon_results::services::Observed;
 use rashomon_results::{NoteKind, Status};
 use rashomon_run::FinishedRun;
 use rashomon_verdict::stored::{Options, judge_folder};
@@ -22,7 +23,7 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
         Truth::Correct => {
             outcome.status == Status::Valid
                 || is_vacuous(outcome)
-                    && (has_untested_fault(outcome) || has_hidden_service(&scenario.program))
+                    && (has_untested_fault(outcome) || has_hidden_service(&scenario.program, outcome))
         }
         Truth::Hidden => true,
         Truth::Evident => {
@@ -43,15 +44,18 @@ fn is_vacuous(outcome: &Outcome) -> bool {
     outcome.runs.iter().all(|run| run.verdict.status == Status::Valid || run.verdict.is_vacuous())
 }
 
-/// Whether the harness may be unable to see that the test depends on a service. The home page needs no
-/// worker, and the traffic of `[tests]` does not stand out from that of a service that polls.
-fn has_hidden_service(program: &Program) -> bool {
-    let design = (program.layout, program.workload);
-    !program.traits.health_checks
-        && matches!(
-            design,
-            (Layout::Queue, Workload::HomePage) | (Layout::Queue | Layout::Replicas, Workload::TestsOnly)
-        )
+/// Whether the harness has not seen that the test depends on a service, for one of these reasons:
+///
+/// - The home page needs no worker.
+/// - The traffic of `[tests]` does not stand out from that of a service that polls.
+/// - If faults overlap, errors cannot be attributed to one service.
+fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
+    let is_indirect = matches!(
+        (program.layout, program.workload),
+        (Layout::Queue, Workload::HomePage) | (Layout::Queue | Layout::Replicas, Workload::TestsOnly)
+    );
+    let mut services = outcome.runs.iter().flat_map(|run| run.facts.record.observed.values());
+    (is_indirect || outcome.oracle.has_overlap) && services.any(|observed| *observed == Observed::No)
 }
 
 /// Whether a planned fault was not tested. A fault at a fixed time may meet no

@@ -1,5 +1,7 @@
 //! When each flaw happens, and whether the clients can see it.
 
+use std::ops::Range;
+
 use rand::RngExt;
 use rashomon_core::NodeId;
 use rashomon_core::rpc::Body;
@@ -13,6 +15,8 @@ use crate::program::{Flaw, Workload, seconds};
 const REPLIES_BEFORE_CRASH: u64 = 40;
 /// The number of outdated answers after which [`Flaw::StaleReads`] counts as visible.
 const OUTDATED_ANSWERS: u32 = 3;
+/// The position in the log of the job that [`Flaw::DropsJob`] loses.
+const DROPPED_JOB: usize = 30;
 
 impl Cluster {
     /// Whether this flaw has broken the current process of a node.
@@ -81,15 +85,25 @@ impl Cluster {
     pub(crate) fn before_kill(&mut self, id: NodeId, open_writes: &[&Body]) {
         self.node(id).was_killed = true;
         if self.program.has(Flaw::LosesWrites) && id == self.database {
-            for is_acknowledged in self.store.lose_writes_after(self.now - seconds(1)) {
-                self.oracle().record_damage(is_acknowledged && self.program.workload.keeps_writes());
-            }
+            self.lose_writes(self.store.len_at(self.now - seconds(1))..self.store.len());
         }
         if self.program.has(Flaw::LockedKey)
             && let Some(write) = open_writes.first()
         {
             self.store.locked.insert(key_of(write).to_owned());
             self.oracle().record_damage(true);
+        }
+    }
+
+    pub(super) fn before_job(&mut self) {
+        if self.program.has(Flaw::DropsJob) && self.jobs_done == DROPPED_JOB {
+            self.lose_writes(DROPPED_JOB..DROPPED_JOB + 1);
+        }
+    }
+
+    fn lose_writes(&mut self, positions: Range<usize>) {
+        for is_acknowledged in self.store.lose(positions) {
+            self.oracle().record_damage(is_acknowledged && self.program.workload.keeps_writes());
         }
     }
 

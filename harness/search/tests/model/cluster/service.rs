@@ -129,6 +129,7 @@ impl Cluster {
         let now = self.now;
         let traits = self.program.traits;
         while self.jobs_done < available && self.node(id).process.busy_until <= now {
+            self.before_job();
             self.jobs_done += 1;
             self.contact(id, self.database);
             let process = &mut self.node(id).process;

@@ -1,6 +1,7 @@
 //! The data of a model program: one log of writes, of which a reader sees a prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, PENDING, RpcError};
@@ -45,11 +46,10 @@ impl Store {
         self.log.partition_point(|write| write.at <= time)
     }
 
-    /// Loses the writes after this time. Returns whether each of them was acknowledged.
-    pub(crate) fn lose_writes_after(&mut self, time: Time) -> Vec<bool> {
-        let kept = self.len_at(time);
+    /// Loses these writes. Returns whether each of them was acknowledged.
+    pub(crate) fn lose(&mut self, positions: Range<usize>) -> Vec<bool> {
         let lose = |write: &mut Write| write.value.take().map(|_| write.is_acknowledged);
-        self.log[kept..].iter_mut().filter_map(lose).collect()
+        self.log[positions].iter_mut().filter_map(lose).collect()
     }
 
     /// Executes a request. `is_awaited` says whether a client of the harness will get the reply.

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use rashomon_core::client::Policy;
 use rashomon_core::{
-    Call, Connections, Disruption, Event, FaultId, FaultRecord, Impact, Instrumentation, NodeId, Supervision,
-    TestCommand, Time, UserTests, World, WorldError,
+    Call, Connections, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Instrumentation, NodeId,
+    Supervision, TestCommand, Time, UserTests, World, WorldError,
 };
 use rashomon_results::Network;
 use rashomon_run::{Finished, RunWorld};
@@ -91,6 +91,8 @@ impl World for ModelWorld {
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         self.cluster.had_fault = true;
         self.cluster.oracle().injections += 1;
+        let has_other = self.cluster.faults.active().any(|(_, kind)| kind != FaultKind::SlowDisk);
+        self.cluster.oracle().has_overlap |= has_other || self.ready() != self.cluster.ids;
         FaultRecord::inject(self, id, disruption)
     }
 
