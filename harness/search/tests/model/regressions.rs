@@ -1,6 +1,7 @@
 //! Scenarios that once had a wrong verdict.
 
-use crate::program::{Flaw, Layout, Program, Traits, Workload, seconds};
+use crate::draw::{script_text, step};
+use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
 
 #[test]
@@ -20,4 +21,13 @@ fn a_stuck_replica_is_not_taken_for_a_slow_queue() {
         let plan = format!("seed = {seed}\nrate = 20\nnemesis.kinds = ['kill']");
         Scenario::new(program, &plan).run().assert_invalid("no-progress");
     }
+}
+
+#[test]
+fn a_timed_fault_waits_until_a_stalled_backlog_has_been_read() {
+    let traits = Traits { latency: millis(300), ..Traits::default() };
+    let flaw = Some(Flaw::StuckWorker);
+    let program = Program { layout: Layout::Queue, workload: Workload::Records, traits, flaw };
+    let plan = script_text(&[step(2, 2, "kill", "db"), step(20, 2, "kill", "worker")], 25);
+    Scenario::new(program, &plan).run().assert_invalid("no-progress");
 }

@@ -242,12 +242,13 @@ impl Interpreter<'_> {
         };
         let Limits { timeout, settle, min_failure, .. } = timeline.limits;
         let now = self.now();
-        // The deadline of a backlog counts from its last progress, which is the start of its samples.
-        let stalled_since = (timeline.series(signal).and_then(|series| series.samples.last()))
+        // A stalled backlog has missed its deadline only when each key was read after it. So the wait counts
+        // from the oldest of the latest reads, which is the end of the last sample.
+        let wait_from = (timeline.series(signal).and_then(|series| series.samples.last()))
             .filter(|_| matches!(signal, Signal::Backlog | Signal::BacklogAt(_)))
             .filter(|last| last.result.is_error() && now.since(last.start) >= min_failure)
-            .map_or(timeline.healed, |last| last.start.max(timeline.healed));
-        let suspicious = timeline.healed + LONG_RECOVERY..stalled_since + timeout + settle + min_failure;
+            .map_or(timeline.healed, |last| last.end.max(timeline.healed));
+        let suspicious = timeline.healed + LONG_RECOVERY..wait_from + timeout + settle + min_failure;
         self.enforces_recovery()
             && !self.faults.scheduler.has_trials()
             && self.meter.is_none()
