@@ -31,3 +31,10 @@ fn a_timed_fault_waits_until_a_stalled_backlog_has_been_read() {
     let plan = script_text(&[step(2, 2, "kill", "db"), step(20, 2, "kill", "worker")], 25);
     Scenario::new(program, &plan).run().assert_invalid("no-progress");
 }
+
+#[test]
+fn a_short_budget_does_not_put_the_errors_of_the_start_into_the_baseline() {
+    let traits = Traits { cold_start: seconds(8), ..Traits::default() };
+    let scenario = Scenario::new(Program { traits, ..Program::default() }, "nemesis.kinds = ['kill']");
+    Scenario { budget: Some(seconds(30)), ..scenario }.run().assert_valid();
+}

@@ -5,7 +5,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use rashomon_checkers::recovery::{SampleResult, Tally, has_start_errors, has_too_many_errors};
 use rashomon_core::{Kind, NodeId, ReasonKind, Time};
@@ -84,7 +83,7 @@ impl Interpreter<'_> {
 
     /// Decides whether a provisional baseline begins again, goes on, or stands.
     pub(super) fn review_baseline(&mut self) {
-        let max_time = self.time_for_start_errors();
+        let max_time = self.baseline.warm_up_timeout;
         let attempts = &mut self.recovery.attempts;
         if !attempts.is_provisional {
             return;
@@ -104,10 +103,5 @@ impl Interpreter<'_> {
         let all = Tally { total: attempts.results.len() as u64, errors: errors as u64 };
         attempts.is_provisional = all.share() > SUSPICIOUS_SHARE && elapsed < MIN_TIME
             || has_too_many_errors(attempts.tally()) && elapsed < max_time;
-    }
-
-    /// For how long a run waits for the errors of the start to end.
-    fn time_for_start_errors(&self) -> Duration {
-        self.baseline.warm_up_timeout.min(self.pacing.time_to_prepare())
     }
 }
