@@ -117,8 +117,11 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
             format!("{limit}nemesis = {{ kinds = {kinds:?}, adaptive = true, search = {search} }}")
         },
     );
+    // Faults excuse much, so some wrong verdicts need a long run without any.
+    let calm = (10..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
+    let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::CrashesWithoutFault));
     prop_oneof![
-        1 => Just("nemesis.kinds = []".to_owned()),
+        if needs_fault { 1 } else { 8 } => calm,
         3 => outage_and_repair(layout, trigger),
         5 => kinds.prop_flat_map(move |kinds| script(layout, kinds)),
         3 => timed,

@@ -48,14 +48,17 @@ fn is_vacuous(outcome: &Outcome) -> bool {
 ///
 /// - The home page needs no worker.
 /// - The traffic of `[tests]` does not stand out from that of a service that polls.
+/// - A short outage of a worker looks like its usual lag.
 /// - If faults overlap, errors cannot be attributed to one service.
 fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     let is_indirect = matches!(
         (program.layout, program.workload),
         (Layout::Queue, Workload::HomePage) | (Layout::Queue | Layout::Replicas, Workload::TestsOnly)
     );
+    let has_lag = program.layout == Layout::Queue && !program.traits.lag.is_zero();
     let mut services = outcome.runs.iter().flat_map(|run| run.facts.record.observed.values());
-    (is_indirect || outcome.oracle.has_overlap) && services.any(|observed| *observed == Observed::No)
+    (is_indirect || has_lag || outcome.oracle.has_overlap)
+        && services.any(|observed| *observed == Observed::No)
 }
 
 /// Whether a planned fault was not tested. A fault at a fixed time may meet no
