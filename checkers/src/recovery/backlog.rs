@@ -4,7 +4,7 @@
 use super::{SampleResult, Series, State, Timeline, new_outage};
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
-    let limit = timeline.limits.timeout.saturating_add(timeline.limits.settle);
+    let limit = timeline.limits.catch_up_timeout();
     let mut caught_up = None;
     let mut is_behind = true;
     for sample in series.samples.iter().filter(|sample| sample.end >= timeline.healed) {

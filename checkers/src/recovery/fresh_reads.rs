@@ -22,7 +22,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         if !sample.result.is_error() {
             fresh += u64::from(sample.count);
             fresh_until = sample.end;
-        } else if sample.start.since(first.start) >= limits.timeout.saturating_add(limits.settle) {
+        } else if sample.start.since(first.start) >= limits.catch_up_timeout() {
             return State::Missed(outage);
         } else {
             last_stale = Some(sample.end);

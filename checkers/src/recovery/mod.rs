@@ -12,6 +12,7 @@
 //!
 //! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
 //! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
+//! `deadlines` has these times, and supplies them to the run.
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,6 +28,7 @@
 //! ```
 
 mod baseline;
+mod deadlines;
 mod streaks;
 mod error_share;
 mod backlog;
@@ -36,6 +38,8 @@ mod fresh_reads;
 mod tests;
 
 pub use baseline::{has_start_errors, has_too_many_errors};
+pub use deadlines::{Progress, backlog_progress, decision_deadline};
+use deadlines::{has_waited_enough, is_overdue};
 use rashomon_core::Time;
 pub use rashomon_core::recovery::{
     Doubt, Judgement, Limits, Outage, Sample, SampleResult, Series, Signal, Tally, Timeline,
@@ -47,8 +51,6 @@ const ERROR_FACTOR: f64 = 1.5;
 const ERROR_MARGIN: f64 = 0.02;
 /// The significance level: errors count against a system only if their probability by chance is below this.
 const CHANCE: f64 = 0.001;
-/// A run waits for a decision for this multiple of the sum of the recovery timeout and the settle time.
-const MAX_TIMEOUTS: u32 = 2;
 
 /// The result of one recovery rule for one signal, such as the requests or a health check.
 enum State {
@@ -106,32 +108,11 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
     }
 }
 
-fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &Outage) -> bool {
-    let Some(awaited) = timeline.awaited else { return false };
-    let Limits { timeout, settle, sampling_time, .. } = timeline.limits;
-    let limit = timeout.saturating_add(settle).max(sampling_time).saturating_mul(MAX_TIMEOUTS);
-    let end = awaited.max(outage.since) + limit;
-    if series.signal == Signal::Verify {
-        // One attempt may take minutes, so attempts go on for as long as they pass.
-        return series.samples.last().is_some_and(|last| last.result.is_error() && last.start >= end);
-    }
-    timeline.until >= end
-}
-
 /// The highest error rate that still counts as recovered, given the results before the first fault
 /// (`baseline`).
 fn allowed_share(baseline: Tally) -> f64 {
     // Even if most requests failed before the fault, half of the successes must remain.
     (baseline.share() * ERROR_FACTOR + ERROR_MARGIN).min(baseline.share().midpoint(1.0))
-}
-
-/// Whether an outage that still lasts at this time has lasted too long.
-fn is_overdue(timeline: &Timeline, outage: &Outage, at: Time) -> bool {
-    let mut deadline = timeline.healed + timeline.limits.timeout;
-    if outage.signal == Signal::Verify {
-        deadline = deadline + timeline.limits.settle;
-    }
-    at >= deadline && at.since(outage.since) >= timeline.limits.min_failure
 }
 
 fn new_outage(series: &Series, since: Time) -> Outage {

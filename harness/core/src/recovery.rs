@@ -212,6 +212,16 @@ impl Limits {
             sampling_time: Duration::from_secs(5),
         }
     }
+
+    /// These limits, for a system whose work may need `settle` to become visible.
+    pub fn with_settle(self, settle: Duration) -> Limits {
+        Limits { settle, ..self }
+    }
+
+    /// How long the system may take to recover and then show its acknowledged work.
+    pub fn catch_up_timeout(self) -> Duration {
+        self.timeout.saturating_add(self.settle)
+    }
 }
 
 /// All samples from the start of a fault until the next fault. Overlapping faults share a timeline.

@@ -18,6 +18,7 @@ use rashomon_core::figure::Figures;
 use rashomon_core::{Class, History, HistoryError, Validity, Verdict};
 use rashomon_results::{RunFolder, StoreError};
 
+use crate::recovery::{Outcome, RecoveryFacts};
 use crate::{Facts, MAX_MATCHED, Rules, Threads};
 
 /// Limits on the checkers of one run.
@@ -85,14 +86,16 @@ impl CheckedRun {
         CheckedRun { figures, ..CheckedRun::new(facts, history, verdicts, limits) }
     }
 
-    /// Checks the history in a folder. Fails if it cannot be read.
+    /// Checks the history and the samples of recoveries in a folder. Fails if they cannot be read.
     pub fn in_folder(
         folder: &RunFolder,
-        facts: Facts,
+        mut facts: Facts,
         own: &[ExternalChecker],
         commands: Option<Box<dyn Commands>>,
         mut limits: Limits,
     ) -> Result<CheckedRun, StoreError> {
+        let has_failed = |recovery: &RecoveryFacts| !matches!(recovery.outcome(), Outcome::Passed);
+        facts.record.failed_recoveries = folder.recoveries(has_failed)?.unwrap_or_default();
         // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]`
         // entry.
         if facts.rules.is_program {
@@ -199,7 +202,9 @@ fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
         _ => Validity::Valid,
     };
     // Without a disk, a system must still keep its writes for as long as its processes run.
-    let keeps_memory = is_program && !rules.may_restart && record.observations.is_empty();
+    let is_missed = |recovery: &RecoveryFacts| matches!(recovery.outcome(), Outcome::Missed(_));
+    let has_failed = !record.observations.is_empty() || record.failed_recoveries.iter().any(is_missed);
+    let keeps_memory = is_program && !rules.may_restart && !has_failed;
     (is_needed && (rules.is_durable || keeps_memory) && !record.final_reads.is_empty()).then(|| Durability {
         final_reads: record.final_reads.clone(),
         isolation,

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use rashomon_core::recovery::Timeline;
 use rashomon_core::{Anomaly, Class, Map, Op};
 
 use crate::Deadline;
@@ -18,6 +19,8 @@ pub struct Failure {
     pub anomaly: Anomaly,
     /// The deadline that the system has missed, and for how long it was observed.
     pub missed: Option<(Deadline, Duration)>,
+    /// The samples that show the missed deadline, if the check has taken any.
+    pub samples: Option<Box<Timeline>>,
 }
 
 impl Failure {
@@ -28,7 +31,7 @@ impl Failure {
         let because = lines.next().unwrap_or_default();
         let evidence = lines.collect();
         let anomaly = Anomaly { name, key: None, events: Vec::new(), evidence, because, details: Map::new() };
-        Failure { class, anomaly, missed: None }
+        Failure { class, anomaly, missed: None, samples: None }
     }
 
     /// A liveness failure: the expected event did not occur within `waited`.
@@ -39,6 +42,11 @@ impl Failure {
     /// The system has missed a deadline during the last `period`.
     pub fn late(name: &str, deadline: Deadline, period: Duration, text: &str) -> Failure {
         Failure { missed: Some((deadline, period)), ..Failure::new(Class::Liveness, name, text) }
+    }
+
+    /// Attaches the samples that show the failure.
+    pub fn with_samples(self, samples: Timeline) -> Failure {
+        Failure { samples: Some(Box::new(samples)), ..self }
     }
 
     /// Attaches the operation that shows the failure.

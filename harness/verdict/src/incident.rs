@@ -40,7 +40,9 @@ pub enum Incident {
     /// A recovery check ended without enough samples either way.
     TooFewSamples { symptom: String },
     /// The command `verify` no longer runs its tests.
-    VerifySkipped { symptom: String },
+    VerifySkipped,
+    /// The run has acted on a failed recovery, but its stored samples show no failure.
+    UnconfirmedOutage,
     /// The command `load` no longer gets replies.
     LoadStopped,
     /// Writes after the final reads did not appear.
@@ -81,7 +83,8 @@ impl Incident {
             Incident::FailedUnderFault { .. }
             | Incident::RateLimited { .. }
             | Incident::TooFewSamples { .. }
-            | Incident::VerifySkipped { .. }
+            | Incident::VerifySkipped
+            | Incident::UnconfirmedOutage
             | Incident::WorkerPanicked { .. }
             | Incident::LoadStopped
             | Incident::LastWritesMissing { .. } => Cause::Inconclusive,
@@ -143,7 +146,13 @@ impl fmt::Display for Incident {
                 "inconclusive: {symptom}. That is no recovery, but the samples are too few to rule out \
                  chance"
             ),
-            Incident::VerifySkipped { symptom } => write!(f, "inconclusive: `verify` {symptom} any more"),
+            Incident::VerifySkipped => write!(
+                f,
+                "inconclusive: `verify` exited with status 0, but got no reply from any node any more"
+            ),
+            Incident::UnconfirmedOutage => {
+                write!(f, "inconclusive: the run ended at a failed recovery that its samples do not show")
+            }
             Incident::WorkerPanicked { message } => {
                 write!(f, "inconclusive: a worker thread of this or another test {message}")
             }

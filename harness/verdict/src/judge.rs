@@ -1,6 +1,7 @@
 //! The function that decides the verdict on a run.
 //!
-//! Each exit of a program and each missed deadline is:
+//! [`recovery`] first decides which recoveries were missed. Each exit of a program and each missed deadline
+//! is then:
 //!
 //! - *allowed*, if it is a correct reaction to a fault, such as an exit when the disk is full;
 //! - *inconclusive*, if a fault or an overloaded machine may explain it. A control run then repeats the test
@@ -16,7 +17,7 @@ use rashomon_results::{
 use crate::figures::with_figures;
 use crate::{
     CONTROL_RUN, CheckResult, CheckedRun, Deadline, Facts, Guarantees, Late, MAX_KEPT, MAX_MATCHED,
-    Observation, Record, Rules, Symptom, check, gaps, rows, services, tolerance, tolerate, trials,
+    Observation, Record, Rules, Symptom, check, gaps, recovery, rows, services, tolerance, tolerate, trials,
 };
 
 /// The verdict on a run, with its findings and the results of its trials. `control_run` is the verdict on its
@@ -69,6 +70,7 @@ pub(crate) fn decide(
     control_run: Option<&RunVerdict>,
 ) -> RunVerdict {
     let guarantees = rules.guarantees;
+    recovery::apply(&mut record);
     let mut problems: Vec<Problem> =
         record.incidents.iter().map(|(_, incident)| incident.problem()).collect();
     if let Some((between_nodes, of_services)) = record.messages.zip(record.service_messages) {
@@ -109,6 +111,8 @@ pub(crate) fn decide(
         record.checks.retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
         record.add_anomaly(&check, symptom.class(), anomaly);
     }
+    // The check at the end may fail in the same way as that of the last trial.
+    problems.dedup();
     if let Some(control_run) = control_run {
         report_control_run(control_run, &mut record);
     }

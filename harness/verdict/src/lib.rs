@@ -19,6 +19,7 @@ pub mod check;
 mod threads;
 
 mod judge;
+pub mod recovery;
 mod rows;
 mod tolerance;
 mod figures;

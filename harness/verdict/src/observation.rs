@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rashomon_core::recovery::Timeline;
 use rashomon_core::{Anomaly, Class, FaultId, FaultKind, HeldCall, NodeId, Point, ProcessExit, Time};
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,14 @@ pub enum Symptom {
 }
 
 impl Symptom {
+    /// When the failure was observed.
+    pub(super) fn time(&self) -> Time {
+        match self {
+            Symptom::Exit(exit) => exit.at,
+            Symptom::Late(late) => late.until,
+        }
+    }
+
     pub(super) fn class(&self) -> Class {
         match self {
             Symptom::Exit(_) => Class::Crash,
@@ -55,6 +64,12 @@ pub struct Late {
     /// nodes may wait for it.
     #[serde(default)]
     pub may_refuse: bool,
+    /// Whether a check has failed after a node had crashed and stayed down.
+    #[serde(default)]
+    pub follows_crash: bool,
+    /// The samples of the final reads or writes that have failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub samples: Option<Box<Timeline>>,
 }
 
 impl Late {

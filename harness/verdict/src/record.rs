@@ -12,13 +12,15 @@ use rashomon_results::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::recovery::RecoveryFacts;
 use crate::trials::TrialSpan;
 use crate::{Incident, InjectedFault, Late, MAX_MATCHED, Observation, Rules, Work};
 
 /// Maximum number of violations kept per check.
 pub const MAX_KEPT: usize = 20;
 
-/// Everything that the verdict on a run depends on, apart from the history and the logs of the nodes.
+/// Everything that the verdict on a run depends on, apart from the history, the samples of recoveries and the
+/// logs of the nodes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Facts {
@@ -113,9 +115,12 @@ pub struct BrokenInvariant {
 pub struct Record {
     /// The exits of programs and the missed deadlines.
     pub observations: Vec<Observation>,
+    /// The recoveries that have not passed. They are stored in `recovery.jsonl`, among all others.
+    #[serde(skip)]
+    pub failed_recoveries: Vec<RecoveryFacts>,
     /// The nodes that have crashed. They stay down.
     pub crashed: BTreeSet<NodeId>,
-    /// Whether one of the observations rules out a valid verdict.
+    /// Whether an observation or a missed recovery rules out a valid verdict.
     #[serde(skip)]
     pub has_failed: bool,
     /// The faults, in the order of their injection.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use rashomon_checkers::isolation::Level;
+use rashomon_core::recovery::Limits;
 use rashomon_core::{
     AnyProbe, FaultKind, FaultName, Invariant, NodeId, NodeNames, Role, RoleInfo, Roles, Serves,
 };
@@ -186,7 +187,9 @@ impl Guarantees {
             may_avoid_faults: matches!(plan.system.kind, rashomon_plan::SystemKind::Maelstrom),
             is_selection: !plan.selected_trials().is_empty(),
             availability: None,
-            recovery_time: plan.system.recovery.timeout + plan.system.settle,
+            recovery_time: Limits::new(plan.system.recovery.timeout)
+                .with_settle(plan.system.settle)
+                .catch_up_timeout(),
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::fs::File;
 
 use rashomon_core::recovery::{Judgement, Timeline};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::journal::{self, Journal};
@@ -16,7 +17,8 @@ const LONGEST_LINE: u64 = 256 << 20;
 /// Maximum number of failed recoveries that are read for a report.
 const MAX_FAILED: usize = 3;
 
-/// The observations and the result of one recovery check: one line of `recovery.jsonl`.
+/// The observations and the result of one recovery check: the part of a line of `recovery.jsonl` that a
+/// report draws.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JudgedTimeline {
     /// Whether the system recovered, as decided during the run.
@@ -32,9 +34,9 @@ pub struct RecoveryWriter {
 }
 
 impl RecoveryWriter {
-    /// Adds a timeline.
-    pub fn write(&mut self, timeline: &JudgedTimeline) -> Result<(), StoreError> {
-        self.journal.push(timeline)?;
+    /// Adds a line, which must have the fields of a [`JudgedTimeline`].
+    pub fn write(&mut self, line: &impl Serialize) -> Result<(), StoreError> {
+        self.journal.push(line)?;
         self.journal.flush()
     }
 }
@@ -48,14 +50,27 @@ impl RunFolder {
     /// Reads the first few recovery checks that failed or came to no result; `None` if the file does not
     /// exist.
     pub fn failed_recoveries(&self) -> Result<Option<Vec<JudgedTimeline>>, StoreError> {
+        let mut count = 0;
+        self.recoveries(|entry: &JudgedTimeline| {
+            let has_failed = entry.judgement.outage().is_some();
+            count += usize::from(has_failed);
+            has_failed && count <= MAX_FAILED
+        })
+    }
+
+    /// Reads the lines of `recovery.jsonl` that `keep` selects; `None` if the file does not exist.
+    pub fn recoveries<T: DeserializeOwned>(
+        &self,
+        mut keep: impl FnMut(&T) -> bool,
+    ) -> Result<Option<Vec<T>>, StoreError> {
         let file = self.path().join(FILE);
         let Some(source) = folder::open(&file)? else { return Ok(None) };
-        let mut failed = Vec::new();
-        journal::read(&file, source, "recovery", LONGEST_LINE, |entry: JudgedTimeline| {
-            if entry.judgement.outage().is_some() && failed.len() < MAX_FAILED {
-                failed.push(entry);
+        let mut kept = Vec::new();
+        journal::read(&file, source, "recovery", LONGEST_LINE, |entry: T| {
+            if keep(&entry) {
+                kept.push(entry);
             }
         })?;
-        Ok(Some(failed))
+        Ok(Some(kept))
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_core::{Class, NodeId};
 use rashomon_live::{LogFindings, LogMatches};
 use rashomon_results::{Note, NoteKind};
+use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{Check, Failure, Record};
 
 /// Reports the fatal lines of the logs, and points out the suspicious ones.
@@ -12,10 +13,16 @@ pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
     // Show each excerpt once, even if a crash report or another node's log has the same lines.
     let unseen = |matches: LogMatches, record: &Record| {
         let observations = if record.has_failed { &record.observations[..] } else { &[] };
-        let failures = observations.iter().map(|seen| &seen.anomaly);
+        let failures =
+            observations.iter().filter(|seen| seen.exemption().is_none()).map(|seen| &seen.anomaly);
         let anomalies = record.checks.iter().filter_map(Check::anomaly).chain(failures);
         let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
-        let mut shown = evidence.chain(record.notes.iter().flat_map(|note| &note.excerpt));
+        let recoveries = record.failed_recoveries.iter().filter_map(|facts| match facts.outcome() {
+            Outcome::Missed(observation) => Some(observation.anomaly.evidence),
+            _ => None,
+        });
+        let notes = record.notes.iter().flat_map(|note| &note.excerpt);
+        let mut shown = evidence.chain(notes).cloned().chain(recoveries.flatten());
         if shown.any(|line| line.trim() == matches.excerpt[0].trim()) { Vec::new() } else { matches.excerpt }
     };
     for (node, LogFindings { fatal, fatal_pattern, suspicious, .. }) in logs {

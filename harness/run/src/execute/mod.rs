@@ -32,7 +32,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Connections, History, Invariant, NodeNames, Roles, Time, Value, WorldError};
+use rashomon_core::{
+    AnyProbe, Connections, History, Invariant, NodeId, NodeNames, Roles, Time, Value, WorldError,
+};
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, secrets};
 use rashomon_results::terminal::Shown;
@@ -45,7 +47,7 @@ use thiserror::Error;
 #[cfg(feature = "live")]
 use crate::custom::CustomTest;
 use crate::interpreter::shell::language::SCRIPT_FILE;
-use crate::interpreter::{Files, Interpreter, InterpreterError, Shell, StateRecorder};
+use crate::interpreter::{Files, Interpreter, InterpreterError, Options, Shell, StateRecorder};
 use crate::progress::{Event, Observer, Phase};
 use crate::trace::{RunTrace, TraceGuard, ViolationMarker};
 #[cfg(feature = "live")]
@@ -205,13 +207,11 @@ impl Source<'_> {
         }
     }
 
-    /// Limits the interpreter to the clients of a schedule.
-    fn with_clients<'i>(&self, interpreter: Interpreter<'i>) -> Interpreter<'i> {
+    /// The clients of a schedule that lists its operations.
+    fn replaying(&self) -> Option<Vec<(u64, NodeId)>> {
         match self {
-            Source::Schedule(schedule) if !schedule.generated => {
-                interpreter.with_clients(&schedule.clients())
-            }
-            Source::Plan(_) | Source::Schedule(_) => interpreter,
+            Source::Schedule(schedule) if !schedule.generated => Some(schedule.clients()),
+            Source::Plan(_) | Source::Schedule(_) => None,
         }
     }
 }
@@ -349,26 +349,23 @@ fn perform(
     let mut clients = source.workload(clients);
     #[cfg(feature = "live")]
     let monitor = world.is_real().then(|| starvation::start_monitor(&plan, folder, world.as_ref()));
+    #[cfg(not(feature = "live"))]
+    let monitor = None;
     let mut stand_in = world.background().ok().map(|world| world.stand_in());
-    let recorded_faults = world.take_recorded_faults();
-    let interpreter = Interpreter::new(
-        world.as_mut(),
-        clients.as_mut(),
-        &plan,
+    let options = Options {
         invariants,
-        &mut sink,
-        observer,
-        interrupted,
-    );
-    #[cfg(feature = "live")]
-    let interpreter = interpreter.with_monitor(monitor);
-    let interpreter =
-        source.with_clients(interpreter).with_rules(&rules).with_recorded_faults(recorded_faults);
-    let (mut record, failure) = interpreter
-        .with_stand_in(stand_in.as_mut())
-        .with_budget(settings.budget.clone())
-        .with_search(settings.search.clone())
-        .run_with(shell.as_mut());
+        replaying: source.replaying(),
+        is_by_hand: shell.is_some(),
+        monitor,
+        stand_in: stand_in.as_mut().map(|world| world.as_mut() as _),
+        recorded_faults: world.take_recorded_faults(),
+        budget: settings.budget.clone(),
+        search: settings.search.clone(),
+        rules: Some(&rules),
+    };
+    let (mut record, failure) =
+        Interpreter::new(world.as_mut(), clients.as_mut(), &plan, &mut sink, observer, interrupted, options)
+            .run(shell.as_mut());
     let state = std::mem::take(&mut sink.state).finish();
     drop((sink, stand_in));
     if let Some(Shell { script, .. }) = shell {

@@ -17,7 +17,7 @@ use rashomon_verdict::{CheckedRun, Facts, Rules, judge};
 
 use super::watchdog::watch;
 use super::{FinishedRun, RunError, RunWorld, Settings, Source, Subject, execute, write_plan};
-use crate::interpreter::{Interpreter, Sink};
+use crate::interpreter::{Interpreter, Options, Sink};
 use crate::progress::{NoObserver, Observer};
 use crate::trace::RunTrace;
 
@@ -103,7 +103,8 @@ impl SimulatedRun {
         let mut entries = folder.schedule_writer()?;
         schedule.iter().try_for_each(|entry| entries.write(entry))?;
         folder.write_network(&network)?;
-        folder.recovery_writer()?;
+        let mut recoveries = folder.recovery_writer()?;
+        facts.record.failed_recoveries.iter().try_for_each(|recovery| recoveries.write(recovery))?;
         let facts = Facts { info: verdict.info, ..facts };
         let checked =
             CheckedRun::in_folder(&folder, facts, &plan.system.own_checkers, None, settings.limits)?;
@@ -149,11 +150,9 @@ fn simulate_in_this_thread(
     let mut memory = Memory::for_plan(&plan);
     // The error can be ignored, since the record also lists it as an incident.
     let (record, _) = watch(&plan, observer, |observer| {
-        let world = &mut world;
-        let clients = clients.as_mut();
-        let interpreter =
-            Interpreter::new(world, clients, &plan, invariants, &mut memory, observer, interrupted);
-        source.with_clients(interpreter).run()
+        let options = Options { invariants, replaying: source.replaying(), ..Options::default() };
+        Interpreter::new(&mut world, clients.as_mut(), &plan, &mut memory, observer, interrupted, options)
+            .run(None)
     });
     let trace = world.take_trace();
     let network = world.finish()?.network;
@@ -252,6 +251,7 @@ mod tests {
         let settings = Settings {
             out: out.path().to_owned(),
             full_length: true,
+            no_trace: true,
             limits: Limits { in_memory, ..Limits::default() },
             ..Settings::default()
         };

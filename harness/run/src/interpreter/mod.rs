@@ -4,21 +4,35 @@
 //! and a completion after it has parsed the reply. It keeps open operations only, so its memory does not grow
 //! with the length of a run.
 //!
-//! `engine` has the [`Interpreter`], and its fields are private to that module. `health`, [`scenarios`] and
-//! [`shell`] drive it through `engine/interface.rs`: they invoke, inject, heal and wait. The other modules
-//! are its parts. Each owns its state, and takes what it needs as arguments.
+//! `engine` has the `Interpreter`, and its fields are private to that module. It owns the world, the clients
+//! and the history, and its loop passes events and commands between them and the other modules:
+//!
+//! - *Parts* own their state, and do not know the interpreter. `baseline`, `recovery`, `pacing` and
+//!   `services` get observations and the time, and see no world. `user_tests` sees the run through a narrow
+//!   trait.
+//! - *Procedures* are functions over `engine/interface.rs`: they invoke, inject, heal and wait. These are
+//!   `health`, [`scenarios`] and [`shell`].
+//!
+//! `recovery` explains how a trial's recovery is decided.
 
 mod engine;
+mod policy;
+mod capabilities;
+
+mod clients;
+mod faults;
+mod baseline;
+mod recovery;
+mod user_tests;
+mod pacing;
+mod services;
+mod observation;
+mod measure;
+mod record;
 
 mod health;
 pub mod scenarios;
 pub mod shell;
-
-mod clients;
-mod faults;
-mod observation;
-mod measure;
-mod record;
 
 use std::time::Duration;
 
@@ -28,8 +42,8 @@ use thiserror::Error;
 
 use clients::router::serving;
 use clients::{Completed, Load};
-pub use engine::Interpreter;
-use engine::interface::{Clients, Watcher, until};
+use engine::interface::{Meanwhile, Watcher, until};
+pub(crate) use engine::{Interpreter, Options};
 pub use measure::STEADY_MARGIN;
 use record::failure::{Halt, Step};
 pub(crate) use record::reporter::Monitor;

@@ -1,20 +1,29 @@
-//! The clients of a run: their threads, the nodes that they ask, and their operations as events of the
-//! history.
+//! The clients of a run: their workload and its rate, their threads, and the nodes that they ask. They
+//! prepare calls and interpret outcomes; the interpreter sends and records them.
 
 pub(super) mod pool;
 pub(super) mod router;
+mod requests;
+mod completion;
+pub(super) mod backoff;
 pub(super) mod throttle;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::Invocation;
-use rashomon_core::recovery::SampleResult;
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
-use rashomon_core::{Kind, NodeId, Op, Outcome, Process, ReasonKind, Time, Value};
-use rashomon_plan::{Plan, secrets};
-use rashomon_workloads::Workload;
+use rashomon_core::{NodeId, Rng, Roles, Time};
+use rashomon_plan::{ExternalProgram, Plan, SystemKind};
+use rashomon_workloads::{Backlog, Workload};
 
-use pool::Open;
+use backoff::Backoff;
+pub(crate) use completion::{Completed, decode_values, op};
+use pool::ClientPool;
+pub(crate) use requests::Request;
+
+/// The longest mean time between two requests while a follower must miss many writes.
+const HURRIED: Duration = Duration::from_micros(500);
 
 /// Temporary changes to how clients send requests, for a scenario or a check. The default changes nothing.
 #[derive(Clone, Default, PartialEq)]
@@ -31,98 +40,171 @@ pub(crate) struct Load {
     pub(crate) is_unrecorded: bool,
 }
 
-/// An operation that has ended.
-pub(crate) struct Completed {
-    pub(crate) open: Open,
-    pub(crate) op: Op,
-    /// The node that executed the operation, if any did.
-    pub(crate) answered: Option<NodeId>,
-    /// Why the operation failed or timed out. `None` if a node executed it, and for a malformed reply.
-    pub(crate) failure: Option<ReasonKind>,
-    /// The raw reply. It is kept only in a shell, which prints it.
-    pub(crate) reply: Option<Body>,
-    pub(crate) is_write: bool,
-    /// Whether the operation did what it asked for. A compare-and-set that found another value is `ok` in the
-    /// history, but is no success.
-    pub(crate) is_success: bool,
-    pub(crate) is_malformed: bool,
+pub(crate) struct Clients<'a> {
+    plan: &'a Plan,
+    roles: Roles,
+    expected: Expectations,
+    /// The workload, limited to the plan's rate.
+    generator: Stagger<&'a mut dyn Workload, Invocation>,
+    pub(crate) rng: Rng,
+    pub(crate) pool: ClientPool,
+    pub(crate) backoff: Backoff,
+    load: Load,
+    /// The threads that `load` keeps from the workload.
+    paused: Vec<usize>,
+    /// The last request of each operation, if the run has scenarios.
+    last_requests: BTreeMap<String, Body>,
+    is_exhausted: bool,
 }
 
-impl Completed {
-    /// How this operation counts in a recovery check, given that it did not succeed.
-    pub(crate) fn error(&self) -> SampleResult {
-        self.failure.map_or(SampleResult::Error, SampleResult::of_error)
+/// What clients must expect of a healthy system.
+struct Expectations {
+    /// It may abort a request. Without transactions or rules, a program has no good reason for that.
+    may_abort: bool,
+    /// It acknowledges work before it is done. Clients wait for their replies, so they can flood only such a
+    /// system.
+    has_queue: bool,
+    /// It runs tasks in virtual time, which may apply an acknowledged write later within the same instant.
+    has_instant_tasks: bool,
+}
+
+impl<'a> Clients<'a> {
+    /// The plan's clients, or else the processes that replay a list of operations, each with its preferred
+    /// node.
+    pub(crate) fn new(
+        plan: &'a Plan,
+        workload: &'a mut dyn Workload,
+        nodes: &[NodeId],
+        roles: Roles,
+        replaying: Option<Vec<(u64, NodeId)>>,
+    ) -> Clients<'a> {
+        workload.set_nodes(&|request| roles.serving(request));
+        let kind = &plan.system.kind;
+        let expected = Expectations {
+            may_abort: !kind.is_program()
+                || plan.has_custom_rules()
+                || plan.system.has_transactions(&plan.workload),
+            has_queue: !plan.system.settle.is_zero()
+                || kind.external().is_some_and(ExternalProgram::has_jobs),
+            has_instant_tasks: matches!(kind, SystemKind::Service),
+        };
+        Clients {
+            plan,
+            roles,
+            expected,
+            generator: workload.stagger(Duration::ZERO),
+            rng: plan.seed.split("clients").rng(),
+            is_exhausted: replaying.is_some(),
+            pool: match replaying {
+                Some(processes) => ClientPool::new(processes.into_iter()),
+                None => ClientPool::new((0..plan.concurrency as u64).zip(nodes.iter().copied().cycle())),
+            },
+            backoff: plan.simulation.backoff_at.map_or(Backoff::Unneeded, Backoff::DueAfter),
+            load: Load::default(),
+            paused: Vec::new(),
+            last_requests: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn workload(&self) -> &dyn Workload {
+        &**self.generator.inner()
+    }
+
+    pub(crate) fn workload_mut(&mut self) -> &mut dyn Workload {
+        &mut **self.generator.inner_mut()
+    }
+
+    /// The acknowledged writes that no read has shown yet, if the workload tracks them.
+    pub(crate) fn backlog(&mut self) -> Option<&mut Backlog> {
+        self.workload_mut().backlog()
+    }
+
+    /// Asks the workload what a free client does next.
+    pub(crate) fn next(&mut self, now: Time) -> Next<Invocation> {
+        let threads = self.pool.concurrency();
+        self.generator.next(&mut GeneratorContext {
+            now,
+            free: self.pool.free(),
+            threads,
+            rng: &mut self.rng,
+        })
+    }
+
+    /// A new write to the data of an earlier one, if the workload has one.
+    pub(crate) fn write_again(&mut self, earlier: &Invocation) -> Option<Invocation> {
+        self.generator.inner_mut().write_again(earlier, &mut self.rng)
+    }
+
+    /// When the next request is due.
+    pub(crate) fn due(&self) -> Option<Time> {
+        self.generator.due()
+    }
+
+    /// Sends requests at the plan's rate from now on.
+    pub(crate) fn use_planned_rate(&mut self) {
+        self.generator.set_mean(mean_interval(self.plan));
+    }
+
+    /// Sends overdue requests later instead of skipping them, until the rate is set again.
+    pub(crate) fn catch_up(&mut self) {
+        self.generator.catch_up();
+    }
+
+    /// Raises the rate while a trial needs many writes, and restores it afterwards.
+    pub(crate) fn adapt_rate(&mut self, needs_many_writes: bool) {
+        if !self.expected.has_queue {
+            let longest = if needs_many_writes { HURRIED } else { Duration::MAX };
+            self.generator.set_mean(mean_interval(self.plan).min(longest));
+        }
+    }
+
+    /// Applies a load, except for its timeouts, which are a setting of the world.
+    pub(crate) fn begin_load(&mut self, load: Load) {
+        assert!(self.load == Load::default(), "another load is active");
+        if let Some(interval) = load.interval {
+            self.generator.set_mean(interval);
+        }
+        if let Some(threads) = &load.threads {
+            self.paused = self.pool.pause_except(threads);
+        }
+        self.load = load;
+    }
+
+    pub(crate) fn end_load(&mut self) {
+        if std::mem::take(&mut self.load).interval.is_some() {
+            self.use_planned_rate();
+        }
+        self.pool.resume(std::mem::take(&mut self.paused));
+    }
+
+    /// Whether new operations are left out of the history.
+    pub(crate) fn is_unrecorded(&self) -> bool {
+        self.load.is_unrecorded
+    }
+
+    /// Begins the [closing phase](Workload::close) of the workload, without a limit on the rate. Returns
+    /// false if it has none.
+    pub(crate) fn close(&mut self, timeout: Duration) -> bool {
+        let has_phase = self.workload_mut().close(timeout);
+        if has_phase {
+            self.is_exhausted = true;
+            self.generator.set_mean(Duration::ZERO);
+        }
+        has_phase
+    }
+
+    /// Whether the workload cannot supply a new write for the final check, because it only replays a list of
+    /// operations or has run its closing phase.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.is_exhausted
+    }
+
+    pub(crate) fn last_requests(&self) -> &BTreeMap<String, Body> {
+        &self.last_requests
     }
 }
 
 /// The mean time between two operations of the plan.
 pub(super) fn mean_interval(plan: &Plan) -> Duration {
     Duration::from_secs(1).checked_div(plan.rate).unwrap_or_default()
-}
-
-/// Creates a history event for an operation, with the value of its invocation. The index is assigned later.
-pub(super) fn op(time: Time, kind: Kind, process: u64, invocation: &Invocation, node: NodeId) -> Op {
-    Op {
-        index: 0,
-        time,
-        kind,
-        process: Process::Client(process),
-        f: invocation.f.to_string(),
-        value: invocation.value.clone(),
-        key: invocation.key.clone(),
-        error: None,
-        node: Some(node.to_string()),
-    }
-}
-
-/// Decodes the long strings of `value-size` in a reply back into numbers. If a string is damaged, this makes
-/// the outcome malformed and returns false.
-pub(super) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
-    if let (Outcome::Ok(node, reply), Some(size)) = (&mut *outcome, plan.value_size())
-        && let Err(damage) = size.decode(reply)
-    {
-        *outcome = Outcome::Malformed(*node, secrets::redact(&damage));
-        return false;
-    }
-    true
-}
-
-/// Turns a call's reply or error into the `ok`, `fail` or `info` event of the history. For a malformed reply,
-/// also returns what is wrong with it.
-pub(super) fn completion_of(
-    workload: &dyn Workload,
-    now: Time,
-    process: u64,
-    open: &Open,
-    outcome: Outcome,
-) -> (Op, Option<String>) {
-    let asked = &open.invocation;
-    let ok = |value, node| Op { value, ..op(now, Kind::Ok, process, asked, node) };
-    let not_ok = |kind, error, node| Op { error: Some(error), ..op(now, kind, process, asked, node) };
-    let malformed = |reason: String, node| {
-        // The operation may have taken effect, unless it only reads.
-        let kind = if workload.request(asked).read_only { Kind::Fail } else { Kind::Info };
-        (
-            not_ok(kind, format!("malformed reply: {}", reason.lines().next().unwrap_or_default()), node),
-            Some(reason),
-        )
-    };
-    let op = match outcome {
-        Outcome::Ok(node, reply) => match workload.response(asked, &reply) {
-            Ok(value) => ok(value, node),
-            Err(reason) => {
-                // Redact first, since a truncated secret would no longer match.
-                let reply = secrets::redact(&Value::Object(reply).to_string());
-                return malformed(format!("{}\nreply:   {reply:.2000}", secrets::redact(&reason)), node);
-            }
-        },
-        Outcome::Malformed(node, reason) => return malformed(reason, node),
-        Outcome::Mismatch(node, reason) => match workload.mismatch(asked) {
-            Some(value) => ok(value, node),
-            None => not_ok(Kind::Fail, reason, node),
-        },
-        Outcome::Fail(reason) => not_ok(Kind::Fail, reason.text, open.first),
-        Outcome::Info(reason) => not_ok(Kind::Info, reason.text, open.first),
-    };
-    (op, None)
 }

@@ -34,6 +34,7 @@ pub(crate) struct Open {
     pub(crate) first: NodeId,
     pub(crate) invoked: Time,
     pub(crate) is_read: bool,
+    pub(crate) is_write: bool,
     pub(crate) is_recorded: bool,
     /// The error of an earlier attempt, if the client has retried the request.
     pub(crate) hidden_error: Option<Reason>,

@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use rashomon_core::{ReasonKind, Time};
+use rashomon_plan::Plan;
 
-use super::mean_interval;
-use crate::interpreter::{Completed, Interpreter};
+use super::{Completed, mean_interval};
 
 /// The longest pause is the recovery timeout divided by this number, which leaves time for several attempts.
 const PAUSES_PER_TIMEOUT: u32 = 8;
@@ -51,18 +51,14 @@ impl Throttle {
         if open < self.max_open { self.paused_until } else { Time::MAX }
     }
 
-    /// Adapts the pace to the result of a request. Other systems than programs have only one reader per node,
-    /// and are not throttled.
-    pub(crate) fn observe(&mut self, run: &Interpreter<'_>, completed: &Completed) {
-        if !run.plan().system.kind.is_program() {
-            return;
-        }
-        let timeout = run.world().call_limit();
-        let is_fast = completed.op.time.since(completed.open.invoked) < timeout / 2;
+    /// Adapts the pace to the result of a request.
+    pub(crate) fn observe(&mut self, completed: &Completed, plan: &Plan, recovery_timeout: Duration) {
+        let timeout = completed.timeout;
+        let is_fast = completed.is_fast();
         if completed.answered.is_some() {
             self.pause = Duration::ZERO;
             self.fast_answers += usize::from(is_fast);
-            if self.fast_answers >= self.max_open && self.max_open < run.plan().concurrency {
+            if self.fast_answers >= self.max_open && self.max_open < plan.concurrency {
                 self.max_open += 1;
                 self.fast_answers = 0;
             }
@@ -76,11 +72,11 @@ impl Throttle {
         }
         let pause = if is_fast && completed.failure != Some(ReasonKind::Throttled) {
             // The program may be shedding load, but has no queue that must drain.
-            (self.pause * 2).max(mean_interval(run.plan())).min(timeout / 2)
+            (self.pause * 2).max(mean_interval(plan)).min(timeout / 2)
         } else {
             (self.pause * 2).max(timeout)
         };
-        self.pause = pause.min(run.baseline().recovery_timeout / PAUSES_PER_TIMEOUT);
+        self.pause = pause.min(recovery_timeout / PAUSES_PER_TIMEOUT);
         self.paused_at = completed.op.time;
         self.paused_until = self.paused_at + self.pause;
     }

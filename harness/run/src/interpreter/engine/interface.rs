@@ -4,21 +4,27 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
+use rashomon_core::generator::Invocation;
+use rashomon_core::recovery::{Judgement, Timeline};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cluster, Disruption, Event, Fallback, Fault, FaultId, NodeId, Outcome, Roles, Time,
-    Violation, World, WorldError,
+    AnyProbe, Call, Cluster, Disruption, Event, Fallback, Fault, FaultId, Inspection, NodeId, Outcome, Roles,
+    Time, Violation, World, WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
+use rashomon_verdict::recovery::RecoveryFacts;
 use rashomon_verdict::{Failure, Incident, Record};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
-use crate::interpreter::clients::mean_interval;
-use crate::interpreter::health::{Baseline, RECOVERY};
+use crate::interpreter::baseline::Baseline;
+use crate::interpreter::capabilities::scale_timeouts;
+use crate::interpreter::clients::Request;
+use crate::interpreter::health::RECOVERY;
+use crate::interpreter::policy::Policy;
+use crate::interpreter::recovery::Status;
 use crate::interpreter::{Completed, Fallible, Halt, Load, Report, Step, TICK};
 
 /// Observes completions and probes while clients run, and may end the wait early. `()` is a watcher that does
@@ -49,9 +55,9 @@ pub(crate) fn until(is_done: impl Fn(&Interpreter<'_>) -> bool) -> impl Watcher 
 
 /// What the clients do while the membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Clients {
-    Wait,
-    Continue,
+pub(crate) enum Meanwhile {
+    ClientsWait,
+    ClientsRun,
 }
 
 impl<'a> Interpreter<'a> {
@@ -59,22 +65,22 @@ impl<'a> Interpreter<'a> {
 
     /// Adds a client that the workload does not use, and returns its thread.
     pub(crate) fn new_client(&mut self, home: NodeId) -> usize {
-        self.pool.add_thread(home)
+        self.clients.pool.add_thread(home)
     }
 
     /// Lets the workload accept, complete or refuse an operation that it did not generate.
     pub(crate) fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {
-        self.workload.inner_mut().adopt(thread, invocation)
+        self.clients.workload_mut().adopt(thread, invocation)
     }
 
     /// Begins an operation on an idle client.
     pub(crate) fn invoke(&mut self, thread: usize, invocation: Invocation, fallback: Fallback) -> Step {
-        Ok(self.call(thread, invocation, fallback)?)
+        Ok(self.call(Request::new(thread, invocation, fallback))?)
     }
 
     /// Makes one call that is not an operation of the workload.
     pub(crate) fn request(&mut self, nodes: Vec<NodeId>, body: Body) -> Fallible<Outcome> {
-        let own = self.pool.new_process();
+        let own = self.clients.pool.new_process();
         self.world.call(Call::new(own, nodes, body));
         loop {
             match self.world.poll(self.world.now() + TICK) {
@@ -87,24 +93,16 @@ impl<'a> Interpreter<'a> {
 
     /// Runs `steps` with clients that differ from the plan's. Calls of this method cannot be nested.
     pub(crate) fn with_load(&mut self, load: Load, steps: impl FnOnce(&mut Self) -> Step) -> Step {
-        assert!(self.load == Load::default(), "another load is active");
-        if let Some(interval) = load.interval {
-            self.workload.set_mean(interval);
+        let timeouts = load.timeouts;
+        if let Some(factor) = timeouts {
+            scale_timeouts(self.world, factor);
         }
-        if let Some(factor) = load.timeouts {
-            self.scale_timeouts(factor);
-        }
-        let paused = load.threads.as_ref().map(|threads| self.pool.pause_except(threads));
-        self.load = load;
+        self.clients.begin_load(load);
         let result = steps(self);
-        let load = std::mem::take(&mut self.load);
-        if load.interval.is_some() {
-            self.workload.set_mean(mean_interval(self.plan));
+        self.clients.end_load();
+        if timeouts.is_some() {
+            scale_timeouts(self.world, 1);
         }
-        if load.timeouts.is_some() {
-            self.scale_timeouts(1);
-        }
-        self.pool.resume(paused.unwrap_or_default());
         result
     }
 
@@ -112,11 +110,11 @@ impl<'a> Interpreter<'a> {
 
     /// Prepares a fault that waits for a point.
     pub(crate) fn attempt(&mut self, fault: Fault, point: &rashomon_core::Point) -> Attempt {
-        let nodes = &self.nodes;
+        let nodes = &self.faults.nodes;
         let roles = &self.faults.roles;
         let cluster =
             Cluster { nodes, roles, running: nodes, leader: self.faults.leader(nodes), source: None };
-        planned(fault, point, &cluster, &mut self.rng)
+        planned(fault, point, &cluster, &mut self.clients.rng)
     }
 
     /// Replaces all breakpoints with that of `attempt`. Returns true if a node has reached the breakpoint.
@@ -138,19 +136,19 @@ impl<'a> Interpreter<'a> {
 
     /// Chooses the nodes or links that a fault affects. `None` if it has no possible target.
     pub(crate) fn resolve(&mut self, fault: &Fault) -> Option<Disruption> {
-        let nodes = &self.nodes;
+        let nodes = &self.faults.nodes;
         let roles = &self.faults.roles;
         let running = &self.world.running();
         let leader = self.faults.leader(nodes).filter(|leader| running.contains(leader));
         let source = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
         let cluster = Cluster { nodes, roles, running, leader, source };
-        let disruption = self.faults.with_paused(fault, fault.resolve(&cluster, &mut self.rng))?;
+        let disruption = self.faults.with_paused(fault, fault.resolve(&cluster, &mut self.clients.rng))?;
         self.faults.narrow(self.faults.with_sharing(disruption))
     }
 
     /// Starts a fault, which stays active until it is healed. A shell numbers its faults from 1.
     pub(crate) fn inject(&mut self, fault: Fault, disruption: Disruption) -> Step<FaultId> {
-        let id = self.faults.unused_id().max(FaultId(self.is_by_hand.into()));
+        let id = self.faults.unused_id().max(FaultId(self.policy.is_by_hand.into()));
         self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
         Ok(id)
     }
@@ -191,7 +189,7 @@ impl<'a> Interpreter<'a> {
             self.carry_out(FaultCommand::Heal { id })?;
         }
         assert!(self.faults.active.is_empty(), "a fault is still active after all were healed");
-        if self.plan.system.kind.external().is_some_and(rashomon_plan::ExternalProgram::has_pods) {
+        if self.policy.awaits_kubelet {
             // Kubernetes restarts the containers by itself, which can take minutes.
             self.check_interruption()?;
         }
@@ -217,15 +215,15 @@ impl<'a> Interpreter<'a> {
         if is_ending {
             self.faults.disturb(self.world.now());
         }
-        self.await_membership("restored", Clients::Wait)?;
+        self.await_membership("restored", Meanwhile::ClientsWait)?;
         if let Some(arrived) = self.faults.expect_late_changes() {
             self.wait(arrived.since(self.world.now()) + TICK)?;
-            self.await_membership("restored", Clients::Wait)?;
+            self.await_membership("restored", Meanwhile::ClientsWait)?;
         }
         Ok(())
     }
 
-    // Wait.
+    // Wait. `run_clients` is the main loop.
 
     /// Handles events for `duration`, without starting operations or faults.
     pub(crate) fn wait(&mut self, duration: Duration) -> Step {
@@ -235,57 +233,6 @@ impl<'a> Interpreter<'a> {
             self.handle_events(end.min(self.world.now() + TICK), &mut ())?;
         }
         Ok(())
-    }
-
-    /// Runs the workload and the nemesis for `duration`, or until the watcher is done.
-    pub(crate) fn run_clients(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
-        let end = self.world.now() + duration;
-        loop {
-            self.check_interruption()?;
-            if self.reporter.record.crashed.len() == self.nodes.len() {
-                return Err(Halt::Ended(Ended::Crashed));
-            }
-            self.check_between_trials()?;
-            self.repeat_load()?;
-            self.watch_recovery()?;
-            if self.reporter.observer.has_violation() {
-                return Err(Halt::Ended(Ended::Violation));
-            }
-            let now = self.world.now();
-            if now >= end || watcher.is_done(self) {
-                return Ok(());
-            }
-            self.nemesis(now, Some(watcher))?;
-            if let Some(meter) = &mut self.meter {
-                meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.pool);
-            }
-            let mut wake = end.min(now + if self.holds_clients() { TICK / 5 } else { TICK });
-            while !self.pool.free().is_empty() && !self.holds_clients() {
-                match self.next_invocation() {
-                    Next::Do(thread, invocation) => self.call(thread, invocation, Fallback::Always)?,
-                    Next::Wait(until) => {
-                        wake = wake.min(until.unwrap_or(Time::MAX));
-                        break;
-                    }
-                    Next::Done if self.pool.is_idle() => return Err(Halt::Ended(Ended::Complete)),
-                    Next::Done => break,
-                }
-                if watcher.is_done(self) {
-                    return Ok(());
-                }
-            }
-            let wake = self.faults.next_due().map_or(wake, |due| wake.min(due));
-            self.handle_events(wake, watcher)?;
-        }
-    }
-
-    /// Asks the workload what a free client does next.
-    pub(super) fn next_invocation(&mut self) -> Next<Invocation> {
-        if let Some(meter) = &mut self.meter {
-            meter.due = self.workload.due();
-        }
-        let (now, threads) = (self.world.now(), self.pool.concurrency());
-        self.workload.next(&mut GeneratorContext { now, free: self.pool.free(), threads, rng: &mut self.rng })
     }
 
     /// Handles the next event before `until`, if there is one. Returns the operation that the event
@@ -301,11 +248,11 @@ impl<'a> Interpreter<'a> {
     /// Waits up to one client timeout for the open operations. Those still open then are recorded as `info`.
     pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
         let end = self.world.now() + self.world.call_limit() + TICK;
-        while !self.pool.is_idle() && self.world.now() < end {
+        while !self.clients.pool.is_idle() && self.world.now() < end {
             // Membership changes continue as before the time limit, so that the schedule reproduces the run.
             self.change_membership(end, watcher)?;
         }
-        for process in self.pool.open_processes() {
+        for process in self.clients.pool.open_processes() {
             let outcome = Outcome::Info("still open at the end of the run".into());
             watcher.completed(&self.complete(process, outcome)?);
         }
@@ -314,17 +261,17 @@ impl<'a> Interpreter<'a> {
 
     /// Changes the membership until it matches the target of the active faults. Without faults, every node is
     /// a member.
-    pub(crate) fn await_membership(&mut self, goal: &str, clients: Clients) -> Step {
-        let is_black_box = self.plan.system.kind.is_black_box();
+    pub(crate) fn await_membership(&mut self, goal: &str, meanwhile: Meanwhile) -> Step {
+        let has_commands = self.policy.has_membership_commands;
         let timeout =
-            if is_black_box { self.baseline.recovery_timeout } else { self.plan.system.deadline(RECOVERY) };
+            if has_commands { self.baseline.recovery_timeout } else { self.plan.system.deadline(RECOVERY) };
         let end = self.calm_from() + timeout;
         while !self.faults.membership.is_settled() {
             self.check_interruption()?;
             let now = self.world.now();
             if now >= end {
                 let text = format!("the membership was not {goal} within {timeout:?}");
-                if is_black_box {
+                if has_commands {
                     // The mistake may be in the commands of the system file.
                     let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
                     self.incident(Incident::NotHealed { error: format!("{text}: {error}") });
@@ -332,9 +279,9 @@ impl<'a> Interpreter<'a> {
                 }
                 return Err(Failure::liveness("stuck-membership", timeout, &text).into());
             }
-            match clients {
-                Clients::Wait => self.change_membership(end.min(now + TICK), &mut ())?,
-                Clients::Continue => {
+            match meanwhile {
+                Meanwhile::ClientsWait => self.change_membership(end.min(now + TICK), &mut ())?,
+                Meanwhile::ClientsRun => {
                     self.faults.membership.act(self.world);
                     self.run_clients(TICK / 2, &mut ())?;
                 }
@@ -346,7 +293,7 @@ impl<'a> Interpreter<'a> {
     /// Waits until each recovery invariant has held at some moment, and returns those that have not by `end`.
     /// Nothing is checked after a crash, since the other nodes may depend on the crashed node.
     pub(crate) fn await_invariants(&mut self, end: Time) -> Step<Vec<Violation>> {
-        let mut broken = self.invariants.about_recovery();
+        let mut broken = self.observation.invariants.about_recovery();
         while self.reporter.record.crashed.is_empty() {
             self.check_interruption()?;
             if broken.is_empty() {
@@ -354,7 +301,7 @@ impl<'a> Interpreter<'a> {
             }
             let status = self.world.inspection()?.status();
             self.reporter.record.states += status.len() as u64;
-            let violations = self.invariants.check_recovery(&mut broken, &status);
+            let violations = self.observation.invariants.check_recovery(&mut broken, &status);
             let now = self.world.now();
             if broken.is_empty() || now >= end {
                 return Ok(violations);
@@ -372,6 +319,49 @@ impl<'a> Interpreter<'a> {
         self.reporter.add(self.world.now(), report);
     }
 
+    pub(crate) fn incident(&mut self, incident: Incident) {
+        self.reporter.incident(self.world.now(), incident);
+    }
+
+    /// Adds the samples of a check to the files of the run, for its report.
+    pub(crate) fn store_timeline(&mut self, timeline: Timeline, judgement: Judgement) -> Fallible {
+        Ok(self.history.sink().recovery(&RecoveryFacts { judgement, timeline, circumstances: None })?)
+    }
+
+    /// Fails if a node has crashed, and stays down.
+    pub(crate) fn check_nodes(&self) -> Step {
+        if self.reporter.record.crashed.is_empty() { Ok(()) } else { Err(Halt::Ended(Ended::Crashed)) }
+    }
+
+    /// Whether the last recovery has failed, and more waiting would not change the verdict. After a failure
+    /// that may be known, the system gets more time, so that the remaining checks take place.
+    pub(crate) fn has_given_up(&self) -> bool {
+        let may_be_known = self.reporter.may_be_known(None) && !self.reporter.observer.has_violation();
+        matches!(self.recovery.status(), Status::Failed { .. })
+            && (!may_be_known || self.faults.has_dropped_trials)
+    }
+
+    /// For how long a final read is repeated while its result lacks acknowledged work.
+    pub(crate) fn catch_up_time(&self) -> Duration {
+        // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
+        // known one.
+        let has_waited = self.recovery.has_abandoned_backlog() && !self.reporter.may_be_known(None);
+        if has_waited { Duration::ZERO } else { self.baseline.recovery_timeout }
+    }
+
+    pub(crate) fn is_over_budget(&self) -> bool {
+        self.pacing.is_over_budget()
+    }
+
+    /// Access to the state inside the nodes, for the checks that only a simulation makes.
+    pub(crate) fn inspection(&mut self) -> Option<&mut dyn Inspection> {
+        self.world.inspection().ok()
+    }
+
+    pub(crate) fn policy(&self) -> Policy<'a> {
+        self.policy
+    }
+
     pub(crate) fn now(&self) -> Time {
         self.world.now()
     }
@@ -381,7 +371,7 @@ impl<'a> Interpreter<'a> {
     }
 
     pub(crate) fn nodes(&self) -> &[NodeId] {
-        &self.nodes
+        &self.faults.nodes
     }
 
     pub(crate) fn roles(&self) -> &Roles {
@@ -393,7 +383,7 @@ impl<'a> Interpreter<'a> {
     }
 
     pub(crate) fn workload(&self) -> &dyn Workload {
-        &**self.workload.inner()
+        self.clients.workload()
     }
 
     pub(crate) fn record(&self) -> &Record {
@@ -406,12 +396,12 @@ impl<'a> Interpreter<'a> {
 
     /// Whether no operation is open.
     pub(crate) fn is_idle(&self) -> bool {
-        self.pool.is_idle()
+        self.clients.pool.is_idle()
     }
 
     /// The threads of the workload that have no open operation.
     pub(crate) fn idle_clients(&self) -> &[usize] {
-        self.pool.free()
+        self.clients.pool.free()
     }
 
     pub(crate) fn active_faults(&self) -> &BTreeMap<FaultId, Disruption> {

@@ -30,6 +30,8 @@ pub(crate) struct Crash {
 pub(crate) struct FirstStarts<'a> {
     plan: &'a Plan,
     cluster: Cluster<'a>,
+    /// Whether one crash of the search may hit all nodes.
+    may_crash_all: bool,
     rng: Rng,
     /// The number of the plan's crashes so far.
     planned: usize,
@@ -38,9 +40,21 @@ pub(crate) struct FirstStarts<'a> {
 }
 
 impl<'a> FirstStarts<'a> {
-    pub(crate) fn new(plan: &'a Plan, nodes: &'a [NodeId], roles: &'a Roles) -> FirstStarts<'a> {
+    pub(crate) fn new(
+        plan: &'a Plan,
+        nodes: &'a [NodeId],
+        roles: &'a Roles,
+        may_crash_all: bool,
+    ) -> FirstStarts<'a> {
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
-        FirstStarts { plan, cluster, rng: plan.seed.split("first-start").rng(), planned: 0, end: None }
+        FirstStarts {
+            plan,
+            cluster,
+            may_crash_all,
+            rng: plan.seed.split("first-start").rng(),
+            planned: 0,
+            end: None,
+        }
     }
 
     /// The next crash, if any. A search begins no crash later than `at_most` after its first.
@@ -63,9 +77,7 @@ impl<'a> FirstStarts<'a> {
             return None;
         }
         let mut attempt = search.choose(Moment::FirstStart, &self.cluster, &mut self.rng)?;
-        if let Some(program) = self.plan.system.kind.external()
-            && !program.can_crash_all_first_starts()
-        {
+        if !self.may_crash_all {
             // Crash only the node at the point. Other roles may need it to be up for their first start, or
             // may not allow crashes in theirs.
             attempt.fault = attempt.fault.at(Target::Source);

@@ -6,6 +6,7 @@ pub(super) mod first_start;
 mod membership;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use rashomon_core::{
@@ -61,6 +62,10 @@ pub(crate) struct Faults {
     ending: Vec<FaultId>,
     /// When to try again to heal those faults.
     next_ending_poll: Time,
+    /// The faults that a test in Rust injects itself.
+    recorded: Option<Receiver<FaultCommand>>,
+    /// Whether a failed recovery has ended the trials before all faults or services were tested.
+    pub(super) has_dropped_trials: bool,
 }
 
 impl Faults {
@@ -69,6 +74,7 @@ impl Faults {
         nodes: Vec<NodeId>,
         system: &System,
         roles: Roles,
+        recorded: Option<Receiver<FaultCommand>>,
     ) -> Faults {
         let sharing = system.kind.external().into_iter().flat_map(ExternalProgram::sharing_services);
         Faults {
@@ -93,6 +99,8 @@ impl Faults {
             last_arrival: Time::ZERO,
             ending: Vec::new(),
             next_ending_poll: Time::ZERO,
+            recorded,
+            has_dropped_trials: false,
         }
     }
 
@@ -102,6 +110,19 @@ impl Faults {
         }
         let ending = if self.ending.is_empty() { None } else { Some(self.next_ending_poll) };
         [self.scheduler.next_due(), self.membership.next_due(), ending].into_iter().flatten().min()
+    }
+
+    /// The next fault that a test in Rust has injected or healed itself.
+    pub(super) fn next_recorded(&self) -> Option<FaultCommand> {
+        self.recorded.as_ref()?.try_recv().ok()
+    }
+
+    /// Records when the nodes are ready again after the last fault.
+    pub(super) fn observe_return(&self, now: Time, world: &dyn World, record: &mut Record) {
+        let Some(fault) = record.faults.last_mut() else { return };
+        if fault.ready.is_none() && self.active.is_empty() && world.ready().len() == self.nodes.len() {
+            fault.ready = Some(now);
+        }
     }
 
     /// Lets the nemesis begin.

@@ -8,9 +8,8 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, Op, Phase, Time};
 use rashomon_verdict::{Failure, Incident};
 
-use super::{after, evidence, of_operation, report_rate_limit};
+use super::{after, evidence, of_operation};
 use crate::interpreter::clients::throttle::Throttle;
-use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{Completed, Halt, Interpreter, Step, serving};
 
 /// The pause before a read that failed is repeated.
@@ -54,8 +53,10 @@ struct Reader {
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
     let mut readers = readers(run, killed);
     let max_readers = run.plan().concurrency.max(1);
-    let mut throttles: BTreeMap<NodeId, Throttle> =
-        readers.values().map(|reader| (reader.home, Throttle::new(max_readers))).collect();
+    let mut throttles = BTreeMap::new();
+    if run.policy().throttles_final_reads {
+        throttles.extend(readers.values().map(|reader| (reader.home, Throttle::new(max_readers))));
+    }
     let start = run.calm_from();
     let timeout = run.baseline().recovery_timeout;
     let mut done = 0;
@@ -77,7 +78,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         let reader = readers.get_mut(&completed.open.thread).expect("only final reads are open now");
         reader.is_open = false;
         if let Some(throttle) = throttles.get_mut(&reader.home) {
-            throttle.observe(run, &completed);
+            throttle.observe(&completed, run.plan(), timeout);
         }
         let span = completed.open.invoked..completed.op.time;
         let error = completed.error();
@@ -112,13 +113,12 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
             op.f,
             waited.as_secs_f64(),
             after(killed),
-            timeout_key(run.plan()),
+            run.policy().timeout_key,
         );
-        let judgement = judge(&reader.timeline);
-        run.store_timeline(reader.timeline, judgement.clone())?;
-        report_rate_limit(run, &judgement, &symptom)?;
+        run.store_timeline(reader.timeline.clone(), judge(&reader.timeline))?;
         let text = symptom + &evidence(run, &reader.left[0], op);
-        let failure = Failure::liveness("unreadable", waited, &text).shown_by(op);
+        let failure =
+            Failure::liveness("unreadable", waited, &text).shown_by(op).with_samples(reader.timeline);
         return Err(of_operation(failure, run, &reader.left[0]).into());
     }
     if missing > 0 && run.record().crashed.is_empty() {
@@ -127,7 +127,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     if missing > 0 {
         return Err(Halt::Reported);
     }
-    if run.plan().system.kind.is_program() && rested > run.now() {
+    if run.policy().throttles_final_reads && rested > run.now() {
         run.wait(rested.since(run.now()))?;
     }
     Ok(done)
@@ -187,7 +187,8 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
     let plan = run.plan();
     let mut by_node = reads_by_node(run);
     by_node.retain(|node, _| !killed.contains(node));
-    let max_clients = if plan.system.kind.is_program() { plan.concurrency / by_node.len().max(1) } else { 1 };
+    let max_clients =
+        if run.policy().throttles_final_reads { plan.concurrency / by_node.len().max(1) } else { 1 };
     let now = run.now();
     let mut readers = BTreeMap::new();
     let timeout = run.baseline().recovery_timeout;
@@ -228,7 +229,7 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
 fn advance(
     run: &Interpreter<'_>,
     reader: &mut Reader,
-    Completed { open, op, is_malformed, .. }: Completed,
+    Completed { open, op, malformed, .. }: Completed,
 ) -> bool {
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
@@ -244,10 +245,9 @@ fn advance(
     }
     reader.behind.take_if(|since| is_ok && now < *since + run.catch_up_time());
     // A program may answer with an error for a key that it has never stored.
-    let is_unwritten =
-        run.plan().system.kind.is_black_box() && run.baseline().writes.is_unwritten(op.key.as_ref());
+    let is_unwritten = run.baseline().writes.is_unwritten(op.key.as_ref());
     let mut next = run.workload().after_final(&open.invocation, &op);
-    if !is_ok && (is_malformed || is_unwritten) {
+    if !is_ok && (malformed.is_some() || is_unwritten) {
         next = None;
     }
     let is_done = next.is_none();

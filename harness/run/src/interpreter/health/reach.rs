@@ -9,6 +9,7 @@ use rashomon_results::{Note, NoteKind};
 
 use super::evidence;
 use super::warm_up::await_open;
+use crate::interpreter::capabilities::opened_connections;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
 
 /// Waits until every request succeeds, and notes the replies.
@@ -55,7 +56,7 @@ fn describe_reply(reply: &Value) -> String {
 /// The ports of a role to which clients have connected.
 fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
     let has_role = |node| run.roles().of(node).is_some_and(|own| own.name == role);
-    let connections = run.opened_connections().into_iter();
+    let connections = opened_connections(run.world()).into_iter();
     let used = connections.filter(|(link, _)| link.from == NodeId::CLIENTS && has_role(link.to));
     let ports: BTreeSet<String> = used.map(|(_, port)| port.to_string()).collect();
     Vec::from_iter(ports).join("|")

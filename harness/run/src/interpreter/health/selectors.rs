@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
+use rashomon_core::recovery::Limits;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{Outcome, Value};
 use rashomon_verdict::Failure;
 
-use super::request_line;
+use super::evidence::{described, request_line};
 use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
 
 /// The system file counts as wrong after this many malformed replies to an operation whose selector has never
@@ -63,13 +64,7 @@ pub(crate) fn wrong_file(reason: &str) -> InterpreterError {
 
 /// Whether the file has selectors for the reply to this operation.
 pub(crate) fn has_selectors(run: &Interpreter<'_>, invocation: &Invocation) -> bool {
-    let body = run.workload().request(invocation).body;
-    run.plan()
-        .system
-        .kind
-        .external()
-        .and_then(|program| program.describe(body.get("type")?.as_str()?))
-        .is_some()
+    described(run, invocation).is_some()
 }
 
 /// Whether a reply has a result. An empty list or a missing key would fit a wrong selector as well.
@@ -112,7 +107,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
             }
         };
         let waited = run.now().since(start);
-        if waited >= limit + run.plan().system.settle {
+        if waited >= Limits::new(limit).with_settle(run.plan().system.settle).catch_up_timeout() {
             let f = &read.f;
             let seconds = waited.as_secs();
             let request = request_line(run, &read);

@@ -12,7 +12,6 @@ use rashomon_core::{Fallback, Kind, NodeId, Outcome, Phase, Time, Value};
 use rashomon_results::{Note, NoteKind, counted};
 
 use super::evidence;
-use crate::interpreter::record::failure::timeout_key;
 use crate::interpreter::{
     Completed, Interpreter, InterpreterError, Load, Report, Step, TICK, names, serving, until,
 };
@@ -29,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Runs one operation at a time until a write succeeds. If only reads succeed, the run continues, and the
 /// verdict reports the lack of writes.
 pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
-    if let Some(program) = run.plan().system.kind.external()
+    if let Some(program) = run.policy().system_file
         && run.plan().is_unchecked()
     {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
@@ -62,7 +61,7 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
     let evidence = last.replace('\n', "\n  ");
     let text = format!(
         "no request succeeded before the first fault, in {tries} over {timeout:?}{}. The last one:{evidence}",
-        timeout_key(run.plan())
+        run.policy().timeout_key
     );
     Err(InterpreterError::NoService(text).into())
 }

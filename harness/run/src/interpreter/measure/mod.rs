@@ -11,13 +11,13 @@ mod sides;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage};
+use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
 use rashomon_nemesis::{FaultCommand, hit};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::{Measurement, Observations, Recovery, Request, min_outage};
 use rashomon_workloads::Workload;
 
-use super::Completed;
+use super::{Completed, StateRecorder};
 use returns::Returns;
 use sides::Sides;
 
@@ -30,6 +30,31 @@ pub(super) const RECONNECT: Duration = Duration::from_secs(2);
 /// The time between the steady state and the first fault of a measured run. Resource usage is read in this
 /// gap.
 pub const STEADY_MARGIN: Duration = Duration::from_millis(250);
+
+/// What measures a run. Without a measurement, none of it has any work.
+pub(super) struct Instruments<'a> {
+    /// `None` before and after the measurement.
+    pub(super) meter: Option<Meter>,
+    /// Collects the figures of the state views.
+    pub(super) views: StateRecorder,
+    /// Takes the place of the world while that is busy with a fault.
+    pub(super) stand_in: Option<&'a mut dyn World>,
+}
+
+impl<'a> Instruments<'a> {
+    pub(super) fn new(plan: &Plan, nodes: &[NodeId], stand_in: Option<&'a mut dyn World>) -> Instruments<'a> {
+        Instruments { meter: None, views: StateRecorder::measuring(plan, nodes), stand_in }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.meter.is_some()
+    }
+
+    /// Whether the measurement does not wait for this node to serve again after its fault.
+    pub(super) fn is_back(&self, node: NodeId) -> bool {
+        self.meter.as_ref().is_none_or(|meter| !meter.returns.is_pending(node))
+    }
+}
 
 /// Collects the requests, faults and leader changes of a measured run.
 #[derive(Default)]
@@ -81,7 +106,7 @@ impl Meter {
     }
 
     /// Records which node has executed an operation.
-    pub(super) fn observe_node(&mut self, completed: &Completed, workload: &dyn Workload) {
+    fn observe_node(&mut self, completed: &Completed, workload: &dyn Workload) {
         let Completed { open, answered: Some(node), .. } = completed else { return };
         self.returns.served(*node);
         if self.seen.faults.is_empty() {
@@ -106,11 +131,22 @@ impl Meter {
         });
     }
 
-    pub(super) fn ended(&mut self, process: u64, op: &Op, is_mismatch: bool) {
+    pub(super) fn completed(
+        &mut self,
+        process: u64,
+        completed: &Completed,
+        plan: &Plan,
+        workload: &dyn Workload,
+    ) {
+        self.observe_node(completed, workload);
+        let op = &completed.op;
+        // A refusal may be the only correct answer for the rest of the run, so it counts as service.
+        let is_refusal = completed.is_mismatch && plan.custom_workload().is_some();
+        let is_mismatch = completed.is_mismatch && !is_refusal;
         let Some(position) = self.open.remove(&process) else { return };
         let request = &mut self.seen.requests[position];
         request.ended = Some(op.time);
-        request.is_ok = op.kind == Kind::Ok;
+        request.is_ok = op.kind == Kind::Ok || is_refusal;
         request.is_mismatch = is_mismatch;
         if !is_mismatch {
             let fail = if request.is_write { &mut self.writes_fail } else { &mut self.reads_fail };

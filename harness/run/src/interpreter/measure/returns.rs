@@ -10,8 +10,8 @@ use std::time::Duration;
 use rashomon_core::rpc::Body;
 use rashomon_core::{Call, ClientConnection, Fallback, NodeId, Outcome, Roles, Time, World};
 
+use crate::interpreter::baseline::Baseline;
 use crate::interpreter::clients::pool::ClientPool;
-use crate::interpreter::health::Baseline;
 use crate::interpreter::serving;
 
 /// The pause between two extra reads at a node.

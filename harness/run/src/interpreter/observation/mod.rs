@@ -1,4 +1,4 @@
-//! Black-box observation of a system, and the clients that support it.
+//! What a run learns about the inside of a system: from its probes and events, and from its replies.
 //!
 //! Clients that follow a leader all end up on one side of a partition, or blocked at a paused node. So with
 //! [`both_sides`](rashomon_plan::Plan::both_sides), half of them stay on the side of their own node. And each
@@ -7,12 +7,11 @@
 pub(super) mod events;
 pub(super) mod invariants;
 mod leader;
-pub(super) mod outages;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Instrumentation, Kind, NodeId, Serves, Time, World};
+use rashomon_core::{AnyProbe, Instrumentation, Invariant, Kind, NodeId, Serves, Time, World};
 use rashomon_nemesis::{Observation, Reached};
 use rashomon_plan::Plan;
 use rashomon_results::{Note, NoteKind, counted};
@@ -22,6 +21,8 @@ use super::clients::pool::ClientPool;
 use super::clients::{Completed, mean_interval};
 use super::faults::Faults;
 use super::record::reporter::Reporter;
+use events::SeenEvents;
+use invariants::Invariants;
 use leader::{Evidence, Inference};
 
 /// Minimum interval between a reader's reads during a fault and shortly after it.
@@ -33,7 +34,13 @@ const QUIET: Duration = Duration::from_millis(400);
 const MAX_WRITE_GAP: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
-pub(super) struct ExternalView {
+pub(super) struct SystemView {
+    pub(super) invariants: Invariants,
+    pub(super) events: SeenEvents,
+    /// Whether replies are what shows that the system makes progress.
+    follows_progress: bool,
+    /// Whether the totals have the number of restarts even without trials.
+    counts_restarts: bool,
     /// `None` if the system reports its leader, or is known to have none.
     inference: Option<Inference>,
     /// The thread of each node's reader, and when it last read.
@@ -43,10 +50,17 @@ pub(super) struct ExternalView {
     last_ack: Time,
 }
 
-impl ExternalView {
-    pub(super) fn new(plan: &Plan) -> ExternalView {
-        let infers = plan.system.kind.is_black_box() && plan.system.leads.is_none() && plan.nodes > 1;
-        ExternalView { inference: infers.then(Inference::default), ..ExternalView::default() }
+impl SystemView {
+    pub(super) fn new(plan: &Plan, invariants: Vec<Invariant<AnyProbe>>) -> SystemView {
+        let is_black_box = plan.system.kind.is_black_box();
+        let infers = is_black_box && plan.system.leads.is_none() && plan.nodes > 1;
+        SystemView {
+            invariants: Invariants::new(invariants, plan.system.controls),
+            inference: infers.then(Inference::default),
+            follows_progress: is_black_box || plan.nemesis.adaptive().is_some(),
+            counts_restarts: is_black_box,
+            ..SystemView::default()
+        }
     }
 
     /// Lets a single redirected write identify the leader. This is for a shell, where a person sends few
@@ -57,10 +71,6 @@ impl ExternalView {
         }
     }
 
-    pub(super) fn is_reader(&self, thread: usize) -> bool {
-        self.readers.values().any(|(reader, _)| *reader == thread)
-    }
-
     /// Learns from an operation of the workload. Returns the node that has acknowledged it, if it is a write
     /// that began after the last change of faults.
     pub(super) fn observe_op(
@@ -69,18 +79,17 @@ impl ExternalView {
         plan: &Plan,
         faults: &mut Faults,
         workload: &mut dyn Workload,
-        call_limit: Duration,
     ) -> Option<NodeId> {
-        let &Completed { ref open, ref op, answered, is_write, .. } = completed;
-        let is_adaptive = plan.nemesis.adaptive().is_some();
-        if !(is_adaptive || plan.both_sides || plan.system.kind.is_black_box()) {
+        let &Completed { ref open, ref op, answered, timeout, .. } = completed;
+        let is_write = open.is_write;
+        if !(self.follows_progress || plan.both_sides) {
             return None;
         }
         if is_write {
             self.last_write = op.time;
         }
         let Some(node) = answered else {
-            if (is_adaptive || plan.system.kind.is_black_box())
+            if self.follows_progress
                 && is_write
                 && op.kind == Kind::Fail
                 && op.time.since(self.last_ack.max(faults.changed)) > MAX_WRITE_GAP
@@ -92,7 +101,7 @@ impl ExternalView {
             return None;
         };
         let only_reads = plan.is_unchecked();
-        if is_write || only_reads || op.time.since(self.last_write) > MAX_WRITE_GAP.max(call_limit * 2) {
+        if is_write || only_reads || op.time.since(self.last_write) > MAX_WRITE_GAP.max(timeout * 2) {
             faults.scheduler.observe(op.time, Observation::Progress(open.invoked));
             faults.scheduler.observe(op.time, Observation::Acknowledged(node, open.as_write()));
         }
@@ -164,7 +173,7 @@ impl ExternalView {
     pub(super) fn report(&self, faults: &Faults, reporter: &mut Reporter<'_>) {
         let Reporter { plan, record, observer, .. } = reporter;
         let restarts = faults.restarts;
-        record.totals.restarts = plan.system.kind.is_black_box().then_some(restarts);
+        record.totals.restarts = self.counts_restarts.then_some(restarts);
         let evidence = self.inference.as_ref().and_then(|inference| inference.evidence);
         let leader = evidence.map(|evidence| match evidence {
             Evidence::Writes => "the leader was inferred: the node that acknowledges writes",

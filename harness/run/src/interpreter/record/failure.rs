@@ -1,7 +1,6 @@
 //! Why a part of a run ends early.
 
 use rashomon_core::{NodeId, Op, WorldError};
-use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::Failure;
 
@@ -38,11 +37,6 @@ impl From<Failure> for Halt {
     fn from(failure: Failure) -> Halt {
         Halt::Failed(Box::new(failure))
     }
-}
-
-/// Names the setting for the recovery timeout, for the end of a message.
-pub(crate) fn timeout_key(plan: &Plan) -> &'static str {
-    if plan.system.kind.is_program() { " (`recovery-timeout`)" } else { "" }
 }
 
 pub(crate) fn node_of(op: &Op) -> Option<NodeId> {

@@ -5,9 +5,8 @@ pub(super) mod reporter;
 pub(super) mod state;
 
 use rashomon_core::{AnyProbe, NodeId, Op, ProbeKind, Time, TraceEvent};
-use rashomon_results::{
-    HistoryWriter, JudgedTimeline, RecoveryWriter, RunFolder, ScheduleEntry, ScheduleWriter, StoreError,
-};
+use rashomon_results::{HistoryWriter, RecoveryWriter, RunFolder, ScheduleEntry, ScheduleWriter, StoreError};
+use rashomon_verdict::recovery::RecoveryFacts;
 
 use super::TICK;
 use crate::trace::RunTrace;
@@ -29,7 +28,7 @@ pub trait Sink {
         false
     }
     /// Writes the samples of a recovery. The default ignores them.
-    fn recovery(&mut self, _timeline: &JudgedTimeline) -> Result<(), StoreError> {
+    fn recovery(&mut self, _facts: &RecoveryFacts) -> Result<(), StoreError> {
         Ok(())
     }
     /// Writes everything that is still buffered.
@@ -110,8 +109,8 @@ impl Sink for Files {
         true
     }
 
-    fn recovery(&mut self, timeline: &JudgedTimeline) -> Result<(), StoreError> {
-        self.recovery.write(timeline)
+    fn recovery(&mut self, facts: &RecoveryFacts) -> Result<(), StoreError> {
+        self.recovery.write(facts)
     }
 
     fn probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {

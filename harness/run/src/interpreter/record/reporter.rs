@@ -5,18 +5,23 @@
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
+use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Class, Diagnostics, ProcessExit, Time, Violation, World};
+use rashomon_core::{
+    Anomaly, Class, Diagnostics, FaultId, ProcessExit, Time, ToleranceRule, Violation, World,
+};
 use rashomon_plan::Plan;
 use rashomon_results::Note;
+use rashomon_results::measurement::min_outage;
+use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{
     BrokenInvariant, CheckResult, Deadline, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
     Record, Rules, Symptom, tolerate,
 };
 
 use crate::interpreter::{Fallible, Halt, Step};
-use crate::progress::{Event, Observer};
+use crate::progress::{Event, Observer, Phase};
 
 /// After this many exits in a row without serving a request, a node stays down.
 const MAX_FAILED_STARTS: usize = 3;
@@ -48,20 +53,64 @@ pub(crate) struct Reporter<'a> {
     /// Measures how overloaded the machine is. Only runs in real time have a monitor.
     pub(crate) monitor: Option<Box<dyn Monitor>>,
     /// The rules with the `[[known]]` entries, if the run can have any.
-    pub(crate) rules: Option<&'a Rules>,
+    rules: Option<&'a Rules>,
+    guarantees: Guarantees,
+    phase: Phase,
+    /// When the system last served a client in the main phase.
+    last_served: Time,
     /// The names of the violations that were shown.
     shown: BTreeSet<String>,
+    /// The topics of the notes that are not repeated.
+    noted: BTreeSet<&'static str>,
 }
 
 impl<'a> Reporter<'a> {
-    pub(crate) fn new(plan: &'a Plan, observer: &'a mut dyn Observer) -> Reporter<'a> {
+    pub(crate) fn new(
+        plan: &'a Plan,
+        observer: &'a mut dyn Observer,
+        monitor: Option<Box<dyn Monitor>>,
+        rules: Option<&'a Rules>,
+    ) -> Reporter<'a> {
         Reporter {
             plan,
             record: Record::new(plan.kinds()),
             observer,
-            monitor: None,
-            rules: None,
+            monitor,
+            rules,
+            guarantees: Guarantees::of(plan),
+            phase: Phase::Starting,
+            last_served: Time::ZERO,
             shown: BTreeSet::new(),
+            noted: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    pub(crate) fn enter(&mut self, phase: Phase) {
+        self.phase = phase;
+        self.observer.event(&Event::Phase(phase));
+    }
+
+    /// Counts the time since the last success as service, unless it was an outage. It is none if the clients
+    /// `were_held`.
+    pub(crate) fn count_success(&mut self, now: Time, were_held: bool) {
+        let last = self.last_served.max(self.record.totals.start);
+        let was_serving = were_held || now.since(last) <= min_outage(self.plan.rate);
+        self.count_service(if was_serving { last..now } else { now..now });
+    }
+
+    pub(crate) fn count_service(&mut self, span: Range<Time>) {
+        self.record.totals.served = self.record.totals.served + span.end.since(span.start);
+        self.last_served = span.end;
+    }
+
+    /// Adds a note, unless the run has one on this topic.
+    pub(crate) fn note_once(&mut self, topic: &'static str, note: Note) {
+        if self.noted.insert(topic) {
+            self.record.notes.push(note);
         }
     }
 
@@ -98,9 +147,10 @@ impl<'a> Reporter<'a> {
     pub(crate) fn halted(&mut self, world: &dyn World, check: &str, halt: Halt) -> Fallible {
         match halt {
             Halt::Ended(ended) => self.record.ended = ended,
-            // Once a node has crashed, other failures follow from that.
-            Halt::Failed(failure) if self.record.crashed.is_empty() => self.report(world, check, *failure),
-            Halt::Failed(_) | Halt::Reported => {}
+            Halt::Failed(failure) => {
+                self.add_failure(world, check, *failure, !self.record.crashed.is_empty());
+            }
+            Halt::Reported => {}
             Halt::Error(error) => return Err(error),
         }
         Ok(())
@@ -108,10 +158,15 @@ impl<'a> Reporter<'a> {
 
     /// Records a failure. The verdict decides later whether a missed deadline is tolerated.
     pub(crate) fn report(&mut self, world: &dyn World, check: &str, failure: Failure) {
-        let Failure { class, mut anomaly, missed } = failure;
+        self.add_failure(world, check, failure, false);
+    }
+
+    fn add_failure(&mut self, world: &dyn World, check: &str, failure: Failure, follows_crash: bool) {
+        let Failure { class, mut anomaly, missed, samples } = failure;
         anomaly.details.insert("time".to_owned(), world.now().0.into());
         if let Some((deadline, period)) = missed {
-            self.observe(world, check, Symptom::Late(self.late(world, deadline, period)), anomaly);
+            let late = Late { follows_crash, samples, ..self.late(world, deadline, period) };
+            self.observe(world, check, Symptom::Late(late), anomaly);
             return;
         }
         let text = format!("{}: {}", anomaly.name, anomaly.because);
@@ -130,12 +185,16 @@ impl<'a> Reporter<'a> {
         let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
         let may_refuse =
             world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| !nodes.is_stuck_in_start(*node)));
-        Late { deadline, from: until - period, until, delay, damaged, may_refuse }
-    }
-
-    /// Whether the machine was so busy during the last `period` that a correct system may be late.
-    pub(crate) fn was_starved(&self, world: &dyn World, period: Duration) -> bool {
-        self.late(world, Deadline::Timeout(period), period).is_starved()
+        Late {
+            deadline,
+            from: until - period,
+            until,
+            delay,
+            damaged,
+            may_refuse,
+            follows_crash: false,
+            samples: None,
+        }
     }
 
     /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is
@@ -147,37 +206,61 @@ impl<'a> Reporter<'a> {
         symptom: Symptom,
         anomaly: Anomaly,
     ) -> bool {
-        let tolerance_for = |symptom: &Symptom| {
-            tolerate(symptom, Guarantees::of(self.plan), self.record.totals.start, &self.record.faults)
-                .map(|used| (used.tolerance, used.id))
-        };
-        let used = tolerance_for(&symptom);
-        let text = format!("{}: {}", anomaly.name, anomaly.because);
-        let may_be_known = used.is_none() && self.goes_on_after(&anomaly.name, &symptom);
-        // Merge repeated observations, since a program may exit several times a second. Violations stay
-        // separate, because each must be matched with the `[[known]]` entries.
-        let is_same = |other: &&mut Observation| {
-            used.is_some()
-                && other.anomaly.because == anomaly.because
-                && tolerance_for(&other.symptom) == used
-        };
-        if let Some(same) =
-            self.record.observations.iter_mut().rev().take(world.nodes().len() * 2).find(is_same)
-        {
-            same.count += 1;
-            same.symptom = symptom;
+        let observation = Observation { check: check.to_owned(), symptom, anomaly, count: 1 };
+        if let Some(outcome) = observation.exemption() {
+            self.show_outcome(&outcome);
+            self.record.observations.push(observation);
             return true;
         }
-        self.record.observations.push(Observation { check: check.to_owned(), symptom, anomaly, count: 1 });
+        // Merge repeated observations, since a program may exit several times a second. Violations stay
+        // separate, because each must be matched with the `[[known]]` entries.
+        let used = self.tolerance(&observation.symptom);
+        let is_same = |other: &Observation| {
+            used.is_some()
+                && other.anomaly.because == observation.anomaly.because
+                && self.tolerance(&other.symptom) == used
+        };
+        let recent = self.record.observations.len().saturating_sub(world.nodes().len() * 2);
+        if let Some(position) = self.record.observations[recent..].iter().rposition(is_same) {
+            let same = &mut self.record.observations[recent + position];
+            same.count += 1;
+            same.symptom = observation.symptom;
+            return true;
+        }
+        let goes_on = self.show_observation(&observation);
+        self.record.observations.push(observation);
+        goes_on
+    }
+
+    /// Shows what the judge will say about a failed recovery or check.
+    pub(crate) fn show_outcome(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Passed | Outcome::FollowsCrash | Outcome::MissingWork(None) => {}
+            Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
+                self.observer.event(&Event::Problem(&incident.to_string()));
+            }
+            Outcome::Missed(observation) => {
+                self.show_observation(observation);
+            }
+        }
+    }
+
+    /// Shows a failure unless it is allowed. Returns whether it is tolerated or may be known.
+    fn show_observation(&mut self, Observation { symptom, anomaly, .. }: &Observation) -> bool {
+        let used = self.tolerance(symptom);
+        let goes_on = used.is_some() || self.goes_on_after(&anomaly.name, symptom);
         if used.is_none_or(|(tolerance, _)| !tolerance.spec().allows) {
             self.record.has_failed = true;
-            self.observer.event(&if used.is_some() || may_be_known {
-                Event::Problem(&text)
-            } else {
-                Event::Violation(&text)
-            });
+            let text = format!("{}: {}", anomaly.name, anomaly.because);
+            self.observer.event(&if goes_on { Event::Problem(&text) } else { Event::Violation(&text) });
         }
-        used.is_some() || may_be_known
+        goes_on
+    }
+
+    /// The rule by which the judge will tolerate a failure, and the fault that it belongs to.
+    fn tolerance(&self, symptom: &Symptom) -> Option<(ToleranceRule, Option<FaultId>)> {
+        let used = tolerate(symptom, self.guarantees, self.record.totals.start, &self.record.faults)?;
+        Some((used.tolerance, used.id))
     }
 
     pub(crate) fn violation(&mut self, at: Time, violation: Violation) {
@@ -242,7 +325,7 @@ mod tests {
         let flags = PlanFile { version: 1, system: Some("raft".to_owned()), ..PlanFile::default() };
         let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
         let mut shown = Shown(Vec::new());
-        let mut reporter = Reporter::new(&plan, &mut shown);
+        let mut reporter = Reporter::new(&plan, &mut shown, None, None);
         for (invariant, because) in
             [("same-log", "entry 1"), ("same-log", "entry 2"), ("one-leader", "term 2")]
         {

@@ -11,7 +11,7 @@ use rashomon_core::{
 use rashomon_verdict::Failure;
 
 use crate::interpreter::health::check_recovery;
-use crate::interpreter::{Clients, Interpreter, Step, names};
+use crate::interpreter::{Interpreter, Meanwhile, Step, names};
 
 /// The time that a system gets to restore its replicas before nodes fail for good.
 const REPAIR: Duration = Duration::from_secs(5);
@@ -57,7 +57,7 @@ pub(super) fn shrink(run: &mut Interpreter<'_>, steps: Vec<Vec<NodeId>>) -> Step
 pub(super) fn remove(run: &mut Interpreter<'_>, removed: &[NodeId]) -> Step {
     let members = run.nodes().iter().copied().filter(|node| !removed.contains(node)).collect();
     shrink(run, vec![run.nodes().to_vec(), members])?;
-    run.await_membership(&format!("reduced by {}", names(removed)), Clients::Continue)
+    run.await_membership(&format!("reduced by {}", names(removed)), Meanwhile::ClientsRun)
 }
 
 /// Sends a request that must not succeed.

@@ -11,13 +11,13 @@ use rashomon_core::{MembershipChange, NodeId, Rng};
 use super::faults::{expect_refusal, restart, shrink};
 use super::service::SERVED;
 use crate::interpreter::health::{check_recovery, final_reads};
-use crate::interpreter::{Clients, Interpreter, Step};
+use crate::interpreter::{Interpreter, Meanwhile, Step};
 
 pub(super) fn run(run: &mut Interpreter<'_>, rng: &mut Rng) -> Step {
     let mut nodes = run.nodes().to_vec();
     nodes.shuffle(rng);
     shrink(run, (1..=nodes.len()).rev().map(|members| nodes[..members].to_vec()).collect())?;
-    run.await_membership("reduced to one node", Clients::Wait)?;
+    run.await_membership("reduced to one node", Meanwhile::ClientsWait)?;
     restart(run, run.nodes().to_vec())?;
     run.wait(run.plan().system.settle + SERVED)?;
     expect_refusal(run, MembershipChange::Remove(nodes[0]).body())?;

@@ -14,10 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rashomon_core::{FaultId, NodeId, Time};
-use rashomon_plan::Plan;
 use rashomon_results::{Ended, Note, NoteKind, counted};
 use rashomon_verdict::Incident;
 
+use super::policy::Insight;
 use super::{Completed, Halt, Interpreter, Report, Step};
 use crate::trace::RunTrace;
 use language::{Command, Language, RequestResult, describe};
@@ -27,8 +27,6 @@ pub use language::{Console, Input, no_faults};
 const POLL: Duration = Duration::from_millis(10);
 /// How long a command waits for a leader.
 const ELECTION: Duration = Duration::from_secs(10);
-/// Requests to a reference system get this multiple of the usual timeouts, and so outlast an election.
-const TIMEOUTS: u32 = 3;
 /// If the user pauses for longer than this between commands, the recorded script gets a `sleep`.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -89,11 +87,6 @@ impl Shell {
 
     fn print(&mut self, text: &str) {
         self.console.print(&self.language.names.apply(text));
-    }
-
-    /// The multiplier of the clients' timeouts.
-    pub(super) fn timeouts(plan: &Plan) -> u32 {
-        if plan.system.kind.is_program() { 1 } else { TIMEOUTS }
     }
 
     /// Runs commands until there are no more.
@@ -236,12 +229,12 @@ impl Shell {
     }
 
     fn await_leader(&mut self, run: &mut Interpreter<'_>) -> Result<NodeId, Stop> {
-        let is_black_box = run.plan().system.kind.is_black_box();
-        if run.plan().system.leads.is_none() && !is_black_box {
+        let is_inferred = run.policy().insight != Insight::Probes;
+        if run.plan().system.leads.is_none() && !is_inferred {
             return Err(format!("{} does not report a leader; name a node", run.plan().system.name).into());
         }
         self.wait(run, ELECTION, |run| running_leader(run).is_some())?;
-        let hint = if is_black_box { "; a write may show it" } else { "" };
+        let hint = if is_inferred { "; a write may show it" } else { "" };
         running_leader(run)
             .ok_or_else(|| Stop::TimedOut(format!("no leader was seen within {ELECTION:?}{hint}")))
     }

@@ -1,0 +1,51 @@
+//! Counts the errors in the baseline of a program, which the verdict shows.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use rashomon_checkers::recovery::Tally;
+use rashomon_core::{Kind, NodeId};
+
+use super::has_worked;
+use crate::interpreter::Completed;
+
+/// The first attempts of requests.
+#[derive(Debug, Default)]
+pub(super) struct Attempts {
+    by_operation: BTreeMap<Cow<'static, str>, BTreeMap<NodeId, NodeAttempts>>,
+}
+
+/// The attempts of one operation at one node.
+#[derive(Debug, Default)]
+struct NodeAttempts {
+    all: Tally,
+    /// Those with an unknown outcome, such as status 500. They are not refusals.
+    indeterminate: Tally,
+}
+
+impl Attempts {
+    pub(super) fn add(&mut self, completed: &Completed) {
+        let result = completed.result_without_retries();
+        let by_node = self.by_operation.entry(completed.open.invocation.f.clone()).or_default();
+        let node = by_node.entry(completed.open.first).or_default();
+        node.all.add(result, 1);
+        if completed.op.kind == Kind::Info {
+            node.indeterminate.add(result, 1);
+        }
+    }
+
+    /// Counts the attempts. Leaves out the refusals of a node that never executes an operation which other
+    /// nodes do, as followers refuse writes.
+    pub(super) fn tally(&self) -> Tally {
+        let mut sum = Tally::default();
+        for by_node in self.by_operation.values() {
+            let has_server = by_node.values().any(|node| has_worked(node.all));
+            for node in by_node.values() {
+                let results = if has_server && !has_worked(node.all) { node.indeterminate } else { node.all };
+                sum.total += results.total;
+                sum.errors += results.errors;
+            }
+        }
+        sum
+    }
+}

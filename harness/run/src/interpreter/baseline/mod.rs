@@ -1,0 +1,211 @@
+//! The baseline: what the system could do before the first fault. To count as healthy later, it must still be
+//! able to do that.
+//!
+//! A program may answer its first request while some of its backends are still starting. So a baseline with
+//! many errors is *provisional* for a while. If they become rarer, it begins again.
+
+mod signals;
+mod attempts;
+mod writes;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors, has_too_many_errors};
+use rashomon_core::{Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
+use rashomon_plan::Plan;
+
+use super::Completed;
+use super::health::selectors::Selectors;
+use attempts::Attempts;
+pub(crate) use signals::{SignalBaseline, has_worked};
+use writes::Writes;
+pub(crate) use writes::write_result;
+
+/// The number of requests that the baseline should have before the first fault.
+const REQUESTS: u64 = 100;
+/// The bounds of the time spent on the baseline. Within them, it gets as long as the run's time limit. A slow
+/// system may therefore have fewer than [`REQUESTS`] samples.
+pub(super) const MIN_TIME: Duration = Duration::from_secs(5);
+pub(super) const MAX_TIME: Duration = Duration::from_secs(15);
+/// A baseline with a larger share of errors lasts at least [`MIN_TIME`], to see whether they end.
+const SUSPICIOUS_SHARE: f64 = 0.05;
+/// The default recovery timeout is at least this multiple of the time that the first start took.
+const FIRST_STARTS: u32 = 2;
+
+pub(crate) struct Baseline {
+    /// How long the system may take to recover.
+    pub(super) recovery_timeout: Duration,
+    /// How long the warm-up waits for a first success.
+    pub(super) warm_up_timeout: Duration,
+    /// When the cluster last started from empty folders.
+    pub(super) first_start: Time,
+    pub(super) writes: Writes,
+    pub(super) selectors: Selectors,
+    /// For each node, whether a final read that is sent to it may be served by another node.
+    pub(super) fallbacks: BTreeMap<NodeId, Fallback>,
+    stage: Stage,
+    signals: SignalBaseline,
+    /// `None` unless errors without a fault matter to the verdict, as they do for a program.
+    attempts: Option<Attempts>,
+    /// How often the samples were discarded.
+    restarts: u32,
+    has_faults: bool,
+}
+
+enum Stage {
+    /// No samples are taken: during the warm-up, and from the first fault on.
+    Closed,
+    /// The samples may still have errors of the start.
+    Provisional {
+        /// When the baseline first began.
+        since: Time,
+        /// The results of the first attempts of requests, in their order.
+        results: Vec<SampleResult>,
+    },
+    Open,
+}
+
+impl Baseline {
+    pub(super) fn new(plan: &Plan) -> Baseline {
+        let kind = &plan.system.kind;
+        let recovery_timeout = plan.system.recovery.timeout;
+        let warm_up_timeout = match kind.external() {
+            // The default recovery timeout allows for circuit breakers. None is open before the first fault,
+            // so a shorter timeout can report a wrong system file sooner.
+            Some(program) if plan.system.recovery.is_adaptive && !plan.crashes_in_first_start() => {
+                program.start_timeout().max(Recovery::PROGRAM.timeout)
+            }
+            _ => recovery_timeout,
+        };
+        Baseline {
+            recovery_timeout,
+            warm_up_timeout,
+            first_start: Time::ZERO,
+            writes: Writes::new(kind.is_black_box()),
+            selectors: Selectors::default(),
+            fallbacks: BTreeMap::new(),
+            stage: Stage::Closed,
+            signals: SignalBaseline::default(),
+            attempts: kind.is_program().then(Attempts::default),
+            restarts: 0,
+            has_faults: !plan.kinds().is_empty(),
+        }
+    }
+
+    /// Lengthens a default recovery timeout for a program that was slow to start.
+    pub(super) fn adapt_timeout(&mut self, first_ok: Time) {
+        let needed = first_ok.since(self.first_start) * FIRST_STARTS;
+        self.recovery_timeout = self.recovery_timeout.max(Duration::from_secs(needed.as_secs()));
+    }
+
+    pub(crate) fn fallback(&self, node: NodeId) -> Fallback {
+        self.fallbacks.get(&node).copied().unwrap_or(Fallback::Redirect)
+    }
+
+    /// Forgets the replies of a warm-up that is repeated.
+    pub(super) fn forget_warm_up(&mut self) {
+        self.writes.clear();
+        self.selectors = Selectors::default();
+    }
+
+    /// Begins to take samples.
+    pub(super) fn open(&mut self, now: Time) {
+        self.stage = match self.attempts {
+            Some(_) => Stage::Provisional { since: now, results: Vec::new() },
+            None => Stage::Open,
+        };
+    }
+
+    pub(super) fn close(&mut self) {
+        self.stage = Stage::Closed;
+    }
+
+    pub(super) fn is_provisional(&self) -> bool {
+        matches!(self.stage, Stage::Provisional { .. })
+    }
+
+    /// Whether the baseline has enough requests, and no errors of the start.
+    pub(super) fn is_complete(&self) -> bool {
+        self.signals.requests() >= REQUESTS && !self.is_provisional()
+    }
+
+    pub(super) fn restarts(&self) -> u32 {
+        self.restarts
+    }
+
+    pub(super) fn signals(&self) -> &SignalBaseline {
+        &self.signals
+    }
+
+    /// The first attempts of requests, and their errors.
+    pub(super) fn errors(&self) -> Tally {
+        self.attempts.as_ref().map(Attempts::tally).unwrap_or_default()
+    }
+
+    /// In a run without faults, the baseline ends once it is complete. Otherwise it would include later
+    /// errors, and a system that degrades would pass.
+    fn takes_samples(&self) -> bool {
+        !matches!(self.stage, Stage::Closed) && (self.has_faults || !self.is_complete())
+    }
+
+    pub(super) fn add_sample(&mut self, signal: Signal, result: SampleResult) {
+        if self.takes_samples() {
+            self.signals.add(signal, result);
+        }
+    }
+
+    /// Counts a request of the workload. `may_block` says whether a healthy system may let it wait.
+    pub(super) fn count_attempt(&mut self, completed: &Completed, may_block: bool) {
+        let Completed { open, op, failure, .. } = completed;
+        let result = completed.result_without_retries();
+        // A healthy program may throttle the test, abort a write, and refuse to read a key that it never
+        // stored.
+        let is_expected = result == SampleResult::Throttled
+            || may_block && (op.kind == Kind::Fail || !completed.is_fast())
+            || !open.is_read && *failure == Some(ReasonKind::Aborted)
+            || open.is_read && op.key.is_some() && self.writes.is_unwritten(op.key.as_ref());
+        if is_expected || !self.takes_samples() {
+            return;
+        }
+        if let Some(attempts) = &mut self.attempts {
+            attempts.add(completed);
+        }
+        if let Stage::Provisional { results, .. } = &mut self.stage {
+            results.push(result);
+        }
+    }
+
+    /// Whether a provisional baseline has just got another [`REQUESTS`] requests.
+    pub(super) fn is_due_for_review(&self) -> bool {
+        self.is_provisional()
+            && self.signals.requests() > 0
+            && self.signals.requests().is_multiple_of(REQUESTS)
+    }
+
+    /// Decides whether a provisional baseline begins again, goes on, or stands.
+    pub(super) fn review(&mut self, now: Time) {
+        let (Stage::Provisional { since, results }, Some(attempts)) = (&mut self.stage, &mut self.attempts)
+        else {
+            return;
+        };
+        let elapsed = now.since(*since);
+        let has_time = elapsed < self.warm_up_timeout;
+        let stays_provisional = if has_start_errors(results) {
+            // Discard the later results too. They were selected for having few errors.
+            results.clear();
+            *attempts = Attempts::default();
+            self.signals.forget_requests();
+            self.restarts += 1;
+            has_time
+        } else {
+            let errors = results.iter().filter(|result| result.is_error()).count();
+            let all = Tally { total: results.len() as u64, errors: errors as u64 };
+            all.share() > SUSPICIOUS_SHARE && elapsed < MIN_TIME
+                || has_too_many_errors(attempts.tally()) && has_time
+        };
+        if !stays_provisional {
+            self.stage = Stage::Open;
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! How well each signal, such as requests or a health check, worked before the first fault.
+
+use std::collections::BTreeMap;
+
+use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
+use rashomon_core::generator::Invocation;
+
+/// If at most one in this many requests of an operation failed or was redirected in the baseline, every node
+/// must execute that operation itself after a fault.
+const MAX_PASSED_ON: u64 = 10;
+/// The largest share of errors in the baseline with which an operation counts as reliable.
+const RELIABLE_SHARE: f64 = 0.1;
+
+#[derive(Debug, Default)]
+pub(crate) struct SignalBaseline(BTreeMap<Signal, Tally>);
+
+impl SignalBaseline {
+    pub(super) fn add(&mut self, signal: Signal, result: SampleResult) {
+        // Leave throttled requests out. If the test has exhausted a rate limit, the baseline would otherwise
+        // allow just as many real errors later.
+        if signal == Signal::Requests && result == SampleResult::Throttled {
+            return;
+        }
+        self.0.entry(signal).or_default().add(SampleResult::of(result == SampleResult::Ok), 1);
+    }
+
+    pub(super) fn requests(&self) -> u64 {
+        self.of(&Signal::Requests).total
+    }
+
+    pub(super) fn forget_requests(&mut self) {
+        self.0.retain(|signal, _| !signal.is_of_requests());
+    }
+
+    /// Whether operations with the name of this one have nearly always been answered.
+    pub(crate) fn is_reliable(&self, operation: &Invocation) -> bool {
+        let results = self.of(&Signal::Operation(operation.f.clone()));
+        has_worked(results) && results.share() <= RELIABLE_SHARE
+    }
+
+    pub(crate) fn of(&self, signal: &Signal) -> Tally {
+        self.0.get(signal).copied().unwrap_or_default()
+    }
+
+    /// The signals that have worked, and so must work after a fault.
+    pub(crate) fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
+        self.0.iter().map(|(signal, results)| (signal, *results)).filter(|(signal, results)| match signal {
+            Signal::OperationAt(name, _) => self.is_executed_everywhere(name),
+            _ => has_worked(*results),
+        })
+    }
+
+    /// Whether the nodes execute an operation themselves. If only a leader or the owner of a key does, any
+    /// node may pass it on after a fault.
+    fn is_executed_everywhere(&self, operation: &str) -> bool {
+        let by_node: Vec<Tally> = (self.0.iter())
+            .filter(|(signal, _)| matches!(signal, Signal::OperationAt(name, _) if name == operation))
+            .map(|(_, results)| *results)
+            .collect();
+        let total: u64 = by_node.iter().map(|results| results.total).sum();
+        let errors: u64 = by_node.iter().map(|results| results.errors).sum();
+        by_node.len() > 1 && by_node.into_iter().all(has_worked) && errors.max(1) * MAX_PASSED_ON <= total
+    }
+}
+
+pub(crate) fn has_worked(results: Tally) -> bool {
+    results.errors < results.total
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_node_must_execute_an_operation_only_if_all_nodes_did() {
+        // For each node: the requests that it was sent, and those that it passed on.
+        let required = |nodes: &[(u64, u64)]| {
+            let signals = (1..).zip(nodes).map(|(node, &(total, errors))| {
+                (Signal::OperationAt("write".into(), NodeId(node)), Tally { total, errors })
+            });
+            SignalBaseline(signals.collect()).required().count()
+        };
+        assert_eq!(required(&[(10, 0), (10, 1), (10, 0)]), 3);
+        assert_eq!(required(&[(30, 0), (1, 1)]), 0, "a leader");
+        assert_eq!(required(&[(30, 0)]), 0, "only the leader was asked");
+        assert_eq!(required(&[(10, 5), (10, 4)]), 0, "shards");
+        assert_eq!(required(&[(1, 0), (1, 0)]), 0, "too few requests");
+    }
+}

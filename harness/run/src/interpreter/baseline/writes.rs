@@ -1,0 +1,57 @@
+//! The keys that were written.
+
+use std::collections::BTreeSet;
+
+use rashomon_core::Kind;
+
+use crate::interpreter::Completed;
+
+/// The outcomes of the writes of a run.
+pub(crate) struct Writes {
+    /// Whether all keys are kept, or only the first. Only a black box may refuse to read an unwritten key.
+    keeps_all_keys: bool,
+    /// Whether any write was attempted, or is expected.
+    pub(crate) is_tried: bool,
+    /// The keys of successful writes.
+    keys: BTreeSet<Option<String>>,
+}
+
+impl Writes {
+    pub(super) fn new(keeps_all_keys: bool) -> Writes {
+        Writes { keeps_all_keys, is_tried: false, keys: BTreeSet::new() }
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Writes::new(self.keeps_all_keys);
+    }
+
+    /// Whether any write was acknowledged.
+    pub(crate) fn has_any(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// Whether a write of this key was acknowledged.
+    pub(crate) fn has_key(&self, key: Option<&String>) -> bool {
+        self.keys.contains(&key.cloned())
+    }
+
+    /// Whether the workload writes, but has not succeeded for this key. A read without a key covers all keys.
+    pub(crate) fn is_unwritten(&self, key: Option<&String>) -> bool {
+        self.keeps_all_keys && self.is_tried && !self.has_key(key) && (key.is_some() || self.keys.is_empty())
+    }
+
+    /// Counts an operation if it is a write.
+    pub(crate) fn observe(&mut self, completed: &Completed) {
+        let Some(has_succeeded) = write_result(completed) else { return };
+        self.is_tried = true;
+        if has_succeeded && (self.keeps_all_keys || !self.has_any()) {
+            self.keys.insert(completed.op.key.clone());
+        }
+    }
+}
+
+/// Whether a write has succeeded. `None` for a read, and for a compare-and-set that found another value.
+pub(crate) fn write_result(&Completed { ref op, ref open, is_success, .. }: &Completed) -> Option<bool> {
+    let is_mismatch = op.kind == Kind::Ok && !is_success;
+    (open.is_write && !is_mismatch).then_some(is_success && op.kind != Kind::Info)
+}

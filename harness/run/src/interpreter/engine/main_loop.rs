@@ -1,0 +1,310 @@
+//! The main loop: it carries out what is due, and passes each event of the world to the parts that observe
+//! it.
+
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rashomon_core::generator::{Invocation, Next};
+use rashomon_core::recovery::{SampleResult, Signal};
+use rashomon_core::{AnyProbe, Class, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time};
+use rashomon_nemesis::{Observation, TrialState};
+use rashomon_results::Ended;
+use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
+
+use super::Interpreter;
+use crate::interpreter::capabilities::start_health_checks;
+use crate::interpreter::clients::Request;
+use crate::interpreter::policy::Insight;
+use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
+use crate::progress::Event;
+
+/// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
+/// served a request. A process may look ready while it still reads its files.
+const STARTING: Duration = Duration::from_secs(5);
+
+impl Interpreter<'_> {
+    /// Runs the workload and the nemesis for `duration`, or until the watcher is done. A recovery check
+    /// follows each trial, and may take longer.
+    pub(crate) fn run_clients(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
+        let end = self.world.now() + duration;
+        loop {
+            if self.faults.scheduler.is(TrialState::AtRecoveryCheck) && !self.faults.is_stopped() {
+                self.check_can_continue()?;
+                self.check_between_trials()?;
+            }
+            if self.step(end, watcher)?.is_break() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs the loop for `duration` within a recovery check.
+    pub(super) fn run_steps(&mut self, duration: Duration) -> Step {
+        let end = self.world.now() + duration;
+        while self.step(end, &mut ())?.is_continue() {}
+        Ok(())
+    }
+
+    /// Carries out the samples, faults and requests that are due, and waits for the next event.
+    fn step(&mut self, end: Time, watcher: &mut dyn Watcher) -> Step<ControlFlow<()>> {
+        self.check_can_continue()?;
+        self.repeat_load()?;
+        self.watch_recovery()?;
+        if self.reporter.observer.has_violation() {
+            return Err(Halt::Ended(Ended::Violation));
+        }
+        let now = self.world.now();
+        if now >= end || watcher.is_done(self) {
+            return Ok(ControlFlow::Break(()));
+        }
+        self.nemesis(now, Some(watcher))?;
+        if let Some(meter) = &mut self.measurement.meter {
+            meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.clients.pool);
+        }
+        let mut wake = end.min(now + if self.recovery.holds_clients() { TICK / 5 } else { TICK });
+        while !self.clients.pool.free().is_empty() && !self.recovery.holds_clients() {
+            match self.next_invocation() {
+                Next::Do(thread, invocation) => {
+                    self.call(Request::new(thread, invocation, Fallback::Always))?;
+                }
+                Next::Wait(until) => {
+                    wake = wake.min(until.unwrap_or(Time::MAX));
+                    break;
+                }
+                Next::Done if self.clients.pool.is_idle() => return Err(Halt::Ended(Ended::Complete)),
+                Next::Done => break,
+            }
+            if watcher.is_done(self) {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        let wake = self.faults.next_due().map_or(wake, |due| wake.min(due));
+        self.handle_events(wake, watcher)?;
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Asks the workload what a free client does next.
+    pub(super) fn next_invocation(&mut self) -> Next<Invocation> {
+        if let Some(meter) = &mut self.measurement.meter {
+            meter.due = self.clients.due();
+        }
+        self.clients.next(self.world.now())
+    }
+
+    fn check_can_continue(&self) -> Step {
+        self.check_interruption()?;
+        if self.record().crashed.len() == self.nodes().len() {
+            Err(Halt::Ended(Ended::Crashed))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn check_interruption(&self) -> Step {
+        if self.interrupted.load(Ordering::Relaxed) { Err(Halt::Ended(Ended::Interrupted)) } else { Ok(()) }
+    }
+
+    /// Waits for an event, and handles it and all others that are available.
+    pub(super) fn handle_events(&mut self, until: Time, watcher: &mut dyn Watcher) -> Fallible {
+        let mut next = self.world.poll(until);
+        while let Some(event) = next {
+            self.handle_event(event, watcher)?;
+            // Available events are handled at once, unless a fault is due.
+            let now = self.world.now();
+            if self.faults.next_due().is_some_and(|due| due <= now) {
+                break;
+            }
+            next = self.world.poll(Time::ZERO);
+        }
+        self.tick()
+    }
+
+    pub(super) fn tick(&mut self) -> Fallible {
+        while let Some(command) = self.faults.next_recorded() {
+            self.carry_out(command)?;
+        }
+        self.sample_nodes();
+        let now = self.world.now();
+        if self.history.flush_if_due(now)? {
+            let leader = self.observation.observe_traffic(now, &self.faults, self.world);
+            self.set_leader(leader);
+            self.faults.observe_return(now, self.world, &mut self.reporter.record);
+            if self.services.needs_health_checks(&self.record().faults) && !self.measurement.is_running() {
+                start_health_checks(self.world);
+            }
+            if let Some(monitor) = &self.reporter.monitor {
+                let process_ids = self.world.supervision().map(|supervision| supervision.process_ids());
+                monitor.set_nodes(&process_ids.unwrap_or_default());
+            }
+            self.reporter.observer.event(&Event::Tick(now));
+        }
+        Ok(())
+    }
+
+    pub(super) fn handle_event(
+        &mut self,
+        event: WorldEvent,
+        watcher: &mut dyn Watcher,
+    ) -> Fallible<Option<Completed>> {
+        match event {
+            WorldEvent::Completion { process, outcome } => {
+                let now = self.world.now();
+                if let Some(meter) = &mut self.measurement.meter {
+                    meter.returns.completed(now, process, &outcome);
+                }
+                // An operation is no longer open if it outlasted the end of the run.
+                if !self.faults.completed(now, process, &outcome) && self.clients.pool.is_open(process) {
+                    let completed = self.complete(process, outcome)?;
+                    watcher.completed(&completed);
+                    return Ok(Some(completed));
+                }
+            }
+            WorldEvent::Probe { at, node, probe } if self.policy.insight != Insight::Probes => {
+                self.observe_event(at, node, &probe);
+            }
+            WorldEvent::Sync { node, .. } if self.policy.insight == Insight::RequestedEvents => {
+                self.observe_event(self.world.now(), node, &AnyProbe::event(ProbeKind::SYNC.record()));
+            }
+            // Do not end the run, since a `[[known]]` entry may accept the assertion. The verdict still reads
+            // it from the node's output.
+            WorldEvent::Assertion { .. } if self.reporter.may_be_known(None) => {}
+            WorldEvent::Assertion { node, report } => {
+                self.reporter.show_violation(&report, &format!("{report} on {node}"));
+            }
+            WorldEvent::Probe { at, node, probe } => {
+                watcher.probe(node, &probe);
+                self.observe_probe(at, node, &probe);
+            }
+            WorldEvent::Sync { node, sync } => {
+                self.faults.scheduler.observe(self.world.now(), Observation::Sync(node, sync));
+            }
+            WorldEvent::Point { node, point } => {
+                self.faults.observe_point(node, *point, self.world)?;
+            }
+            WorldEvent::Crash { node, report } => {
+                self.reporter.record.crashed.insert(node);
+                self.fail("nodes", Failure::new(Class::Crash, "crash", &format!("{node} crashed: {report}")));
+            }
+            WorldEvent::Retried { process, reason } => self.clients.pool.record_hidden_error(process, reason),
+            WorldEvent::Health { node, started, result } => {
+                self.services.observe_health(
+                    node,
+                    started..self.now(),
+                    result.is_err(),
+                    &self.reporter.record.faults,
+                );
+                self.baseline.add_sample(Signal::Health(node), SampleResult::of(result.is_ok()));
+                self.recovery.observe_health(node, started, result);
+            }
+            WorldEvent::NotReady { node, report } => {
+                let timeout = self.baseline.recovery_timeout;
+                let text = format!("after a restart, {node} {report}");
+                self.fail(
+                    RECOVERY_CHECK,
+                    Failure::late("not-ready", Deadline::Start(timeout), timeout, &text),
+                );
+                self.reporter.record.crashed.insert(node);
+            }
+            // This is a failure of the harness, not a violation. The node counts as crashed, so that the
+            // system is not required to recover without it.
+            WorldEvent::LostControl { node } => {
+                self.reporter.record.crashed.insert(node);
+                self.incident(Incident::LostControl { node });
+            }
+            WorldEvent::InvalidOutput { node, line } => {
+                let text = format!("{node} wrote invalid output: {line}");
+                self.fail("replies", Failure::new(Class::MalformedReply, "invalid-output", &text));
+            }
+            WorldEvent::Exit { exit, ending, report } => self.report_exit(&exit, &ending, &report)?,
+            WorldEvent::NotStopped { timeout, report } => {
+                self.fail("stops", Failure::liveness("stop-timeout", timeout, &report));
+            }
+            WorldEvent::Overload { node } => {
+                self.incident(Incident::Overloaded { node });
+            }
+        }
+        Ok(None)
+    }
+
+    /// Passes a probe to the nemesis, the report's state views and the invariants.
+    fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let now = self.world.now();
+        self.faults.observe(now, node, probe);
+        if let Some(meter) = &mut self.measurement.meter {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        self.history.sink().probe(at, node, probe);
+        self.measurement.views.observe(at, node, probe);
+        for violation in self.observation.invariants.observe(at, node, probe, &mut self.reporter.record) {
+            self.reporter.record.is_unsafe = true;
+            self.reporter.violation(at, violation);
+        }
+    }
+
+    /// Passes an event of a black box to the nemesis and to the report. Probes that are not events are
+    /// ignored, since an external program would not have them.
+    pub(super) fn observe_event(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
+        let Some(event) = probe.as_event() else { return };
+        self.history.sink().probe(at, node, probe);
+        // A warm-up event would trigger its fault at an unrelated moment. Only leader events stay relevant.
+        if self.faults.is_stopped() && event.probe != ProbeKind::LEADER.name {
+            return;
+        }
+        self.faults.observe(self.world.now(), node, probe);
+        // Measure elections only if the system reports its leader. An inferred leader is noticed too late for
+        // that.
+        if self.plan.system.leads.is_some()
+            && let Some(meter) = &mut self.measurement.meter
+        {
+            meter.count_leaders(at, self.faults.leader_changes());
+        }
+        self.observation.events.add(event);
+    }
+
+    pub(super) fn set_leader(&mut self, leader: Option<NodeId>) {
+        if let Some(node) = leader {
+            let term = self.faults.set_leader(node);
+            self.observe_event(self.world.now(), node, &AnyProbe::leader(term));
+        }
+    }
+
+    fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) -> Fallible {
+        self.clients.workload_mut().observe_crash();
+        let node = exit.node;
+        let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
+        anomaly.details.insert("time".to_owned(), exit.at.0.into());
+        anomaly.details.insert("ending".to_owned(), ending.into());
+        anomaly.details.insert("started".to_owned(), exit.started.0.into());
+        let is_restarting =
+            exit.started > self.reporter.record.totals.start && !exit.has_served && exit.ready_for < STARTING;
+        anomaly.details.insert("is_restarting".to_owned(), is_restarting.into());
+        anomaly.details.insert("node".to_owned(), node.to_string().into());
+        let progress = self.clients.backlog().map(|backlog| backlog.progress());
+        let exit = ProcessExit { jobs: self.services.jobs_done(exit, progress), ..exit.clone() };
+        self.recovery.observe_exit(&exit);
+        let symptom = Symptom::Exit(exit.clone());
+        if !self.reporter.observe(self.world, "nodes", symptom, anomaly.clone()) {
+            self.reporter.record.crashed.insert(node);
+        } else if self.world.supervision()?.revive(node) {
+            // A fault that asks a node to stop counts the restart itself.
+            if exit.stop_request.is_none() {
+                self.faults.restarts += 1;
+            }
+            if exit.has_damage && exit.stop_request.is_none() {
+                // The recovery begins when the files are restored.
+                self.faults.disturb(exit.at);
+            }
+        } else {
+            self.reporter.record.crashed.insert(node);
+            anomaly.because += ", and stays down: it has changed a damaged file, which cannot be restored";
+            let late = self.reporter.late(self.world, Deadline::Timeout(Duration::ZERO), Duration::ZERO);
+            self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
+        }
+        Ok(())
+    }
+
+    pub(super) fn fail(&mut self, check: &str, failure: Failure) {
+        self.reporter.report(self.world, check, failure);
+    }
+}

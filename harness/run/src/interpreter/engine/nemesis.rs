@@ -1,0 +1,205 @@
+//! Informs the nemesis, carries out its commands, and records its trials.
+
+use std::time::Duration;
+
+use rashomon_core::{Cluster, Disruption, Time};
+use rashomon_nemesis::{FaultCommand, Observation, TrialState};
+use rashomon_plan::Nemesis;
+use rashomon_results::measurement::Recovery;
+use rashomon_verdict::trials::TrialSpan;
+
+use super::Interpreter;
+use crate::interpreter::capabilities::{delivered, opened_connections};
+use crate::interpreter::pacing::{FinalWork, Pace};
+use crate::interpreter::{Fallible, TICK, Watcher, health};
+use crate::progress::Event;
+
+impl Interpreter<'_> {
+    /// Carries out the nemesis's commands. `clients` is the watcher of the workload, if that is running.
+    pub(super) fn nemesis(&mut self, now: Time, mut clients: Option<&mut (dyn Watcher + '_)>) -> Fallible {
+        let Some(due) = self.faults.next_due().filter(|due| *due <= now) else { return Ok(()) };
+        // A node at a breakpoint is blocked until its fault begins, so that fault must not wait.
+        let may_wait = !self.faults.scheduler.has_trials()
+            && !self.measurement.is_running()
+            && self.faults.breakpoints.reached.is_none();
+        if may_wait && self.recovery.holds_timed_faults(now) {
+            self.faults.scheduler.postpone(now.since(due) + TICK);
+            return Ok(());
+        }
+        if self.faults.scheduler.is(TrialState::Idle) {
+            self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+            self.share_coverage();
+        }
+        if self.faults.scheduler.has_trials() {
+            self.inform_nemesis(now);
+        }
+        // A recording names its nodes, and the seeds of a simulation keep their random faults.
+        let includes_paused = match self.plan.nemesis {
+            Nemesis::Script(_) => true,
+            Nemesis::Random(_) => self.inspection().is_none(),
+            Nemesis::Recorded(_) => false,
+        };
+        let needed_writes = self.faults.scheduler.needs_many_writes();
+        for mut command in self.faults.due(now, self.world) {
+            if includes_paused
+                && let FaultCommand::Inject { fault, disruption, .. } = &mut command
+                && let Some(wider) = self.faults.with_paused(fault, Some(disruption.clone()))
+            {
+                *disruption = wider;
+            }
+            let has_target = matches!(command, FaultCommand::Inject { .. });
+            if let Some(command) = self.faults.admit(command, self.world) {
+                if has_target
+                    && let FaultCommand::Skip { .. } = command
+                    && let Some(trial) = self.reporter.record.trials.last_mut()
+                {
+                    trial.refused += 1;
+                }
+                self.faults.release_disks_for(&command, self.world)?;
+                self.carry_out_beside(command, clients.as_deref_mut())?;
+            }
+        }
+        if needed_writes {
+            self.clients.adapt_rate(self.faults.scheduler.needs_many_writes());
+        }
+        self.record_new_trial(now);
+        self.faults.membership.act(self.world);
+        self.faults.breakpoints.replace(self.faults.scheduler.breakpoints(), self.world)
+    }
+
+    /// Passes the calls between roles to the adaptive nemesis.
+    fn inform_nemesis(&mut self, now: Time) {
+        if !self.plan.has_clients() {
+            // Only `verify` shows whether the system serves, and that runs at the recovery check.
+            self.faults.scheduler.observe(now, Observation::Progress(now));
+        }
+        if self.faults.scheduler.is(TrialState::Idle) {
+            let calls = self.services.calls(&opened_connections(self.world));
+            self.faults.scheduler.observe(now, Observation::Calls(&calls));
+            let silent = self.services.silent_nodes(&delivered(self.world));
+            self.faults.scheduler.observe(now, Observation::Silent(&silent));
+        }
+    }
+
+    pub(super) fn carry_out(&mut self, command: FaultCommand) -> Fallible {
+        self.carry_out_beside(command, None)
+    }
+
+    /// Carries out a command [while the clients run](Self::while_clients_run).
+    pub(super) fn carry_out_beside(
+        &mut self,
+        command: FaultCommand,
+        clients: Option<&mut (dyn Watcher + '_)>,
+    ) -> Fallible {
+        if let FaultCommand::Inject { id, .. } = command {
+            let has_recovered = !self.recovery.is_recovering(self.now(), Duration::ZERO);
+            self.services.observe_injection(
+                id,
+                self.faults.active.values().map(Disruption::kind),
+                has_recovered,
+            );
+            self.begin_recovery(id)?;
+        }
+        let measured = self.measurement.is_running().then(|| command.clone());
+        let crashes = self.faults.active_crashes();
+        let mut ops = Vec::new();
+        let record = &mut self.reporter.record;
+        if let Some(change) = self.faults.begin(command, self.world, self.history.sink(), record)? {
+            ops.push(self.write(change.op(change.begun))?);
+            let result = self.while_clients_run(clients, |world| change.apply(world))?;
+            self.faults.finish(&change, result, self.world.now(), self.history.sink(), &mut self.reporter)?;
+            ops.push(self.write(change.op(self.world.now()))?);
+            for &node in change.disruption.nodes() {
+                self.measurement.views.set_down(change.begun, node, self.faults.keeps_down(node));
+            }
+        }
+        if self.faults.active_crashes() != crashes {
+            self.clients.workload_mut().observe_crash();
+        }
+        if let (Some(meter), Some(command)) = (&mut self.measurement.meter, measured) {
+            let nodes = &self.faults.nodes;
+            let leader = self.faults.leader(&self.faults.nodes);
+            let cluster = Cluster { nodes, roles: &self.faults.roles, running: nodes, leader, source: None };
+            meter.fault(&command, &ops, &cluster);
+        }
+        self.sample_nodes();
+        self.faults.breakpoints.since = self.world.now();
+        Ok(())
+    }
+
+    /// Requests the membership change that is due, and waits for an event or for the next change.
+    pub(super) fn change_membership(&mut self, until: Time, watcher: &mut dyn Watcher) -> Fallible {
+        self.faults.membership.act(self.world);
+        // Faults that the nemesis still planned no longer matter here.
+        self.handle_events(self.faults.membership.next_due().map_or(until, |due| until.min(due)), watcher)
+    }
+
+    /// Records the trial that the adaptive nemesis has just begun, if any.
+    fn record_new_trial(&mut self, now: Time) {
+        let Some(trial) = self.faults.scheduler.take_new_trial() else { return };
+        self.share_coverage();
+        if self.policy.lists_trials {
+            self.end_trial(false);
+            let span = TrialSpan {
+                name: trial.name,
+                is_quiet: trial.is_quiet,
+                from: now,
+                until: Time::MAX,
+                has_passed: false,
+                refused: 0,
+            };
+            self.reporter.record.trials.push(span);
+        }
+    }
+
+    /// Exchanges the counts of trials and points with the other runs of a search. A run does that before it
+    /// chooses a trial and right afterwards, so that no other run chooses the same.
+    fn share_coverage(&mut self) {
+        let own = || {
+            let mut own = self.faults.scheduler.trial_report().reached.learned;
+            own.points.add(&self.reporter.record.points);
+            own
+        };
+        if let Some(all) = self.pacing.exchange(own) {
+            self.faults.scheduler.observe(self.world.now(), Observation::Search(&all));
+        }
+    }
+
+    /// Ends the current trial, if any. A trial that has passed is reported now. A failed trial is reported
+    /// later, together with its finding.
+    pub(super) fn end_trial(&mut self, has_passed: bool) {
+        let latest = self.recovery.current();
+        let observed = self.services.observed();
+        let record = &mut self.reporter.record;
+        let Some(span) = record.trials.last_mut().filter(|span| span.until == Time::MAX) else { return };
+        span.until = self.world.now();
+        span.has_passed = has_passed;
+        if has_passed {
+            let earlier = record.recoveries.iter().filter(|recovery| recovery.healed >= span.from);
+            let recoveries: Vec<_> = earlier.cloned().chain(latest).collect();
+            let result = span.result(&record.faults, self.services.outages(), &recoveries, &observed);
+            self.reporter.observer.event(&Event::Trial(&result));
+        }
+    }
+
+    /// Sets the deadline of the next trial, or ends the trials if another does not fit into the budget.
+    pub(super) fn pace_trials(&mut self) {
+        let latest = self.recovery.current();
+        let recoveries = self.record().recoveries.iter().chain(&latest);
+        let verify = self.tests.as_ref().map(|tests| tests.verify_results().time);
+        let work = FinalWork {
+            recovery: recoveries.filter_map(Recovery::length).max().unwrap_or_default(),
+            has_restarted: self.faults.restarts > 0,
+            reads: health::count_final_reads(self),
+            waits: self.plan.system.settle + verify.unwrap_or_default(),
+        };
+        let now = self.now();
+        match self.pacing.pace(now, &self.reporter.record, self.faults.nodes.len(), &work) {
+            Some(Pace::Continue { time, is_last_run }) => {
+                self.faults.scheduler.observe(now, Observation::TimeLeft(time, is_last_run));
+            }
+            Some(Pace::EndTrials) => self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials(),
+            None => {}
+        }
+    }
+}

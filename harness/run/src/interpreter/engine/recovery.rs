@@ -1,0 +1,305 @@
+//! Connects the [recovery part](crate::interpreter::recovery) to the run: passes it the samples, carries out
+//! its commands, and stores its timelines.
+
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Doubt, Judgement, Signal};
+use rashomon_core::{FaultId, Time};
+use rashomon_nemesis::Observation;
+use rashomon_results::{Note, NoteKind};
+use rashomon_verdict::recovery::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts};
+use rashomon_verdict::{Deadline, Incident, Late};
+
+use super::Interpreter;
+use crate::interpreter::capabilities::start_health_checks;
+use crate::interpreter::clients::Request;
+use crate::interpreter::recovery::{Command, EndedTimeline, POLL, Pausing, Requests, Status, Verify};
+use crate::interpreter::user_tests::Suite;
+use crate::interpreter::{Completed, Fallible, Halt, Report, Step, health};
+
+/// After a check has emptied the backlog, the next fault waits until the backlog has this many writes again,
+/// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
+const REFILL: usize = 3;
+const REFILL_TIME: Duration = Duration::from_millis(600);
+/// The anomalies that checkers report for missing work.
+const LOSSES: [&str; 3] = ["lost-element", "lost-record", "unfinished-job"];
+
+impl Interpreter<'_> {
+    // Checks.
+
+    /// Runs the recovery check that the adaptive nemesis is waiting for. The next trial begins only if the
+    /// check passes.
+    pub(super) fn check_between_trials(&mut self) -> Step {
+        let start = self.now();
+        self.check_trial()?;
+        if self.faults.has_none_left() {
+            return Ok(());
+        }
+        self.reporter.record.recovery_checks.push(self.world.now());
+        self.with_tests(Suite::resume_load)?;
+        let end = self.now() + REFILL_TIME;
+        while self.now() < end && self.clients.backlog().is_some_and(|backlog| backlog.len() < REFILL) {
+            self.run_steps(POLL)?;
+        }
+        if self.faults.has_none_left() {
+            return Ok(());
+        }
+        self.faults.scheduler.observe(self.world.now(), Observation::Recovered);
+        if self.pacing.has_deadline() {
+            if self.recovery.is_after_first_fault() {
+                self.pacing.observe_check(self.now().since(start));
+            }
+            self.pace_trials();
+        }
+        Ok(())
+    }
+
+    /// Checks the recovery from the latest faults, and ends their trial.
+    pub(super) fn check_trial(&mut self) -> Step {
+        let is_first = self.recovery.is_in_baseline();
+        if self.recovery.timeline().is_none() {
+            // Check before the first fault too, so that it is not blamed for something that already fails.
+            self.open_timeline(if is_first { Requests::OneOfEach } else { Requests::Window })?;
+        }
+        // A measurement needs an even load, so it has `verify` only at the end.
+        let verify = if is_first || self.measurement.is_running() { Verify::Skip } else { Verify::Due };
+        let has_passed = self.check_recovery(verify)?;
+        self.end_trial(has_passed);
+        Ok(())
+    }
+
+    /// Runs a recovery check of the open timeline, and returns whether it has passed.
+    pub(super) fn check_recovery(&mut self, verify: Verify) -> Step<bool> {
+        let pausing = if self.measurement.is_running() { Pausing::Never } else { Pausing::Allowed };
+        self.recovery.begin_check(self.now(), verify, pausing);
+        let result = self.complete_check();
+        self.recovery.end_check(result.is_ok());
+        // A failed recovery ends its timeline.
+        result.map(|()| self.recovery.timeline().is_some())
+    }
+
+    fn complete_check(&mut self) -> Step {
+        while self.check_nodes().is_ok() {
+            match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
+                Some(commands) => self.execute(commands)?,
+                None => return Ok(()),
+            }
+        }
+        Err(Halt::Reported)
+    }
+
+    /// Takes the samples that are due, and judges them from time to time.
+    pub(super) fn watch_recovery(&mut self) -> Step {
+        if self.check_nodes().is_err() {
+            // A node stays down, so no check can pass any more.
+            self.faults.scheduler.end_trials();
+        }
+        let commands =
+            self.recovery.due(self.now(), self.measurement.is_running(), &self.baseline, &mut self.clients);
+        self.execute(commands)
+    }
+
+    fn execute(&mut self, commands: Vec<Command>) -> Step {
+        for command in commands {
+            match command {
+                Command::Wait(duration) => self.run_steps(duration)?,
+                Command::Send(request) => self.call(request)?,
+                Command::Ask(request) => {
+                    let completed = self.call_and_wait(request)?;
+                    let commands = self.recovery.observe_answer(completed, &mut self.clients);
+                    self.execute(commands)?;
+                }
+                Command::RunVerify => {
+                    let (started, has_passed) = self.verify_once()?;
+                    self.recovery.observe_verify(started, has_passed);
+                }
+                Command::CheckHealth => drop(start_health_checks(self.world)),
+                Command::Judge => {
+                    self.sample_nodes();
+                    if let Some(ended) = self.recovery.judge() {
+                        self.record_recovery(ended)?;
+                    }
+                }
+                Command::Warn(text) => self.report(Report::Warning(text)),
+            }
+        }
+        Ok(())
+    }
+
+    fn call_and_wait(&mut self, request: Request) -> Step<Completed> {
+        let thread = request.thread;
+        self.call(request)?;
+        loop {
+            if let Some(completed) = self.next_completion(Time::MAX)?
+                && completed.open.thread == thread
+            {
+                return Ok(completed);
+            }
+        }
+    }
+
+    // Samples.
+
+    /// Passes a request to the recovery and to the baseline.
+    pub(super) fn sample_request(&mut self, completed: &Completed) {
+        let has_served = self.record().totals.ok > 0;
+        if has_served && completed.result_without_retries().is_error() {
+            self.recovery.observe_error(&mut self.clients);
+        }
+        if self.faults.quiet_since().is_some_and(|quiet| completed.open.invoked >= quiet)
+            && let Some(result) = self.recovery.observe_freshness(completed, &mut self.clients)
+        {
+            self.reporter.record.stale_answers.add(result, 1);
+        }
+        if !self.clients.is_of_workload(completed.open.thread) {
+            self.recovery.observe_own_request(completed, &mut self.clients);
+        } else if self.recovery.timeline().is_some() || self.recovery.is_in_baseline() && has_served {
+            let samples = self.clients.samples(completed);
+            self.recovery.observe_request(completed, &samples, &self.clients);
+            self.baseline.count_attempt(completed, self.workload().may_block(&completed.open.invocation));
+            for (signal, result) in samples {
+                self.baseline.add_sample(signal, result);
+            }
+            if self.baseline.is_due_for_review() {
+                self.baseline.review(self.now());
+            }
+        }
+    }
+
+    /// Records whether the faults have ended, and which nodes are ready.
+    pub(super) fn sample_nodes(&mut self) {
+        if self.recovery.timeline().is_none() {
+            return;
+        }
+        let now = self.now();
+        // A recovery begins when all containers run. The kubelet's back-off is not the system's time.
+        if self.policy.awaits_kubelet
+            && self.world.running().len() + self.record().crashed.len() < self.nodes().len()
+        {
+            self.faults.disturb(now);
+            self.recovery.restart_timeout(now);
+        }
+        let is_back = |node| self.measurement.is_back(node);
+        self.recovery.observe_nodes(now, self.faults.calm_since(), &self.world.ready(), is_back);
+    }
+
+    // Timelines.
+
+    /// Gives a fault that is about to be injected its timeline.
+    pub(super) fn begin_recovery(&mut self, id: FaultId) -> Fallible {
+        self.baseline.close();
+        if self.recovery.needs_new_timeline(self.now()) {
+            if let Some(signal) =
+                self.recovery.failing_signal().filter(|_| !self.faults.scheduler.has_trials())
+            {
+                let text = format!(
+                    "a fault began before the system had recovered ({signal}), so that recovery was not checked"
+                );
+                self.reporter.note_once("unchecked-recovery", Note::new(NoteKind::Scope, text));
+            }
+            self.open_timeline(Requests::Window)?;
+        }
+        self.recovery.observe_injection(id);
+        Ok(())
+    }
+
+    /// Replaces the open timeline by an empty one.
+    pub(super) fn open_timeline(&mut self, requests: Requests) -> Fallible {
+        self.close_timeline()?;
+        self.recovery.open_timeline(self.now(), requests, &self.baseline, &mut self.clients);
+        Ok(())
+    }
+
+    pub(super) fn close_timeline(&mut self) -> Fallible {
+        self.sample_nodes();
+        self.recovery.close_timeline().map_or(Ok(()), |ended| self.record_recovery(ended))
+    }
+
+    /// Stores a timeline with the facts that the judge needs.
+    fn record_recovery(&mut self, ended: EndedTimeline) -> Fallible {
+        let circumstances = ended.is_required.then(|| self.circumstances(&ended));
+        let EndedTimeline { timeline, judgement, summary, is_required, .. } = ended;
+        if !timeline.faults.is_empty() {
+            self.reporter.record.recoveries.push(summary);
+        }
+        let facts = RecoveryFacts { judgement, timeline, circumstances };
+        self.history.sink().recovery(&facts)?;
+        if is_required && facts.judgement.outage().is_some() {
+            self.go_on_after(&facts);
+            self.reporter.record.failed_recoveries.push(facts);
+        }
+        Ok(())
+    }
+
+    fn circumstances(
+        &mut self,
+        EndedTimeline { timeline, judgement, last_error, .. }: &EndedTimeline,
+    ) -> Circumstances {
+        let outage = judgement.outage();
+        let period = timeline.until.since(outage.map_or(timeline.healed, |outage| outage.since));
+        let verify = self.tests.as_ref().map(Suite::verify_results);
+        let mut deadline = Deadline::Timeout(period);
+        let mut evidence = Evidence::default();
+        if let Some(outage) = outage {
+            evidence = health::outage_evidence(
+                self,
+                outage,
+                last_error.as_ref(),
+                verify,
+                self.recovery.last_interrupted_write(),
+            );
+            if let Signal::Ready(_) = outage.signal {
+                deadline = Deadline::Start(timeline.limits.timeout);
+            }
+        }
+        let is_unrecorded = self.clients.is_unrecorded();
+        let backlog = self.clients.backlog().map(|backlog| BacklogFacts {
+            waiting: backlog.len() as u64,
+            progress: backlog.progress(),
+            has_latest_writes: backlog.has_only_waiting_since(self.faults.calm_since().unwrap_or_default()),
+            is_unrecorded,
+        });
+        Circumstances {
+            late: Late {
+                follows_crash: self.check_nodes().is_err(),
+                ..self.reporter.late(self.world, deadline, period)
+            },
+            mild_fault: self.faults.active_mild_fault().map(ToString::to_string),
+            backlog: backlog.unwrap_or_default(),
+            is_verify_skipped: verify.is_some_and(|verify| verify.has_skipped_tests),
+            evidence,
+        }
+    }
+
+    /// Decides how the run goes on after a failed recovery. The trials end, since another fault could repair
+    /// the system or make its work reappear, and so hide the failure.
+    fn go_on_after(&mut self, facts: &RecoveryFacts) {
+        let outcome = facts.outcome();
+        self.reporter.show_outcome(&outcome);
+        let status = match outcome {
+            Outcome::Passed | Outcome::FollowsCrash => return,
+            Outcome::MissingWork(_) => {
+                self.recovery.abandon_backlog(&mut self.clients);
+                // If the loss may be a known one, the remaining trials must still run.
+                let may_be_known = LOSSES.iter().any(|name| self.reporter.may_be_known(Some(name)));
+                if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
+                    self.reporter.record.incidents.push((self.world.now(), Incident::EndedByMissingWork));
+                }
+                return;
+            }
+            // The system may still recover once that fault is healed.
+            Outcome::Inconclusive(Incident::FailedUnderFault { .. }) => self.recovery.status(),
+            Outcome::Inconclusive(_) => match facts.judgement {
+                Judgement::NoEvidence(_, Doubt::Undecided) => Status::Undecided,
+                _ => Status::Failed { was_starved: false },
+            },
+            Outcome::Missed(_) => Status::Failed {
+                was_starved: facts.circumstances.as_ref().is_some_and(|run| run.late.is_starved()),
+            },
+        };
+        self.recovery.observe_failure(status);
+        if self.faults.scheduler.end_trials() {
+            self.faults.has_dropped_trials = self.plan.kinds().len() > 1 || self.plan.system.roles.len() > 1;
+        }
+    }
+}

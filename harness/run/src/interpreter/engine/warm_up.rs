@@ -1,0 +1,198 @@
+//! The time before the first fault: the crashes of the first start, the warm-up, and the baseline.
+
+use std::time::Duration;
+
+use rashomon_core::recovery::Signal;
+use rashomon_core::{NodeId, Time, WorldError};
+use rashomon_nemesis::FaultCommand;
+use rashomon_plan::ExternalProgram;
+use rashomon_results::{Note, NoteKind};
+use rashomon_verdict::Failure;
+
+use super::Interpreter;
+use crate::interpreter::baseline::{MAX_TIME, MIN_TIME, has_worked};
+use crate::interpreter::capabilities::start_health_checks;
+use crate::interpreter::faults::first_start::FirstStarts;
+use crate::interpreter::{Halt, InterpreterError, Report, Step, health, recovery, until};
+use crate::progress::Phase;
+
+/// Polling interval while nodes start.
+const POLL: Duration = Duration::from_millis(10);
+
+impl Interpreter<'_> {
+    pub(super) fn warm_up(&mut self) -> Step {
+        self.reporter.enter(Phase::WarmingUp);
+        health::check_empty(self)?;
+        if self.policy.is_by_hand {
+            self.observation.trust_one_write();
+            health::await_first_read(self)?;
+            self.baseline.writes.is_tried = true;
+        } else if self.policy.warms_up {
+            self.start_service()?;
+        }
+        if !self.policy.warms_up {
+            return Ok(());
+        }
+        if self.plan.system.recovery.is_adaptive {
+            self.baseline.adapt_timeout(self.reporter.record.totals.first_ok.unwrap_or(self.world.now()));
+        }
+        if let Ok(supervision) = self.world.supervision() {
+            supervision.set_recovery_timeout(self.baseline.recovery_timeout);
+        }
+        self.baseline.fallbacks = health::learn_fallbacks(self)?;
+        Ok(())
+    }
+
+    /// Injects the crashes of the first start, sets the cluster up, and waits until it serves.
+    fn start_service(&mut self) -> Step {
+        if !self.plan.crashes_in_first_start() {
+            return health::await_first_write(self);
+        }
+        let has_crashed = self.crash_first_starts()?;
+        let begun = self.world.now();
+        let reason = match self.set_up_and_write() {
+            Err(Halt::Error(InterpreterError::NoService(reason))) if has_crashed => reason,
+            other => return other,
+        };
+        let waited = self.world.now().since(begun);
+        // The system file may be wrong. The crash is the cause only if the cluster serves without it.
+        self.baseline.forget_warm_up();
+        self.repeat_first_start()?;
+        self.set_up_and_write()?;
+        let text = format!("the system does not serve after a crash in its first start\n{reason}");
+        Err(Failure::liveness("slow-recovery", waited, &text).into())
+    }
+
+    fn set_up_and_write(&mut self) -> Step {
+        let result = self.world.supervision()?.set_up(self.interrupted);
+        self.check_interruption()?;
+        result.map_err(|error| match error {
+            WorldError::Node { .. } => InterpreterError::NoService(error.to_string()),
+            other => other.into(),
+        })?;
+        health::await_first_write(self)
+    }
+
+    /// Repeats the first start of the cluster, each time with a crash at another point. Returns whether the
+    /// last repetition had a crash.
+    fn crash_first_starts(&mut self) -> Step<bool> {
+        let nodes = self.faults.nodes.clone();
+        let roles = self.faults.roles.clone();
+        let may_crash_all = self.policy.system_file.is_none_or(ExternalProgram::can_crash_all_first_starts);
+        let mut starts = FirstStarts::new(self.plan, &nodes, &roles, may_crash_all);
+        let mut has_crashed = false;
+        // After a crash, a node may have to do all the work of a first start.
+        let start = self.policy.system_file.map(ExternalProgram::start_timeout);
+        self.world
+            .supervision()?
+            .set_recovery_timeout(self.baseline.recovery_timeout.max(start.unwrap_or_default()));
+        self.faults.collect_points(self.plan, self.world, &mut self.reporter.record)?;
+        let at_most = self.pacing.time_for_first_starts();
+        while let Some(crash) = starts.next(self.world.now(), at_most, &mut self.faults.scheduler) {
+            self.faults.breakpoints.replace(vec![crash.attempt.breakpoint.clone()], self.world)?;
+            let source = self.repeat_first_start()?;
+            let disruption = source.and_then(|source| starts.resolve(&crash, source, &self.world.running()));
+            has_crashed = disruption.is_some();
+            let Some(disruption) = disruption else {
+                self.faults.breakpoints.replace(Vec::new(), self.world)?;
+                self.await_start()?;
+                crash.miss(self.world.now(), &mut self.faults.scheduler, &mut self.reporter);
+                continue;
+            };
+            let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
+            let disruption = self.faults.with_sharing(disruption);
+            self.carry_out(FaultCommand::Inject { id, fault: crash.attempt.fault, disruption })?;
+            self.faults.breakpoints.replace(Vec::new(), self.world)?;
+            self.carry_out(FaultCommand::Heal { id })?;
+            // The warm-up has its own timeout, and observes the cluster as if no fault had come before.
+            self.faults.forget_disturbance();
+            self.await_start()?;
+        }
+        Ok(has_crashed)
+    }
+
+    /// Starts the cluster again from empty folders. If that fails, it is a usage error and no violation: the
+    /// program may keep state outside of those folders.
+    fn repeat_first_start(&mut self) -> Step<Option<NodeId>> {
+        self.handle_events(Time::ZERO, &mut ())?;
+        self.check_nodes()?;
+        self.baseline.first_start = self.world.now();
+        self.world.supervision()?.repeat_first_start().map_err(|error| match error {
+            WorldError::Node { .. } => InterpreterError::NoService(format!(
+                "the program started once, but not again from an empty data folder. If it keeps state outside \
+                 of {{dir}}, move that state, or use `--disk ext4`, which has no crash points: {error}"
+            )),
+            other => other.into(),
+        })?;
+        self.await_start()
+    }
+
+    /// Waits until all nodes are ready, or returns the node that has reached a breakpoint. This needs no
+    /// timeout, because the world ends a node that takes too long to start.
+    fn await_start(&mut self) -> Step<Option<NodeId>> {
+        loop {
+            self.check_interruption()?;
+            self.handle_events(self.world.now() + POLL, &mut ())?;
+            self.check_nodes()?;
+            let reached = self.faults.breakpoints.reached.as_ref().map(|(node, _)| *node);
+            if reached.is_some() || self.world.ready().len() == self.faults.nodes.len() {
+                return Ok(reached);
+            }
+        }
+    }
+
+    /// Begins the baseline, and delays the first fault until it has enough samples.
+    pub(super) fn gather_baseline(&mut self) -> Step {
+        self.recovery.start(self.now());
+        if self.recovery.is_in_baseline() {
+            self.baseline.open(self.now());
+        }
+        if !self.recovery.is_enforced() {
+            return Ok(());
+        }
+        // A workload with a user's `input` has a fixed amount of work, which the baseline must not use up
+        // before the first fault.
+        if self.plan.has_clients() && !self.plan.kinds().is_empty() && self.plan.input.is_none() {
+            self.clients.use_planned_rate();
+            let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
+            self.gather_requests(time.clamp(MIN_TIME, MAX_TIME))?;
+            self.drain(&mut ())?;
+        }
+        self.gather_health_checks()
+    }
+
+    /// Runs the clients until the baseline is complete, or for `time` since it last began.
+    fn gather_requests(&mut self, time: Duration) -> Step {
+        loop {
+            let restarts = self.baseline.restarts();
+            let has_restarted = |run: &Interpreter<'_>| run.baseline.restarts() != restarts;
+            self.run_clients(time, &mut until(|run| run.baseline.is_complete() || has_restarted(run)))?;
+            if !has_restarted(self) {
+                self.baseline.review(self.now());
+            }
+            if !has_restarted(self) && !self.baseline.is_provisional() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits until each health check has passed once more since its node got ready.
+    fn gather_health_checks(&mut self) -> Step {
+        let end = self.now() + MIN_TIME;
+        for node in start_health_checks(self.world) {
+            let signal = Signal::Health(node);
+            while !has_worked(self.baseline.signals().of(&signal))
+                && start_health_checks(self.world).contains(&node)
+            {
+                if self.baseline.signals().of(&signal).errors > 0 && self.now() >= end {
+                    let text =
+                        format!("the {signal} fails before any fault, so a recovery does not require it");
+                    self.report(Report::Note(Note::new(NoteKind::Scope, text)));
+                    break;
+                }
+                self.wait(recovery::POLL)?;
+            }
+        }
+        Ok(())
+    }
+}

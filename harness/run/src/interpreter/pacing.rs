@@ -1,0 +1,221 @@
+//! Ends the trials early enough for the run to keep its budget.
+//!
+//! The checks after the last trial are never cut short. So the run measures how long they will take, and
+//! reserves that time before each trial.
+
+use std::time::Duration;
+
+use rashomon_core::Time;
+use rashomon_plan::Learned;
+use rashomon_verdict::Record;
+
+use super::Completed;
+use crate::SearchRun;
+use crate::budget::{SHORTEST_TRIAL, TimeBudget};
+
+/// The remaining budget is divided by this number to limit each step before the first trial, such as the
+/// baseline and the crashes during the first start.
+const PREPARATION: u32 = 6;
+/// The time to stop the nodes.
+const SHUTDOWN: Duration = Duration::from_secs(1);
+/// The time for the checkers and the report, as a share of the run.
+const CHECKING: f64 = 0.03;
+
+#[derive(Debug, Default)]
+pub(super) struct Pacing {
+    budget: TimeBudget,
+    /// The search with whose other runs this one shares the budget.
+    search: Option<SearchRun>,
+    /// How long the nodes took to start.
+    first_start: Duration,
+    /// How long each recovery check after a trial has taken, in ascending order.
+    checks: Vec<Duration>,
+    /// The latest estimate of the time that the run needs after its last trial.
+    reserved: Duration,
+    /// The time from the start of the main phase to the first trial.
+    baseline: Option<Duration>,
+    /// The time that another run would need apart from its faults.
+    overhead: Duration,
+    /// The requests that were answered while no fault was active.
+    requests: BusyTime,
+    /// The reads among those requests.
+    reads: BusyTime,
+}
+
+/// The total time in which at least one request was open. It is an upper bound of the time that the system
+/// needed for those requests, and is used to estimate how long the final reads will take.
+#[derive(Debug, Default)]
+struct BusyTime {
+    total: Duration,
+    count: u64,
+    last_answer: Time,
+}
+
+impl BusyTime {
+    fn add(&mut self, completed: &Completed) {
+        self.count += 1;
+        self.total += completed.op.time.since(completed.open.invoked.max(self.last_answer));
+        self.last_answer = completed.op.time;
+    }
+
+    fn seconds_per_request(&self) -> f64 {
+        self.total.as_secs_f64() / self.count.max(1) as f64
+    }
+}
+
+impl Pacing {
+    pub(super) fn new(budget: TimeBudget, search: Option<SearchRun>, first_start: Duration) -> Pacing {
+        Pacing { budget, search, first_start, ..Pacing::default() }
+    }
+
+    pub(super) fn has_deadline(&self) -> bool {
+        self.budget.left().is_some()
+    }
+
+    pub(super) fn is_over_budget(&self) -> bool {
+        !self.budget.for_estimates().fits(Duration::ZERO)
+    }
+
+    /// Whether the final checks still fit into the budget.
+    pub(super) fn has_time_to_wait(&self) -> bool {
+        self.budget.fits(self.reserved)
+    }
+
+    /// Passes this run's overhead and its `own` coverage to the search. Returns the coverage of all runs, if
+    /// others are under way.
+    pub(super) fn exchange(&self, own: impl FnOnce() -> Learned) -> Option<Learned> {
+        self.search.as_ref()?.exchange(own(), self.overhead)
+    }
+
+    /// Counts a request that was answered without a fault.
+    pub(super) fn observe_answer(&mut self, completed: &Completed) {
+        self.requests.add(completed);
+        if completed.open.is_read {
+            self.reads.add(completed);
+        }
+    }
+
+    /// How long each preparation before the first trial may take.
+    pub(super) fn time_to_prepare(&self) -> Duration {
+        self.budget.left().map_or(Duration::MAX, |left| left / PREPARATION)
+    }
+
+    /// For how long a search for crash points may keep repeating the first start. This leaves time for two
+    /// more starts: one up to the last crash, and the restart after it.
+    pub(super) fn time_for_first_starts(&self) -> Duration {
+        self.time_to_prepare().saturating_sub(self.first_start * 2)
+    }
+}
+
+/// An estimate of the time that a run needs after its last fault.
+#[derive(Clone, Copy, Debug)]
+struct Reserve {
+    /// The part that does not depend on the length of the run.
+    fixed: Duration,
+    /// The additional seconds for each second of the run. A longer run has more keys to read and more history
+    /// to check.
+    growth: f64,
+}
+
+impl Reserve {
+    fn after(self, elapsed: Duration) -> Duration {
+        self.fixed + elapsed.mul_f64(self.growth)
+    }
+
+    /// How long the trials can go on, after `elapsed` time of requests and with `left` until the deadline.
+    fn time_for_trials(self, elapsed: Duration, left: Duration) -> Duration {
+        // Limit absurdly long budgets, which would overflow a `Time`.
+        let left = left.min(Duration::from_hours(24 * 365));
+        left.saturating_sub(self.after(elapsed)).div_f64(1.0 + self.growth)
+    }
+}
+
+/// The work after the last trial, as far as the other parts of a run know it.
+pub(super) struct FinalWork {
+    /// The longest recovery so far.
+    pub(super) recovery: Duration,
+    /// Whether a node was restarted. If not, the next recovery may take as long as the first start.
+    pub(super) has_restarted: bool,
+    /// The number of final reads if the run ended now.
+    pub(super) reads: usize,
+    /// The time for `settle` and `verify`.
+    pub(super) waits: Duration,
+}
+
+/// Whether the budget has time for another trial.
+pub(super) enum Pace {
+    /// The trials may go on for this long.
+    Continue {
+        time: Duration,
+        is_last_run: bool,
+    },
+    EndTrials,
+}
+
+impl Pacing {
+    /// Records how long the recovery check after a trial has taken.
+    pub(super) fn observe_check(&mut self, length: Duration) {
+        self.checks.push(length);
+        self.checks.sort();
+    }
+
+    /// Decides whether another trial fits into the budget. `None` without a deadline.
+    ///
+    /// Even without time, trials continue until a fault has taken effect, since the search would prove
+    /// nothing otherwise. That is limited to one trial for each of the `nodes`.
+    pub(super) fn pace(
+        &mut self,
+        now: Time,
+        record: &Record,
+        nodes: usize,
+        work: &FinalWork,
+    ) -> Option<Pace> {
+        let left = self.budget.for_estimates().left()?;
+        let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
+        let reserve = self.reserve(elapsed, work);
+        self.reserved = reserve.after(elapsed);
+        let time = reserve.time_for_trials(elapsed, left);
+        let start = record.totals.start;
+        let baseline = *self.baseline.get_or_insert(now.since(start));
+        let trials = self.checks.len();
+        // Until a recovery check has been measured, assume that it takes as long as the baseline.
+        let requests = if trials == 0 { baseline * 2 } else { baseline };
+        self.overhead = self.first_start + requests + reserve.after(requests + SHORTEST_TRIAL);
+        let mut has_effect = record.faults.iter().any(|fault| fault.took_effect && fault.from >= start);
+        if let Some(search) = &self.search {
+            has_effect = search.share_effect(has_effect);
+        }
+        if time < SHORTEST_TRIAL && (has_effect && trials > 0 || trials >= nodes) {
+            return Some(Pace::EndTrials);
+        }
+        // Another run could begin only after the final checks of this one.
+        let is_last_run = !self.budget.fits_run(self.reserved + self.overhead);
+        Some(Pace::Continue { time: time.max(SHORTEST_TRIAL), is_last_run })
+    }
+
+    fn reserve(&self, elapsed: Duration, work: &FinalWork) -> Reserve {
+        let Pacing { first_start, checks, requests, reads, .. } = self;
+        let recovery = if work.has_restarted { work.recovery } else { work.recovery.max(*first_start) };
+        let check = checks.get(checks.len() / 2).copied().unwrap_or_default();
+        let per_read = if reads.count > 0 { reads } else { requests }.seconds_per_request();
+        let growth = CHECKING + per_read * work.reads as f64 / elapsed.as_secs_f64().max(1.0);
+        // Clients go on during the check, and what they write must be read too.
+        let last_trial = recovery + check.mul_f64(1.0 + growth);
+        Reserve { fixed: last_trial + work.waits + SHUTDOWN, growth }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_final_reads_of_the_remaining_trials_are_reserved_too() {
+        let reserve = Reserve { fixed: Duration::from_secs(10), growth: 2.0 };
+        let time = |elapsed, left| {
+            reserve.time_for_trials(Duration::from_secs(elapsed), Duration::from_secs(left)).as_secs()
+        };
+        assert_eq!([time(0, 70), time(15, 55), time(20, 50), time(20, 0)], [20, 5, 0, 0]);
+        assert!(time(0, u64::MAX) > 0);
+    }
+}

@@ -1,0 +1,74 @@
+//! What the phases of a run do differently for each kind of system.
+//!
+//! The kind is consulted only while a run is put together: here, and where each part is created.
+
+use rashomon_plan::{ExternalProgram, Plan, SystemKind};
+
+/// In a shell, requests to a reference system get this multiple of the usual timeouts, and so outlast an
+/// election.
+const SHELL_TIMEOUTS: u32 = 3;
+
+#[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a decision of its own")]
+pub(crate) struct Policy<'a> {
+    /// Whether a shell supplies the operations and faults.
+    pub(crate) is_by_hand: bool,
+    /// The multiplier of the clients' timeouts in a shell.
+    pub(crate) shell_timeouts: u32,
+    /// Whether the run waits until requests succeed, and learns which nodes serve them.
+    pub(crate) warms_up: bool,
+    pub(crate) insight: Insight,
+    /// Whether the verdict has a result for each trial.
+    pub(crate) lists_trials: bool,
+    /// Whether Kubernetes restarts the nodes, which can take minutes.
+    pub(crate) awaits_kubelet: bool,
+    /// Whether the user's commands may change the membership. A stuck change can then be their fault.
+    pub(crate) has_membership_commands: bool,
+    /// Whether final reads use several clients for each node, and slow down after errors.
+    pub(crate) throttles_final_reads: bool,
+    /// Whether the run ends with a recovery check even if clients can send no requests in it.
+    pub(crate) always_checks_at_end: bool,
+    /// Whether the harness would notice the end of any node's process.
+    pub(crate) observes_processes: bool,
+    /// Names the setting for the recovery timeout, for the end of a message.
+    pub(crate) timeout_key: &'static str,
+    /// The system file, which describes requests and the first start.
+    pub(crate) system_file: Option<&'a dyn ExternalProgram>,
+}
+
+/// What a run sees of the inner state of the nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Insight {
+    /// All their probes.
+    Probes,
+    /// Only events, such as syncs and acknowledged writes.
+    Events,
+    /// Only events, which the world must be asked to report.
+    RequestedEvents,
+}
+
+impl Policy<'_> {
+    pub(super) fn new(plan: &Plan, is_by_hand: bool) -> Policy<'_> {
+        let kind = &plan.system.kind;
+        let system_file = kind.external();
+        Policy {
+            is_by_hand,
+            shell_timeouts: if kind.is_program() { 1 } else { SHELL_TIMEOUTS },
+            warms_up: kind.is_black_box(),
+            insight: match kind {
+                SystemKind::Reference(_) => Insight::Probes,
+                SystemKind::ReferenceAsBlackBox(_) => Insight::RequestedEvents,
+                _ => Insight::Events,
+            },
+            lists_trials: kind.is_program(),
+            awaits_kubelet: system_file.is_some_and(ExternalProgram::has_pods),
+            has_membership_commands: kind.is_black_box(),
+            throttles_final_reads: kind.is_program(),
+            always_checks_at_end: kind.is_program(),
+            observes_processes: !matches!(kind, SystemKind::Service)
+                && !system_file.is_some_and(ExternalProgram::has_hosts),
+            timeout_key: if kind.is_program() { " (`recovery-timeout`)" } else { "" },
+            system_file,
+        }
+    }
+}

@@ -1,0 +1,300 @@
+//! A recovery check: the stages in which it asks for samples, until the checker has a judgement.
+//!
+//! ```text
+//! Service -> OpenRequests -> InterruptedKeys -> CatchUp -> passed
+//!                                                |    ^
+//!                                                v    |
+//!                                   StaleRead, or NewWrite -> NewWriteReads
+//! ```
+//!
+//! If requests, health checks or nodes fail again, the check returns to `Service`. A failed recovery ends the
+//! timeline, and so the check, in any stage.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
+use rashomon_core::generator::Invocation;
+use rashomon_core::{ClientConnection, Fallback, TestCommand, Time};
+
+use super::backlog::choose_canary;
+use super::stale::StaleRead;
+use super::{Command, LONG_RECOVERY, OpenTimeline, POLL, Recovery, Status};
+use crate::interpreter::Completed;
+use crate::interpreter::baseline::Baseline;
+use crate::interpreter::clients::{Clients, Request};
+use crate::interpreter::user_tests::WARM_UP_PASSES;
+
+/// A check waits this long for a new write, and reads it for `settle` plus this long.
+const WATCH_TIME: Duration = Duration::from_secs(2);
+
+pub(super) struct Check {
+    stage: Stage,
+    verify: Verify,
+    pausing: Pausing,
+    /// When to warn that the recovery takes long.
+    warning_due: Time,
+}
+
+#[derive(Clone)]
+enum Stage {
+    /// Clients run until nodes, requests and health checks work as before.
+    Service,
+    /// The requests from before this time must end. One that hangs gives its sample last, so until then the
+    /// samples look too good.
+    OpenRequests(Time),
+    /// Each key on which a fault has interrupted a write is written again.
+    InterruptedKeys,
+    /// The backlog drains, stale answers end, and then `verify` passes.
+    CatchUp,
+    /// A read that had a stale answer is being repeated.
+    StaleRead(StaleRead),
+    /// A node has caught up with its stale reads at this time. It may always lag, so clients make a new
+    /// write.
+    NewWrite(Time),
+    /// That node is asked for the new write until it is older than `settle`.
+    NewWriteReads { read: Invocation, until: Time },
+}
+
+/// Whether a check includes the command `verify`, if the system has one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verify {
+    Skip,
+    Due,
+    Begun,
+}
+
+/// Whether a check stops the clients once the system serves. A measurement needs an even load instead.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pausing {
+    Allowed,
+    Never,
+}
+
+impl Check {
+    pub(super) fn holds_clients(&self) -> bool {
+        match self.stage {
+            Stage::Service | Stage::OpenRequests(_) | Stage::NewWrite(_) => false,
+            Stage::InterruptedKeys | Stage::CatchUp | Stage::StaleRead(_) | Stage::NewWriteReads { .. } => {
+                self.pausing == Pausing::Allowed
+            }
+        }
+    }
+}
+
+impl Recovery<'_> {
+    /// Begins a check of the open timeline.
+    pub(crate) fn begin_check(&mut self, now: Time, verify: Verify, pausing: Pausing) {
+        assert!(self.check.is_none(), "checks are not nested");
+        self.check = Some(Check { stage: Stage::Service, verify, pausing, warning_due: now + LONG_RECOVERY });
+        self.checked_timeline().restart_wait(now);
+    }
+
+    /// Ends the check, and lets the clients go on. Unless it `is_complete`, something has cut it short.
+    pub(crate) fn end_check(&mut self, is_complete: bool) {
+        let check = self.check.take().expect("a check has begun");
+        self.backlog.end_settling();
+        self.interrupted.end_check();
+        if let Some(open) = &mut self.open {
+            open.timeline.awaited = None;
+            if is_complete && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
+                self.status = Status::Recovered;
+            }
+        }
+    }
+
+    /// The next commands of the check. `None` once it has passed, or a failure has ended its timeline.
+    pub(crate) fn advance_check(
+        &mut self,
+        now: Time,
+        baseline: &Baseline,
+        clients: &mut Clients<'_>,
+    ) -> Option<Vec<Command>> {
+        let open = self.open.as_ref()?;
+        let healed = open.timeline.healed;
+        let has_requests = open.has(&Signal::Requests);
+        let is_out_of_service = has_requests && open.pending().is_some_and(|signal| signal < Signal::Backlog);
+        Some(match self.check().stage.clone() {
+            Stage::Service | Stage::OpenRequests(_) | Stage::CatchUp if is_out_of_service => {
+                self.enter(Stage::Service);
+                self.wait(now)
+            }
+            Stage::Service => self.enter(Stage::OpenRequests(now)),
+            Stage::OpenRequests(served) if has_requests && clients.pool.has_open_request(healed..served) => {
+                self.wait(now)
+            }
+            Stage::OpenRequests(_) if self.check().pausing == Pausing::Never => self.enter(Stage::CatchUp),
+            Stage::OpenRequests(_) => {
+                if has_requests {
+                    self.interrupted.begin_check(clients);
+                }
+                self.enter(Stage::InterruptedKeys)
+            }
+            Stage::InterruptedKeys => self.write_interrupted_key(now, baseline, clients),
+            Stage::CatchUp => self.catch_up(now, clients)?,
+            Stage::StaleRead(_) => self.enter(Stage::CatchUp),
+            Stage::NewWrite(since) => self.await_new_write(now, since, clients),
+            Stage::NewWriteReads { read, until } if now < until => self.repeat_read(read, clients),
+            Stage::NewWriteReads { .. } => self.begin_catch_up(now),
+        })
+    }
+
+    fn write_interrupted_key(
+        &mut self,
+        now: Time,
+        baseline: &Baseline,
+        clients: &mut Clients<'_>,
+    ) -> Vec<Command> {
+        if let Some(write) = self.interrupted.next_write(baseline, clients) {
+            return vec![Command::Ask(self.own_request(write, Fallback::Always, clients))];
+        }
+        if let (Some(open), Some(backlog)) = (&mut self.open, clients.backlog()) {
+            choose_canary(now, &mut open.timeline, backlog, &self.nodes, baseline);
+        }
+        let read = self.sample_backlog(now, baseline, clients);
+        read.into_iter().chain(self.begin_catch_up(now)).collect()
+    }
+
+    fn begin_catch_up(&mut self, now: Time) -> Vec<Command> {
+        self.enter(Stage::CatchUp);
+        self.checked_timeline().restart_wait(now);
+        vec![Command::Judge]
+    }
+
+    /// Samples the signal that is pending. If there is none, begins the next part that the check still lacks.
+    fn catch_up(&mut self, now: Time, clients: &mut Clients<'_>) -> Option<Vec<Command>> {
+        let &mut Check { verify, pausing, .. } = self.check();
+        let open = self.open.as_ref()?;
+        let has_stale_reads = pausing == Pausing::Allowed && self.stale.next().is_some();
+        Some(match open.pending() {
+            Some(Signal::FreshReads) => self.repeat_stale_read(now, clients),
+            Some(Signal::Verify) => self.run_verify(now),
+            Some(_) => self.wait(now),
+            None if has_stale_reads && !open.has(&Signal::FreshReads) => self.repeat_stale_read(now, clients),
+            None if has_stale_reads && open.has(&Signal::Requests) && self.stale.needs_new_write() => {
+                self.stale.observe_catch_up(now);
+                self.checked_timeline().restart_wait(now);
+                self.enter(Stage::NewWrite(now))
+            }
+            None if verify == Verify::Due && self.plan.test_command(TestCommand::Verify).is_some() => {
+                self.run_verify(now)
+            }
+            None => return None,
+        })
+    }
+
+    fn repeat_stale_read(&mut self, now: Time, clients: &mut Clients<'_>) -> Vec<Command> {
+        let Some(stale) = self.stale.next().cloned() else { return self.wait(now) };
+        self.enter(Stage::StaleRead(stale.clone()));
+        self.repeat_read(stale.read, clients)
+    }
+
+    fn await_new_write(&mut self, now: Time, since: Time, clients: &mut Clients<'_>) -> Vec<Command> {
+        let written = clients.backlog().filter(|backlog| backlog.newest() > Some(since));
+        match (written, self.stale.next()) {
+            (Some(backlog), Some(stale)) => {
+                let read = Invocation { key: backlog.newest_key(), ..stale.read.clone() };
+                self.enter(Stage::NewWriteReads { read, until: now + self.stale.max_lag + WATCH_TIME })
+            }
+            _ if now < since + WATCH_TIME => vec![Command::Wait(POLL)],
+            _ => self.begin_catch_up(now),
+        }
+    }
+
+    fn repeat_read(&mut self, read: Invocation, clients: &mut Clients<'_>) -> Vec<Command> {
+        let mut request = self.own_request(read, Fallback::Never, clients);
+        // The pooled connection may always lead to a healthy worker, or be the only one that does not.
+        if clients.rng.random_bool(0.5) {
+            request.connection = ClientConnection::New;
+        }
+        vec![Command::Ask(request)]
+    }
+
+    fn run_verify(&mut self, now: Time) -> Vec<Command> {
+        if self.check().verify == Verify::Due {
+            self.check().verify = Verify::Begun;
+            self.checked_timeline().restart_wait(now);
+        }
+        vec![Command::RunVerify, Command::Judge]
+    }
+
+    fn wait(&mut self, now: Time) -> Vec<Command> {
+        let mut commands = Vec::new();
+        if let Some(signal) = self.checked_timeline().pending()
+            && now >= self.check().warning_due
+        {
+            self.check().warning_due = Time::MAX;
+            let timeout = self.checked_timeline().timeline.limits.timeout;
+            commands.push(Command::Warn(format!("not recovered yet: {signal}; the timeout is {timeout:?}")));
+        }
+        commands.push(Command::Wait(POLL));
+        commands
+    }
+
+    /// Handles the completion of a [`Command::Ask`].
+    pub(crate) fn observe_answer(
+        &mut self,
+        mut completed: Completed,
+        clients: &mut Clients<'_>,
+    ) -> Vec<Command> {
+        let (Some(open), Some(check)) = (&mut self.open, &self.check) else { return Vec::new() };
+        let timeout = open.timeline.limits.timeout;
+        let (signal, result, pause) = match &check.stage {
+            Stage::InterruptedKeys => {
+                let (result, pause) =
+                    self.interrupted.observe_answer(&completed, clients.workload(), timeout);
+                (Signal::InterruptedKeys, result, pause)
+            }
+            Stage::StaleRead(stale) => {
+                let missed = clients.backlog().and_then(|backlog| backlog.missed());
+                let result = self.stale.observe_repetition(stale, &mut completed, missed);
+                (Signal::FreshReads, result, Some(self.stale.pause_after(&completed, self.plan, timeout)))
+            }
+            // These answers are no samples. They count like those of any other read.
+            Stage::NewWriteReads { .. } => {
+                return vec![Command::Wait(self.stale.pause_after(&completed, self.plan, timeout))];
+            }
+            Stage::Service | Stage::OpenRequests(_) | Stage::CatchUp | Stage::NewWrite(_) => {
+                unreachable!("these stages await no answer")
+            }
+        };
+        open.timeline.require(signal.clone(), Tally::default());
+        open.add_request(&signal, &completed, result);
+        [Command::Judge].into_iter().chain(pause.map(Command::Wait)).collect()
+    }
+
+    /// Handles the result of a [`Command::RunVerify`].
+    pub(crate) fn observe_verify(&mut self, started: Time, has_passed: bool) {
+        if let Some(OpenTimeline { timeline, .. }) = &mut self.open {
+            timeline.require(Signal::Verify, Tally { total: WARM_UP_PASSES, errors: 0 });
+            timeline.add(&Signal::Verify, started..started, SampleResult::of(has_passed));
+        }
+    }
+
+    /// Moves to another stage, which needs no command.
+    fn enter(&mut self, stage: Stage) -> Vec<Command> {
+        self.check().stage = stage;
+        if self.check().holds_clients() {
+            self.backlog.end_settling();
+        }
+        Vec::new()
+    }
+
+    fn own_request(
+        &mut self,
+        invocation: Invocation,
+        fallback: Fallback,
+        clients: &mut Clients<'_>,
+    ) -> Request {
+        let thread = *self.thread.get_or_insert_with(|| clients.pool.add_thread(self.nodes[0]));
+        Request::new(thread, invocation, fallback)
+    }
+
+    fn check(&mut self) -> &mut Check {
+        self.check.as_mut().expect("a check has begun")
+    }
+
+    fn checked_timeline(&mut self) -> &mut OpenTimeline {
+        self.open.as_mut().expect("a check advances only while its timeline is open")
+    }
+}

@@ -1,0 +1,133 @@
+//! Writes again to the keys on which a fault has interrupted a write.
+//!
+//! Damage, such as a lock that is never released, is likeliest there. But a workload retires a key after a
+//! few unknown outcomes, so its own requests soon succeed again. The final reads cover these keys like all
+//! others.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{SampleResult, Timeline};
+use rashomon_core::generator::Invocation;
+use rashomon_core::{Kind, ReasonKind, Time};
+use rashomon_workloads::Workload;
+
+use super::POLL;
+use crate::interpreter::Completed;
+use crate::interpreter::baseline::Baseline;
+use crate::interpreter::clients::Clients;
+
+/// Maximum number of writes that wait for a check. The oldest are dropped.
+const MAX_WRITES: usize = 128;
+/// The longest pause after an error is the recovery timeout divided by this number. Pauses grow, because each
+/// unknown outcome on a key adds to the work of checkers.
+const PAUSES_PER_TIMEOUT: u32 = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct InterruptedWrites {
+    /// The writes whose keys have not been written since the fault, the oldest first. Each has the time for
+    /// which it was open.
+    writes: VecDeque<(Invocation, Range<Time>)>,
+    /// The writes that the current check still has to repeat.
+    due: VecDeque<(Invocation, Range<Time>)>,
+    /// How often the first of those has failed.
+    failures: u32,
+    /// When the write was open whose key a check has tried last.
+    pub(super) last_checked: Range<Time>,
+    /// How many writes the latest fault has added.
+    of_latest_fault: usize,
+    max_per_fault: usize,
+}
+
+impl InterruptedWrites {
+    /// Each client has at most one write in progress, so `max_per_fault` need not exceed their number. Later
+    /// writes have only met the outage.
+    pub(super) fn new(max_per_fault: usize) -> InterruptedWrites {
+        InterruptedWrites { max_per_fault, ..InterruptedWrites::default() }
+    }
+
+    pub(super) fn observe_injection(&mut self) {
+        self.of_latest_fault = 0;
+    }
+
+    /// Remembers a write of the workload if its outcome is unknown, and forgets it when its key works again.
+    pub(super) fn observe(&mut self, completed: &Completed, timeline: &Timeline, workload: &dyn Workload) {
+        let Completed { open, op, is_success, .. } = completed;
+        if open.is_read || timeline.faults.is_empty() {
+            return;
+        }
+        let is_covered = |(other, _): &(Invocation, _)| workload.covers(&open.invocation, other);
+        if open.is_write && *is_success && open.invoked >= timeline.healed {
+            self.writes.retain(|other| !is_covered(other));
+        } else if op.kind == Kind::Info
+            && self.of_latest_fault < self.max_per_fault
+            && !self.writes.iter().any(is_covered)
+        {
+            self.of_latest_fault += 1;
+            if self.writes.len() == MAX_WRITES {
+                self.writes.pop_front();
+            }
+            self.writes.push_back((open.invocation.clone(), open.invoked..op.time));
+        }
+    }
+
+    /// Makes the waiting writes due. Overwrites wait until after the final reads, since they could hide a
+    /// lost value.
+    pub(super) fn begin_check(&mut self, clients: &Clients<'_>) {
+        if clients.is_unrecorded() || !clients.workload().overwrites() {
+            self.due = std::mem::take(&mut self.writes);
+        }
+    }
+
+    pub(super) fn end_check(&mut self) {
+        self.due.clear();
+        self.failures = 0;
+    }
+
+    /// The next write to an interrupted key. Each attempt goes to another node.
+    pub(super) fn next_write(
+        &mut self,
+        baseline: &Baseline,
+        clients: &mut Clients<'_>,
+    ) -> Option<Invocation> {
+        loop {
+            let (interrupted, span) = self.due.front()?;
+            // If this operation often fails without a fault, the key may never have accepted it.
+            let write =
+                clients.write_again(interrupted).filter(|write| baseline.signals().is_reliable(write));
+            if let Some(write) = write {
+                self.last_checked = span.clone();
+                let servers = clients.servers(interrupted);
+                return Some(Invocation {
+                    node: Some(servers[self.failures as usize % servers.len()]),
+                    ..write
+                });
+            }
+            self.next_key();
+        }
+    }
+
+    /// Returns the sample for that write, and the pause before it is repeated.
+    pub(super) fn observe_answer(
+        &mut self,
+        completed: &Completed,
+        workload: &dyn Workload,
+        timeout: Duration,
+    ) -> (SampleResult, Option<Duration>) {
+        // No other client is running, so the write has nothing to conflict with, except for a lease.
+        let may_decline = workload.may_block(&completed.open.invocation);
+        if completed.answered.is_some() || may_decline && completed.failure == Some(ReasonKind::Declined) {
+            self.next_key();
+            return (SampleResult::Ok, None);
+        }
+        self.failures += 1;
+        let pause = POLL * 2_u32.saturating_pow(self.failures);
+        (completed.error(), Some(pause.min(timeout / PAUSES_PER_TIMEOUT)))
+    }
+
+    fn next_key(&mut self) {
+        self.due.pop_front();
+        self.failures = 0;
+    }
+}

@@ -1,0 +1,318 @@
+//! Gathers the samples from which a recovery is decided.
+//!
+//! A *signal* is something that a healthy system does, such as answering requests or passing a health check.
+//! A *sample* is one success or failure of a signal. A trial's recovery is decided in five steps:
+//!
+//! 1. Before the first fault, the [baseline](super::baseline) selects the signals that must work later.
+//! 2. A fault opens a [`Timeline`] with those signals (`timeline`), and all results go into it (`samples`).
+//! 3. When the trial's faults are healed, a *recovery check* asks for the samples that are still missing
+//!    (`check`). It waits for a judgement, however little time the run has left.
+//! 4. The [recovery checker](rashomon_checkers::recovery) judges the timeline regularly. If it finds a
+//!    recovery, the next trial begins, and the timeline stays open until that trial's fault. If it finds an
+//!    outage beyond the timeout, the timeline ends at once.
+//! 5. Each timeline is stored when it ends. The [judge](rashomon_verdict::recovery) decides from the stored
+//!    samples whether the system is at fault.
+//!
+//! [`Recovery`] gets observations and the time, and returns [`Command`]s. It sees no world.
+
+mod timeline;
+mod samples;
+mod check;
+mod backlog;
+mod interrupted;
+mod stale;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Judgement, Signal, Timeline, decision_deadline};
+use rashomon_core::{FaultId, NodeId, Time};
+use rashomon_plan::{Plan, SystemKind};
+use rashomon_results::measurement;
+
+use super::baseline::Baseline;
+use super::clients::{Clients, Request};
+use backlog::BacklogReader;
+use check::Check;
+pub(super) use check::{Pausing, Verify};
+use interrupted::InterruptedWrites;
+use stale::StaleReads;
+use timeline::OpenTimeline;
+pub(super) use timeline::{EndedTimeline, LastError, Requests};
+
+/// The shortest time between two judgements.
+pub(super) const POLL: Duration = Duration::from_millis(20);
+/// A healthy system gives enough samples within this time. A recovery that takes longer may be failing.
+const LONG_RECOVERY: Duration = Duration::from_secs(10);
+
+/// What the interpreter must do for a recovery, in the order of the commands.
+pub(super) enum Command {
+    /// Go on with the run for this long.
+    Wait(Duration),
+    /// Send this request, and go on.
+    Send(Request),
+    /// Send this request, and pass its completion to [`Recovery::observe_answer`].
+    Ask(Request),
+    /// Run `verify`, and pass its result to [`Recovery::observe_verify`].
+    RunVerify,
+    /// Begin the health checks that are due.
+    CheckHealth,
+    /// Sample the nodes, and call [`Recovery::judge`].
+    Judge,
+    /// Show this message.
+    Warn(String),
+}
+
+pub(super) struct Recovery<'a> {
+    plan: &'a Plan,
+    nodes: Vec<NodeId>,
+    purpose: Purpose,
+    stage: Stage,
+    status: Status,
+    open: Option<OpenTimeline>,
+    /// The check that is waiting for a judgement.
+    check: Option<Check>,
+    backlog: BacklogReader,
+    interrupted: InterruptedWrites,
+    stale: StaleReads,
+    /// The workers whose latest exit since the latest fault was planned. Their restart is no outage, and has
+    /// a deadline of its own.
+    recycling: BTreeSet<NodeId>,
+    /// The client for the requests that a check sends itself.
+    thread: Option<usize>,
+}
+
+/// Why a run follows the recovery from each of its faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// It does not.
+    None,
+    /// Only for the report and the measurement. A reference system under faults on a timer may have extreme
+    /// loads and latencies, so it has deadlines only in scenarios and at the end of the run.
+    Report,
+    /// The system must recover from each fault within its timeout.
+    Verdict,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// Faults open no timeline. This applies to the faults of the first start, of a shell and of scenarios.
+    Off,
+    /// Before the first fault.
+    Baseline {
+        health_checks_due: Time,
+    },
+    Faults,
+}
+
+/// What is known about the recovery from the latest fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    /// A check has passed, or there was no fault.
+    Recovered,
+    /// A fault or an error has come since the last check.
+    Unchecked,
+    /// A check has ended without enough evidence either way.
+    Undecided,
+    /// A signal has failed for the whole timeout.
+    Failed { was_starved: bool },
+}
+
+impl<'a> Recovery<'a> {
+    /// `is_stored` says whether the run has a folder for its timelines.
+    pub(super) fn new(plan: &'a Plan, nodes: Vec<NodeId>, is_by_hand: bool, is_stored: bool) -> Recovery<'a> {
+        let kind = &plan.system.kind;
+        // A `Service` in a Rust test injects its own faults at unknown times, so it has no fault-free
+        // baseline.
+        let has_baseline = !matches!(kind, SystemKind::Service);
+        let purpose = if is_by_hand {
+            Purpose::None
+        } else if has_baseline && (kind.is_black_box() || plan.nemesis.adaptive().is_some()) {
+            Purpose::Verdict
+        } else if is_stored || plan.measure.is_some() {
+            Purpose::Report
+        } else {
+            Purpose::None
+        };
+        Recovery {
+            plan,
+            nodes,
+            purpose,
+            stage: Stage::Off,
+            status: Status::Recovered,
+            open: None,
+            check: None,
+            backlog: BacklogReader::default(),
+            interrupted: InterruptedWrites::new(if kind.is_program() { plan.concurrency } else { 0 }),
+            stale: StaleReads::new(plan.system.settle, Time::ZERO),
+            recycling: BTreeSet::new(),
+            thread: None,
+        }
+    }
+
+    /// Follows the faults from now on, if the run has a use for that.
+    pub(super) fn start(&mut self, now: Time) {
+        assert!(self.stage == Stage::Off, "the baseline begins only once, before the first fault");
+        if self.purpose != Purpose::None {
+            self.stage = Stage::Baseline { health_checks_due: now };
+            self.stale = StaleReads::new(self.plan.system.settle, now);
+        }
+    }
+
+    /// Ignores all further faults.
+    pub(super) fn stop(&mut self) {
+        assert!(self.check.is_none(), "the faults end during a recovery check");
+        self.stage = Stage::Off;
+    }
+
+    /// Whether the system must recover from each fault within a deadline.
+    pub(super) fn is_enforced(&self) -> bool {
+        self.purpose == Purpose::Verdict
+    }
+
+    pub(super) fn is_in_baseline(&self) -> bool {
+        matches!(self.stage, Stage::Baseline { .. })
+    }
+
+    /// Whether the first fault has begun, so that recovery checks are now responsible for failed requests.
+    pub(super) fn is_after_first_fault(&self) -> bool {
+        self.stage == Stage::Faults && self.is_enforced()
+    }
+
+    pub(super) fn status(&self) -> Status {
+        self.status
+    }
+
+    /// Handles a timeline that has ended with an outage which the run cannot ignore.
+    pub(super) fn observe_failure(&mut self, status: Status) {
+        self.status = status;
+    }
+
+    /// Stops waiting for the backlog. The final reads show whether that work is lost.
+    pub(super) fn abandon_backlog(&mut self, clients: &mut Clients<'_>) {
+        self.backlog.abandon(clients);
+    }
+
+    pub(super) fn has_abandoned_backlog(&self) -> bool {
+        self.backlog.is_abandoned()
+    }
+
+    /// Whether clients must send no new work.
+    pub(super) fn holds_clients(&self) -> bool {
+        self.backlog.is_settling() || self.check.as_ref().is_some_and(Check::holds_clients)
+    }
+
+    pub(super) fn timeline(&self) -> Option<&Timeline> {
+        self.open.as_ref().map(|open| &open.timeline)
+    }
+
+    /// Whether a fault that begins `now` needs a new timeline. Overlapping faults share one.
+    pub(super) fn needs_new_timeline(&self, now: Time) -> bool {
+        self.stage != Stage::Off && self.timeline().is_none_or(|timeline| timeline.healed <= now)
+    }
+
+    /// Begins an empty timeline with the signals that must work.
+    pub(super) fn open_timeline(
+        &mut self,
+        now: Time,
+        requests: Requests,
+        baseline: &Baseline,
+        clients: &mut Clients<'_>,
+    ) {
+        assert!(self.open.is_none(), "the last timeline is still open");
+        let open = self.open.insert(OpenTimeline::new(now, self.plan, &self.nodes, requests, baseline));
+        self.backlog.begin(&mut open.timeline, clients);
+    }
+
+    /// Adds a fault that is about to be injected to the open timeline.
+    pub(super) fn observe_injection(&mut self, id: FaultId) {
+        self.stale.observe_injection();
+        self.recycling.clear();
+        if self.stage != Stage::Off {
+            self.stage = Stage::Faults;
+            self.status = Status::Unchecked;
+            self.open.as_mut().expect("a timeline is open").timeline.faults.push(id);
+            self.interrupted.observe_injection();
+        }
+    }
+
+    /// The samples and the judgement that are due, whether or not a check is waiting for them.
+    pub(super) fn due(
+        &mut self,
+        now: Time,
+        is_measured: bool,
+        baseline: &Baseline,
+        clients: &mut Clients<'_>,
+    ) -> Vec<Command> {
+        match (&mut self.open, &mut self.stage) {
+            (Some(open), _) if open.timeline.healed <= now => {
+                let is_judged = open.take_due_judgement(now);
+                let mut commands = Vec::from_iter(self.sample_backlog(now, baseline, clients));
+                if is_judged {
+                    commands.extend([Command::CheckHealth, Command::Judge]);
+                }
+                commands
+            }
+            (None, Stage::Baseline { health_checks_due }) if now >= *health_checks_due && !is_measured => {
+                *health_checks_due = now + POLL;
+                vec![Command::CheckHealth]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Judges the open timeline. Ends and returns it if the recovery has failed.
+    pub(super) fn judge(&mut self) -> Option<EndedTimeline> {
+        let has_failed = self.open.as_mut()?.judge().outage().is_some();
+        if has_failed { self.end_timeline() } else { None }
+    }
+
+    /// Judges the open timeline for the last time, and returns it unless its faults have never ended.
+    pub(super) fn close_timeline(&mut self) -> Option<EndedTimeline> {
+        let open = self.open.as_mut()?;
+        open.timeline.is_closed = true;
+        open.judge();
+        self.end_timeline()
+    }
+
+    fn end_timeline(&mut self) -> Option<EndedTimeline> {
+        self.backlog.end_settling();
+        self.open.take()?.end(self.is_enforced() || self.check.is_some())
+    }
+
+    /// The recovery from the latest fault, as it was last judged.
+    pub(super) fn current(&self) -> Option<measurement::Recovery> {
+        self.open.as_ref()?.summary()
+    }
+
+    /// Whether the system has not yet recovered from the latest fault, or did so less than `time` ago.
+    pub(super) fn is_recovering(&self, now: Time, time: Duration) -> bool {
+        self.open.as_ref().is_some_and(|open| match open.judgement {
+            Some(Judgement::At(since)) => now < since + time,
+            _ => true,
+        })
+    }
+
+    /// Whether to postpone the next fault on a timer, because the system has not recovered for
+    /// [`LONG_RECOVERY`]. That fault could repair the system and hide the failure. A fault that is due sooner
+    /// is not postponed: it is meant to interrupt the recovery.
+    pub(super) fn holds_timed_faults(&self, now: Time) -> bool {
+        self.enforced_signal().is_some_and(|(timeline, signal)| {
+            (timeline.healed + LONG_RECOVERY..decision_deadline(timeline, signal, now)).contains(&now)
+        })
+    }
+
+    /// The signal that the recovery is waiting for, if its latest sample since the fault was an error.
+    pub(super) fn failing_signal(&self) -> Option<&Signal> {
+        let (timeline, signal) = self.enforced_signal()?;
+        let last = timeline.series(signal)?.samples.last()?;
+        (last.start >= timeline.healed && last.result.is_error()).then_some(signal)
+    }
+
+    /// The pending signal of a recovery that the verdict depends on, with its timeline.
+    fn enforced_signal(&self) -> Option<(&Timeline, &Signal)> {
+        let open = self.open.as_ref().filter(|_| self.is_enforced())?;
+        let Some(Judgement::Pending(signal)) = &open.judgement else { return None };
+        Some((&open.timeline, signal))
+    }
+}

@@ -1,0 +1,179 @@
+//! Finds out, for each service, whether the test would notice if that service were down.
+//!
+//! A recovery check proves nothing about a service on which no request or health check depends. Traffic to
+//! the service does not prove such a dependency, since services also exchange heartbeats and metrics. So this
+//! module looks at requests, health checks and the backlog while one service is down, and compares them with
+//! the time before the first fault. If they get worse, the service is *observed*.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use rashomon_core::{FaultId, NodeId, Time};
+use rashomon_verdict::InjectedFault;
+
+use super::FACTOR;
+
+/// A sample is blocked if it takes this much longer than the slowest one before the first fault.
+const BLOCKED: Duration = Duration::from_millis(500);
+/// The number of extra errors that are put down to chance, for a source that also fails without a fault. For
+/// any other source, one error is.
+const CHANCE_ERRORS: f64 = 4.0;
+/// Consecutive errors count as an effect of the fault if their probability without a fault is below this.
+const CHANCE: f64 = 0.001;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    Requests,
+    /// The time for which an acknowledged write stays invisible.
+    Backlog,
+    Health(NodeId),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Samples {
+    total: u64,
+    errors: u64,
+    /// The number of errors since the last success.
+    streak: i32,
+    slowest: Duration,
+}
+
+impl Samples {
+    fn add(&mut self, length: Duration, is_error: bool) {
+        self.total += 1;
+        self.errors += u64::from(is_error);
+        self.streak = if is_error { self.streak.saturating_add(1) } else { 0 };
+        self.slowest = self.slowest.max(length);
+    }
+
+    fn are_worse_than(self, baseline: Samples) -> bool {
+        let share = baseline.errors as f64 / baseline.total.max(1) as f64;
+        let allowed =
+            if baseline.errors == 0 { 1.0 } else { self.total as f64 * share * FACTOR + CHANCE_ERRORS };
+        self.errors as f64 > allowed
+            || self.streak > 1 && share.powi(self.streak) < CHANCE
+            || self.slowest > baseline.slowest + BLOCKED
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    /// During the warm-up, and if the program has only one service.
+    #[default]
+    Off,
+    Baseline,
+    /// The latest fault was injected alone into a healthy system.
+    SingleFault(FaultId),
+    /// Errors could be due to several faults.
+    SeveralFaults,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Absence {
+    stage: Stage,
+    /// The samples before the first fault.
+    baseline: BTreeMap<Source, Samples>,
+    /// The samples taken while the latest fault was active.
+    samples: BTreeMap<Source, Samples>,
+    /// The sources whose latest sample was an error.
+    failing: BTreeSet<Source>,
+    noticed: BTreeSet<String>,
+}
+
+impl Absence {
+    pub(super) fn begin(&mut self) {
+        self.stage = Stage::Baseline;
+    }
+
+    pub(super) fn observe_injection(&mut self, id: FaultId, is_alone: bool, has_recovered: bool) {
+        if self.stage != Stage::Off {
+            let is_healthy = self.failing.is_empty() || has_recovered;
+            self.stage = if is_alone && is_healthy { Stage::SingleFault(id) } else { Stage::SeveralFaults };
+            self.samples.clear();
+        }
+    }
+
+    /// Adds a sample. `faults` are those of the run so far.
+    pub(super) fn add(
+        &mut self,
+        source: Source,
+        span: Range<Time>,
+        is_error: bool,
+        faults: &[InjectedFault],
+    ) {
+        let Absence { stage, baseline, samples, failing, noticed } = self;
+        if *stage == Stage::Off {
+            return;
+        }
+        if is_error {
+            failing.insert(source);
+        } else {
+            failing.remove(&source);
+        }
+        let baseline = baseline.entry(source).or_default();
+        if *stage == Stage::Baseline {
+            // Ignore the duration of errors. If a timeout were the slowest sample of the baseline, no later
+            // request could count as blocked.
+            baseline.add(if is_error { Duration::ZERO } else { span.end.since(span.start) }, is_error);
+            return;
+        }
+        let Some((last, earlier)) = faults.split_last() else { return };
+        let is_own = matches!(source, Source::Health(node) if last.nodes.contains(&node));
+        if *stage != Stage::SingleFault(last.id)
+            || !last.kind.is_outage()
+            || span.start >= last.until
+            || is_own
+        {
+            return;
+        }
+        // Ignore durations while disks are slowed before a power failure, since that delays every service.
+        let has_slow_disks = earlier.last().is_some_and(|other| other.until > last.from);
+        let length = span.end.min(last.until).since(span.start.max(last.from));
+        let own = samples.entry(source).or_default();
+        own.add(if has_slow_disks { Duration::ZERO } else { length }, is_error);
+        if own.are_worse_than(*baseline) {
+            noticed.extend(last.services.iter().cloned());
+        }
+    }
+
+    /// Whether the test has got worse while this service was down.
+    pub(super) fn is_noticed(&self, service: &str) -> bool {
+        self.noticed.contains(service)
+    }
+
+    /// Whether this fault keeps a service away, and nothing has noticed that yet.
+    pub(super) fn is_unnoticed(&self, fault: &InjectedFault) -> bool {
+        self.stage != Stage::Off
+            && fault.until == Time::MAX
+            && fault.services.iter().any(|name| !self.is_noticed(name))
+    }
+
+    /// Whether a health check of this node has passed before the first fault.
+    pub(super) fn has_health_check(&self, node: NodeId) -> bool {
+        self.baseline.get(&Source::Health(node)).is_some_and(|samples| samples.errors < samples.total)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usual_errors_and_latencies_notice_nothing() {
+        let samples = |total, errors, millis| Samples {
+            total,
+            errors,
+            streak: 0,
+            slowest: Duration::from_millis(millis),
+        };
+        let clean = samples(100, 0, 10);
+        let flaky = samples(100, 5, 900);
+        for worse in [samples(40, 2, 10), samples(40, 6, 10), samples(1, 0, 1000)] {
+            assert!(worse.are_worse_than(clean) && !worse.are_worse_than(flaky), "{worse:?}");
+        }
+        assert!(samples(40, 20, 10).are_worse_than(flaky) && samples(1, 0, 2000).are_worse_than(flaky));
+        assert!(!samples(40, 1, 300).are_worse_than(clean));
+        assert!(Samples { streak: 9, ..samples(9, 9, 10) }.are_worse_than(samples(9, 3, 10)));
+    }
+}

@@ -1,0 +1,215 @@
+//! What a run observes of a program's services: their outages, their calls, and whether the test depends on
+//! them.
+
+mod absence;
+pub(super) mod traffic;
+mod outages;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use rashomon_core::{
+    FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles, Serves,
+    TestCommand, Time,
+};
+use rashomon_plan::{ExternalProgram, Plan};
+use rashomon_results::services::Observed;
+use rashomon_results::{Note, NoteKind, UntestedFault};
+use rashomon_verdict::{InjectedFault, Record};
+
+use super::Completed;
+use super::clients::pool::Open;
+use absence::{Absence, Source};
+use outages::Outages;
+use traffic::TestTraffic;
+
+/// Errors and traffic count as increased if they exceed this multiple of their usual amount.
+const FACTOR: f64 = 2.0;
+
+pub(super) struct Services<'a> {
+    plan: &'a Plan,
+    roles: Roles,
+    /// The roles that keep running, if there are several.
+    names: Vec<&'a str>,
+    /// See [`ExternalProgram::dependencies`].
+    dependencies: Vec<(&'a String, &'a String)>,
+    /// See [`ExternalProgram::workers`].
+    workers: BTreeMap<&'a str, bool>,
+    has_jobs: bool,
+    /// The nodes that may never talk to another, and whose packets all pass the harness.
+    maybe_silent: Vec<NodeId>,
+    /// `None` if the verdict shows no outages.
+    outages: Option<Outages>,
+    absence: Absence,
+    pub(super) traffic: TestTraffic,
+}
+
+impl<'a> Services<'a> {
+    pub(super) fn new(plan: &'a Plan, nodes: &[NodeId], roles: Roles) -> Services<'a> {
+        let program = plan.system.kind.external();
+        let counts_packets = program.is_some() && plan.fabric == FabricKind::Tun;
+        Services {
+            plan,
+            roles,
+            names: program.map(ExternalProgram::services).filter(|names| names.len() > 1).unwrap_or_default(),
+            dependencies: program.map(ExternalProgram::dependencies).unwrap_or_default(),
+            workers: program.map(ExternalProgram::workers).unwrap_or_default(),
+            has_jobs: program.is_some_and(ExternalProgram::has_jobs),
+            maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
+            outages: program.map(|_| Outages::default()),
+            absence: Absence::default(),
+            traffic: TestTraffic::default(),
+        }
+    }
+
+    pub(super) fn are_several(&self) -> bool {
+        !self.names.is_empty()
+    }
+
+    pub(super) fn end_warm_up(&mut self) {
+        if self.are_several() {
+            self.absence.begin();
+        }
+    }
+
+    /// Handles a fault that is about to be injected beside the `active` ones.
+    pub(super) fn observe_injection(
+        &mut self,
+        id: FaultId,
+        mut active: impl Iterator<Item = FaultKind>,
+        has_recovered: bool,
+    ) {
+        let is_alone = active.all(|kind| kind == FaultKind::SlowDisk);
+        self.absence.observe_injection(id, is_alone, has_recovered);
+    }
+
+    pub(super) fn observe_invocation(&mut self, open: &Open) {
+        if let Some(outages) = &mut self.outages {
+            outages.sent(open.invoked, open.is_write);
+        }
+    }
+
+    /// Handles the end of a request. `wait` is the time for which it has found a write to be invisible.
+    pub(super) fn observe_completion(
+        &mut self,
+        completed: &Completed,
+        wait: Option<Range<Time>>,
+        faults: &[InjectedFault],
+    ) {
+        if let Some(outages) = &mut self.outages {
+            outages.observe(completed, completed.is_mismatch && self.plan.custom_workload().is_none());
+        }
+        let hidden_error = completed.open.hidden_error.as_ref().map(|reason| reason.kind);
+        let is_error = matches!(
+            completed.failure.or(hidden_error),
+            Some(ReasonKind::Unavailable | ReasonKind::Aborted | ReasonKind::Rejected)
+        );
+        self.absence.add(Source::Requests, completed.open.invoked..completed.op.time, is_error, faults);
+        if let Some(wait) = wait {
+            self.absence.add(Source::Backlog, wait, false, faults);
+        }
+    }
+
+    pub(super) fn observe_health(
+        &mut self,
+        node: NodeId,
+        span: Range<Time>,
+        is_error: bool,
+        faults: &[InjectedFault],
+    ) {
+        self.absence.add(Source::Health(node), span, is_error, faults);
+    }
+
+    /// Whether a service is away, and only health checks might still notice that.
+    pub(super) fn needs_health_checks(&self, faults: &[InjectedFault]) -> bool {
+        faults.last().is_some_and(|fault| self.absence.is_unnoticed(fault))
+    }
+
+    /// The outages that have ended. `None` if the run has no clients.
+    pub(super) fn outages(&self) -> Option<&[Range<Time>]> {
+        self.outages.as_ref().filter(|_| self.plan.has_clients()).map(|outages| &outages.ended[..])
+    }
+
+    /// For each service, what has been seen so far to depend on it.
+    pub(super) fn observed(&self) -> BTreeMap<String, Observed> {
+        self.names.iter().map(|&name| (name.to_owned(), self.observer_of(name))).collect()
+    }
+
+    fn observer_of(&self, service: &str) -> Observed {
+        let nodes = self.roles.nodes(service);
+        let gets_requests = self.plan.has_clients()
+            && self.roles.iter().any(|(role, _)| role.name == service && role.serves != Serves::Nothing);
+        if gets_requests || self.traffic.reaches(nodes) || self.absence.is_noticed(service) {
+            Observed::ByOthers
+        } else if nodes.iter().any(|node| self.absence.has_health_check(*node)) {
+            Observed::ByOwnHealthCheck
+        } else {
+            Observed::No
+        }
+    }
+
+    /// The dependencies between roles, as pairs of caller and callee. They come from `after` in the system
+    /// file and from the `opened` connections. Only callees that faults may target are included.
+    pub(super) fn calls(&self, opened: &[(Link, u16)]) -> BTreeSet<(String, String)> {
+        let roles = &self.roles;
+        let observed = opened
+            .iter()
+            .filter_map(|(link, _)| Some((&roles.of(link.from)?.name, &roles.of(link.to)?.name)));
+        let declared = self.dependencies.iter().copied();
+        let is_target = |name: &String| roles.iter().any(|(role, _)| role.faults && role.name == *name);
+        let calls = observed.chain(declared).filter(|(from, to)| from != to && is_target(to));
+        calls.map(|(from, to)| (from.clone(), to.clone())).collect()
+    }
+
+    /// The nodes that are known to have exchanged no packet with another node.
+    pub(super) fn silent_nodes(&self, delivered: &[(Link, u64)]) -> BTreeSet<NodeId> {
+        let mut silent: BTreeSet<NodeId> = self.maybe_silent.iter().copied().collect();
+        for (link, _) in delivered.iter().filter(|(link, count)| *count > 0 && !link.is_of_clients()) {
+            silent.remove(&link.from);
+            silent.remove(&link.to);
+        }
+        silent
+    }
+
+    /// What clients have seen of the jobs of a process that has ended. The backlog last shrank at `progress`.
+    pub(super) fn jobs_done(&self, exit: &ProcessExit, progress: Option<Time>) -> JobsDone {
+        let Services { roles, workers, .. } = self;
+        let role = roles.of(exit.node).map_or("", |role| role.name.as_str());
+        let Some(has_readiness_check) = workers.get(role) else { return JobsDone::No };
+        // Without a backlog, only `verify` sees whether jobs get done.
+        let may_have_jobs =
+            progress.map_or(self.plan.test_command(TestCommand::Verify).is_some(), |at| at > Time::ZERO);
+        if exit.ready_for.is_zero() || !may_have_jobs {
+            return JobsDone::No;
+        }
+        // With only `settle`, or beside another such role, this one may have nothing to do with the workload.
+        let is_needed = self.has_jobs && workers.len() == 1;
+        let has_started = *has_readiness_check || roles.nodes(role).len() == 1;
+        if is_needed && has_started && progress > Some(exit.at - exit.ready_for) {
+            JobsDone::Yes
+        } else {
+            JobsDone::Possibly
+        }
+    }
+
+    /// Records the trials that were left out because their nodes were silent.
+    pub(super) fn report_silence(&self, trials: &[String], delivered: &[(Link, u64)], record: &mut Record) {
+        let silent = self.silent_nodes(delivered);
+        let is_total = self.roles.fault_targets().iter().all(|node| silent.contains(node));
+        let kind = FaultKind::Partition;
+        if record.coverage.get(&kind).is_some_and(|fault| fault.injected == 0) && is_total {
+            record.coverage.remove(&kind);
+            let reason = "not tried, since the nodes never sent each other a message";
+            record.untested.push(UntestedFault::new(kind, reason.to_owned()));
+        } else {
+            let text = format!("left out `{}`: those nodes had exchanged no message", trials.join("`, `"));
+            record.notes.push(Note::new(NoteKind::IdleFault, text));
+        }
+    }
+
+    /// Records the observations of a run that ends `now`.
+    pub(super) fn finish(self, now: Time, record: &mut Record) {
+        record.observed = self.observed();
+        record.outages = self.outages.unwrap_or_default().finish(now);
+    }
+}

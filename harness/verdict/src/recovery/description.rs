@@ -1,0 +1,89 @@
+//! Describes a failed recovery.
+
+use rashomon_checkers::recovery::{Outage, Signal, Tally, Timeline};
+use rashomon_core::Class;
+use rashomon_results::{VERIFY_FAILED, counted};
+
+use super::{BacklogFacts, Circumstances, Evidence, TESTS_CHECK};
+use crate::{Failure, Observation, RECOVERY_CHECK, Symptom};
+
+/// The missed deadline of a signal, with its anomaly.
+pub(super) fn missed(
+    timeline: &Timeline,
+    signal: &Signal,
+    symptom: String,
+    Circumstances { late, evidence, .. }: &Circumstances,
+) -> Observation {
+    let Evidence { timeout_key, text, details } = evidence;
+    let timeout = timeline.limits.timeout;
+    let with_timeout = format!("the system did not recover within {timeout:?}{timeout_key}: {symptom}");
+    let (check, name, reason) = match signal {
+        Signal::Verify => (TESTS_CHECK, VERIFY_FAILED, symptom),
+        Signal::Backlog | Signal::BacklogAt(_) => (RECOVERY_CHECK, "no-progress", symptom),
+        Signal::FreshReads => (RECOVERY_CHECK, "stale-answers", symptom),
+        Signal::Ready(_) => (RECOVERY_CHECK, "not-ready", with_timeout),
+        _ => (RECOVERY_CHECK, "slow-recovery", with_timeout),
+    };
+    let mut anomaly = Failure::new(Class::Liveness, name, &(reason + text)).anomaly;
+    anomaly.details.clone_from(details);
+    anomaly.details.insert("time".to_owned(), late.until.0.into());
+    if let Signal::Ready(node) | Signal::Health(node) | Signal::BacklogAt(node) = signal {
+        anomaly.details.insert("seen_at".to_owned(), node.to_string().into());
+    }
+    Observation { check: check.to_owned(), symptom: Symptom::Late(late.clone()), anomaly, count: 1 }
+}
+
+/// Describes how a signal has failed, for the verdict.
+pub(super) fn symptom(
+    timeline: &Timeline,
+    Outage { signal, since, results }: &Outage,
+    backlog: BacklogFacts,
+) -> String {
+    let seconds = format!("{:.0} s", timeline.until.since(*since).as_secs_f64());
+    match signal {
+        Signal::Ready(node) => format!("{node} was not ready for {seconds}"),
+        Signal::Backlog => {
+            format!(
+                "no work was done for {seconds} (`settle` plus `recovery-timeout`), and {} never became visible",
+                waiting_writes(backlog)
+            )
+        }
+        Signal::BacklogAt(node) => {
+            format!(
+                "for {seconds} (`settle` plus `recovery-timeout`), {node} did not show a write that other nodes showed"
+            )
+        }
+        Signal::FreshReads => format!(
+            "for {seconds} (`settle` plus `recovery-timeout`), {} of {} reads lacked a write that the same node had shown before",
+            results.errors, results.total
+        ),
+        _ if results.errors < results.total => {
+            let what = match signal {
+                Signal::Verify => "runs of `verify`".to_owned(),
+                Signal::Health(node) => format!("health checks of {node}"),
+                _ => "requests".to_owned(),
+            };
+            let Tally { total, errors } =
+                timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
+            format!(
+                "{} of {} {what} failed in {seconds}, and {errors} of {total} in the baseline",
+                results.errors, results.total
+            )
+        }
+        Signal::Health(node) => format!("{node} failed its own health check for {seconds}"),
+        Signal::Verify => format!("`verify` kept failing for {seconds} (`recovery-timeout`)"),
+        Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),
+        Signal::OperationAt(name, node) => format!("{node} executed no `{name}` for {seconds}"),
+        Signal::InterruptedKeys => {
+            format!("a fault interrupted a write, and its key accepted no write for {seconds}")
+        }
+        Signal::Writes => format!("no write succeeded for {seconds}"),
+        Signal::Requests | Signal::FinalReads(_) | Signal::Scenario => {
+            format!("no request succeeded for {seconds}")
+        }
+    }
+}
+
+pub(super) fn waiting_writes(backlog: BacklogFacts) -> String {
+    counted(backlog.waiting, "acknowledged write", "acknowledged writes")
+}

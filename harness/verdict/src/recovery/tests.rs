@@ -1,0 +1,93 @@
+//! Each exemption on its own.
+
+use std::time::Duration;
+
+use rashomon_checkers::recovery::{Limits, SampleResult, Tally};
+
+use super::*;
+use crate::Deadline;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A recovery in which a signal has this result for twice the timeout.
+fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances)) -> RecoveryFacts {
+    let mut timeline = Timeline::new(Time::ZERO, Limits::new(TIMEOUT));
+    timeline.require(signal.clone(), Tally::default());
+    for second in 0..=20 {
+        let end = Time::ZERO + Duration::from_secs(second);
+        let start = if signal.is_of_backlog() { Time::ZERO } else { end };
+        timeline.add(signal, start..end, result);
+    }
+    let late = Late {
+        deadline: Deadline::Timeout(TIMEOUT),
+        from: Time::ZERO,
+        until: timeline.until,
+        delay: None,
+        damaged: Vec::new(),
+        may_refuse: false,
+        follows_crash: false,
+        samples: None,
+    };
+    let mut circumstances = Circumstances {
+        late,
+        mild_fault: None,
+        backlog: BacklogFacts::default(),
+        is_verify_skipped: false,
+        evidence: Evidence::default(),
+    };
+    change(&mut circumstances);
+    RecoveryFacts { judgement: judge(&timeline), timeline, circumstances: Some(circumstances) }
+}
+
+fn failing(signal: &Signal, change: fn(&mut Circumstances)) -> Outcome {
+    recovery(signal, SampleResult::Error, change).outcome()
+}
+
+#[test]
+fn a_crash_or_an_active_fault_may_explain_an_outage() {
+    assert!(matches!(failing(&Signal::Requests, |_| {}), Outcome::Missed(_)));
+    assert!(matches!(failing(&Signal::Requests, |run| run.late.follows_crash = true), Outcome::FollowsCrash));
+    let under_fault = failing(&Signal::Requests, |run| run.mild_fault = Some("clock n1".to_owned()));
+    assert!(matches!(under_fault, Outcome::Inconclusive(Incident::FailedUnderFault { .. })));
+}
+
+#[test]
+fn skipped_tests_excuse_only_verify() {
+    let skipped = |signal| failing(signal, |run| run.is_verify_skipped = true);
+    assert!(matches!(skipped(&Signal::Verify), Outcome::Inconclusive(Incident::VerifySkipped)));
+    assert!(matches!(skipped(&Signal::Requests), Outcome::Missed(_)));
+}
+
+#[test]
+fn missing_work_is_left_to_the_final_reads_unless_the_system_is_stuck_or_starved() {
+    let backlog = |change| failing(&Signal::Backlog, change);
+    assert!(matches!(backlog(|_| {}), Outcome::MissingWork(None)));
+    assert!(matches!(backlog(|run| run.backlog.is_unrecorded = true), Outcome::MissingWork(Some(_))));
+    assert!(matches!(backlog(|run| run.backlog.has_latest_writes = true), Outcome::Missed(_)));
+    assert!(matches!(backlog(|run| run.late.delay = Some(TIMEOUT)), Outcome::Missed(_)));
+}
+
+#[test]
+fn a_rate_limit_may_explain_a_failed_recovery_and_a_failed_final_check() {
+    for (result, expected) in [(SampleResult::Error, (2, 0)), (SampleResult::Throttled, (0, 2))] {
+        let facts = recovery(&Signal::Writes, result, |_| {});
+        let mut circumstances = facts.circumstances.clone().unwrap();
+        circumstances.late.samples = Some(Box::new(facts.timeline.clone()));
+        let final_check =
+            description::missed(&facts.timeline, &Signal::Writes, String::new(), &circumstances);
+        let mut record =
+            Record { observations: vec![final_check], failed_recoveries: vec![facts], ..Record::default() };
+        apply(&mut record);
+        assert_eq!((record.observations.len(), record.incidents.len()), expected);
+    }
+}
+
+#[test]
+fn the_samples_count_and_not_the_stored_judgement() {
+    let mut passed = recovery(&Signal::Requests, SampleResult::Ok, |_| {});
+    let mut missed = recovery(&Signal::Requests, SampleResult::Error, |_| {});
+    assert!(matches!(passed.outcome(), Outcome::Passed));
+    std::mem::swap(&mut passed.judgement, &mut missed.judgement);
+    assert!(matches!(passed.outcome(), Outcome::Inconclusive(Incident::UnconfirmedOutage)));
+    assert!(matches!(missed.outcome(), Outcome::Missed(_)));
+}
