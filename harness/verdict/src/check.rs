@@ -203,7 +203,8 @@ fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
     };
     // Without a disk, a system must still keep its writes for as long as its processes run.
     let is_missed = |recovery: &RecoveryFacts| matches!(recovery.outcome(), Outcome::Missed(_));
-    let has_failed = !record.observations.is_empty() || record.failed_recoveries.iter().any(is_missed);
+    let has_failed = record.observations.iter().any(|seen| seen.exemption().is_none())
+        || record.failed_recoveries.iter().any(is_missed);
     let keeps_memory = is_program && !rules.may_restart && !has_failed;
     (is_needed && (rules.is_durable || keeps_memory) && !record.final_reads.is_empty()).then(|| Durability {
         final_reads: record.final_reads.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::recovery::Timeline;
 use rashomon_core::{Anomaly, Class, Map, Op};
 
-use crate::Deadline;
+use crate::{Deadline, OtherCause};
 
 /// The name of the check in the verdict that says whether the system has recovered.
 pub const RECOVERY_CHECK: &str = "recovery";
@@ -21,6 +21,8 @@ pub struct Failure {
     pub missed: Option<(Deadline, Duration)>,
     /// The samples that show the missed deadline, if the check has taken any.
     pub samples: Option<Box<Timeline>>,
+    /// Another failure that may have caused the missed deadline.
+    pub other_cause: Option<OtherCause>,
 }
 
 impl Failure {
@@ -31,7 +33,7 @@ impl Failure {
         let because = lines.next().unwrap_or_default();
         let evidence = lines.collect();
         let anomaly = Anomaly { name, key: None, events: Vec::new(), evidence, because, details: Map::new() };
-        Failure { class, anomaly, missed: None, samples: None }
+        Failure { class, anomaly, missed: None, samples: None, other_cause: None }
     }
 
     /// A liveness failure: the expected event did not occur within `waited`.

@@ -43,7 +43,7 @@ pub use check::{CheckedRun, Commands};
 pub use failure::{Failure, RECOVERY_CHECK};
 pub use incident::Incident;
 pub use judge::{judge, judge_history, without_facts};
-pub use observation::{Deadline, InjectedFault, Late, Observation, Symptom, Work};
+pub use observation::{Deadline, InjectedFault, Late, Observation, OtherCause, Symptom, Work};
 pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, Record};
 pub use rows::INVARIANTS;
 pub use rules::{Guarantees, Rules};

@@ -64,12 +64,24 @@ pub struct Late {
     /// nodes may wait for it.
     #[serde(default)]
     pub may_refuse: bool,
-    /// Whether a check has failed after a node had crashed and stayed down.
-    #[serde(default)]
-    pub follows_crash: bool,
+    /// Another failure that may have caused this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_cause: Option<OtherCause>,
     /// The samples of the final reads or writes that have failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub samples: Option<Box<Timeline>>,
+}
+
+/// Another failure, which may have made a check fail.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OtherCause {
+    /// A node had crashed, and stayed down.
+    Crash,
+    /// The last recovery had failed.
+    FailedRecovery,
+    /// A command of the system file had not succeeded, for this reason.
+    Command(String),
 }
 
 impl Late {

@@ -54,7 +54,7 @@ const REFUSED: Exit = Exit { has_damage: true, has_served: false, ..EXIT };
 /// No recovery in 30 s, which begin at `from`.
 fn timeout(from: u64, delay: u32) -> Late {
     Late {
-        follows_crash: false,
+        other_cause: None,
         samples: None,
         deadline: Deadline::Timeout(SECOND * 30),
         from: time(from),

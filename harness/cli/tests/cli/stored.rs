@@ -105,6 +105,19 @@ fn each_run_has_its_verdict() {
 }
 
 #[test]
+fn the_samples_of_a_recovery_are_judged_again() {
+    for (result, text) in [("throttled", "A rate limit may explain"), ("ok", "its samples do not show")] {
+        let folder = stored("then-unavailable");
+        let stored_run = RunFolder::open(&folder.path().join("run")).unwrap();
+        let facts: Value = stored_run.facts().unwrap().unwrap();
+        edit(&folder, "run/recovery.jsonl", |text| text.replace(r#","error","#, &format!(r#","{result}","#)));
+        // This updates the checksums.
+        stored_run.write_facts(&facts).unwrap();
+        run(&folder, "check run --json").exits(2).prints(text);
+    }
+}
+
+#[test]
 fn a_new_entry_applies_without_a_new_run() {
     let folder = accepted("in-memory");
     run(&folder, "check run --system store.toml").exits(0).prints("KNOWN");

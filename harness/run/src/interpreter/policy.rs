@@ -1,6 +1,6 @@
 //! What the phases of a run do differently for each kind of system.
 //!
-//! The kind is consulted only while a run is put together: here, and where each part is created.
+//! The loop and the phases never ask for the kind. That is done here, and where each part is created.
 
 use rashomon_plan::{ExternalProgram, Plan, SystemKind};
 
@@ -20,6 +20,8 @@ pub(crate) struct Policy<'a> {
     pub(crate) insight: Insight,
     /// Whether the verdict has a result for each trial.
     pub(crate) lists_trials: bool,
+    /// Whether the cluster outlives the run. It may have old data, and its faults cannot be cut short.
+    pub(crate) has_lasting_cluster: bool,
     /// Whether Kubernetes restarts the nodes, which can take minutes.
     pub(crate) awaits_kubelet: bool,
     /// Whether the user's commands may change the membership. A stuck change can then be their fault.
@@ -61,6 +63,7 @@ impl Policy<'_> {
                 _ => Insight::Events,
             },
             lists_trials: kind.is_program(),
+            has_lasting_cluster: plan.is_exclusive(),
             awaits_kubelet: system_file.is_some_and(ExternalProgram::has_pods),
             has_membership_commands: kind.is_black_box(),
             throttles_final_reads: kind.is_program(),

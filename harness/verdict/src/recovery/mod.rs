@@ -19,7 +19,7 @@ use rashomon_checkers::recovery::{
 use rashomon_core::{Map, Time, Value};
 use serde::{Deserialize, Serialize};
 
-use crate::{Incident, Late, Observation, Record, Symptom};
+use crate::{Incident, Late, Observation, OtherCause, Record, Symptom};
 
 /// The name of the check in the verdict that says whether the user's own tests have passed.
 pub const TESTS_CHECK: &str = "tests";
@@ -80,8 +80,8 @@ pub struct Evidence {
 pub enum Outcome {
     /// The samples show no failure.
     Passed,
-    /// A crash explains the failure, and is reported itself.
-    FollowsCrash,
+    /// The failure follows from an earlier one, which is reported itself.
+    Consequence,
     /// Some acknowledged work does not appear, although the system is neither stuck nor slow. The final reads
     /// decide whether it is lost. If they are already over, there is an incident.
     MissingWork(Option<Incident>),
@@ -109,8 +109,8 @@ impl RecoveryFacts {
         let Circumstances { late, mild_fault, backlog, is_verify_skipped, .. } = circumstances;
         let writes = description::waiting_writes(*backlog);
         let symptom = description::symptom(timeline, &outage, *backlog);
-        if late.follows_crash {
-            return Outcome::FollowsCrash;
+        if late.other_cause == Some(OtherCause::Crash) {
+            return Outcome::Consequence;
         }
         // On a starved machine, missing work may just be late, so it counts as a missed deadline.
         if is_work_missing(timeline, &outage, doubt, *backlog) && !late.is_starved() {
@@ -157,11 +157,18 @@ impl Observation {
     /// The outcome, if an exemption applies to this failure of a scenario or a final check.
     pub fn exemption(&self) -> Option<Outcome> {
         let Symptom::Late(late) = &self.symptom else { return None };
-        if late.follows_crash {
-            return Some(Outcome::FollowsCrash);
+        let symptom = self.anomaly.because.clone();
+        match (&late.other_cause, late.samples.as_deref().map(judge)) {
+            (Some(OtherCause::Crash), _) => Some(Outcome::Consequence),
+            // The mistake may be in the system file.
+            (Some(OtherCause::Command(error)), _) => {
+                Some(Outcome::Inconclusive(Incident::NotHealed { error: format!("{symptom}: {error}") }))
+            }
+            (_, Some(Judgement::NoEvidence(_, Doubt::RateLimit))) => {
+                Some(Outcome::Inconclusive(Incident::RateLimited { symptom }))
+            }
+            (cause, _) => (*cause == Some(OtherCause::FailedRecovery)).then_some(Outcome::Consequence),
         }
-        let Judgement::NoEvidence(_, Doubt::RateLimit) = judge(late.samples.as_ref()?) else { return None };
-        Some(Outcome::Inconclusive(Incident::RateLimited { symptom: self.anomaly.because.clone() }))
     }
 }
 
@@ -178,7 +185,7 @@ pub(crate) fn apply(record: &mut Record) {
     // Keep both lists in the order of time, since the first entry becomes the headline.
     for (at, outcome) in outcomes {
         match outcome {
-            Outcome::Passed | Outcome::FollowsCrash | Outcome::MissingWork(None) => {}
+            Outcome::Passed | Outcome::Consequence | Outcome::MissingWork(None) => {}
             Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
                 let position = record.incidents.iter().take_while(|(time, _)| *time < at).count();
                 record.incidents.insert(position, (at, incident));

@@ -25,7 +25,7 @@ fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances
         delay: None,
         damaged: Vec::new(),
         may_refuse: false,
-        follows_crash: false,
+        other_cause: None,
         samples: None,
     };
     let mut circumstances = Circumstances {
@@ -46,7 +46,10 @@ fn failing(signal: &Signal, change: fn(&mut Circumstances)) -> Outcome {
 #[test]
 fn a_crash_or_an_active_fault_may_explain_an_outage() {
     assert!(matches!(failing(&Signal::Requests, |_| {}), Outcome::Missed(_)));
-    assert!(matches!(failing(&Signal::Requests, |run| run.late.follows_crash = true), Outcome::FollowsCrash));
+    assert!(matches!(
+        failing(&Signal::Requests, |run| run.late.other_cause = Some(OtherCause::Crash)),
+        Outcome::Consequence
+    ));
     let under_fault = failing(&Signal::Requests, |run| run.mild_fault = Some("clock n1".to_owned()));
     assert!(matches!(under_fault, Outcome::Inconclusive(Incident::FailedUnderFault { .. })));
 }
@@ -80,6 +83,23 @@ fn a_rate_limit_may_explain_a_failed_recovery_and_a_failed_final_check() {
         apply(&mut record);
         assert_eq!((record.observations.len(), record.incidents.len()), expected);
     }
+}
+
+#[test]
+fn a_failed_recovery_explains_failed_final_reads_but_hides_no_rate_limit() {
+    let exemption = |result, cause| {
+        let signal = Signal::FinalReads(rashomon_core::NodeId(1));
+        let RecoveryFacts { timeline, circumstances, .. } = recovery(&signal, result, |_| {});
+        let mut circumstances = circumstances.unwrap();
+        circumstances.late.samples = Some(Box::new(timeline.clone()));
+        circumstances.late.other_cause = Some(cause);
+        description::missed(&timeline, &signal, String::new(), &circumstances).exemption().unwrap()
+    };
+    assert!(matches!(exemption(SampleResult::Error, OtherCause::FailedRecovery), Outcome::Consequence));
+    assert!(matches!(
+        exemption(SampleResult::Throttled, OtherCause::FailedRecovery),
+        Outcome::Inconclusive(_)
+    ));
 }
 
 #[test]

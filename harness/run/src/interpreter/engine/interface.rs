@@ -15,7 +15,7 @@ use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
 use rashomon_results::Ended;
 use rashomon_verdict::recovery::RecoveryFacts;
-use rashomon_verdict::{Failure, Incident, Record};
+use rashomon_verdict::{Failure, Incident, OtherCause, Record};
 use rashomon_workloads::Workload;
 
 use super::Interpreter;
@@ -149,7 +149,7 @@ impl<'a> Interpreter<'a> {
     /// Starts a fault, which stays active until it is healed. A shell numbers its faults from 1.
     pub(crate) fn inject(&mut self, fault: Fault, disruption: Disruption) -> Step<FaultId> {
         let id = self.faults.unused_id().max(FaultId(self.policy.is_by_hand.into()));
-        self.carry_out(FaultCommand::Inject { id, fault, disruption })?;
+        self.carry_out(&FaultCommand::Inject { id, fault, disruption })?;
         Ok(id)
     }
 
@@ -176,7 +176,7 @@ impl<'a> Interpreter<'a> {
     /// Ends a fault. While the nemesis runs, a gradual fault, such as a rolling restart, may finish first.
     pub(crate) fn heal(&mut self, id: FaultId) -> Step {
         if self.faults.is_stopped() || self.faults.admit(FaultCommand::Heal { id }, self.world).is_some() {
-            self.carry_out(FaultCommand::Heal { id })?;
+            self.carry_out(&FaultCommand::Heal { id })?;
         }
         Ok(())
     }
@@ -186,7 +186,7 @@ impl<'a> Interpreter<'a> {
         let mut is_ending = false;
         for id in self.faults.active() {
             is_ending |= !self.world.prepare_heal(id);
-            self.carry_out(FaultCommand::Heal { id })?;
+            self.carry_out(&FaultCommand::Heal { id })?;
         }
         assert!(self.faults.active.is_empty(), "a fault is still active after all were healed");
         if self.policy.awaits_kubelet {
@@ -271,13 +271,11 @@ impl<'a> Interpreter<'a> {
             let now = self.world.now();
             if now >= end {
                 let text = format!("the membership was not {goal} within {timeout:?}");
-                if has_commands {
-                    // The mistake may be in the commands of the system file.
-                    let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
-                    self.incident(Incident::NotHealed { error: format!("{text}: {error}") });
-                    return Err(Halt::Reported);
-                }
-                return Err(Failure::liveness("stuck-membership", timeout, &text).into());
+                let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
+                let other_cause = has_commands.then(|| OtherCause::Command(error.to_owned()));
+                return Err(
+                    Failure { other_cause, ..Failure::liveness("stuck-membership", timeout, &text) }.into()
+                );
             }
             match meanwhile {
                 Meanwhile::ClientsWait => self.change_membership(end.min(now + TICK), &mut ())?,

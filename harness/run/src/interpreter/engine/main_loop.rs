@@ -122,7 +122,7 @@ impl Interpreter<'_> {
 
     pub(super) fn tick(&mut self) -> Fallible {
         while let Some(command) = self.faults.next_recorded() {
-            self.carry_out(command)?;
+            self.carry_out(&command)?;
         }
         self.sample_nodes();
         let now = self.world.now();
@@ -231,11 +231,8 @@ impl Interpreter<'_> {
     fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe) {
         let now = self.world.now();
         self.faults.observe(now, node, probe);
-        if let Some(meter) = &mut self.measurement.meter {
-            meter.count_leaders(at, self.faults.leader_changes());
-        }
         self.history.sink().probe(at, node, probe);
-        self.measurement.views.observe(at, node, probe);
+        self.measurement.observe_probe(at, node, probe, &self.faults);
         for violation in self.observation.invariants.observe(at, node, probe, &mut self.reporter.record) {
             self.reporter.record.is_unsafe = true;
             self.reporter.violation(at, violation);

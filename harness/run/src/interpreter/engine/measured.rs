@@ -100,7 +100,7 @@ impl Interpreter<'_> {
         self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
         self.faults.stop();
         for id in self.faults.active() {
-            self.carry_out_beside(FaultCommand::Heal { id }, Some(&mut ()))?;
+            self.carry_out_beside(&FaultCommand::Heal { id }, Some(&mut ()))?;
         }
         // Latencies are complete only when the clients have sent all overdue requests. Limits on outage and
         // recovery do not need those.

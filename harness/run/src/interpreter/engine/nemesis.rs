@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Cluster, Disruption, Time};
+use rashomon_core::{Disruption, Time};
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_plan::Nemesis;
 use rashomon_results::measurement::Recovery;
@@ -56,7 +56,7 @@ impl Interpreter<'_> {
                     trial.refused += 1;
                 }
                 self.faults.release_disks_for(&command, self.world)?;
-                self.carry_out_beside(command, clients.as_deref_mut())?;
+                self.carry_out_beside(&command, clients.as_deref_mut())?;
             }
         }
         if needed_writes {
@@ -81,17 +81,17 @@ impl Interpreter<'_> {
         }
     }
 
-    pub(super) fn carry_out(&mut self, command: FaultCommand) -> Fallible {
+    pub(super) fn carry_out(&mut self, command: &FaultCommand) -> Fallible {
         self.carry_out_beside(command, None)
     }
 
     /// Carries out a command [while the clients run](Self::while_clients_run).
     pub(super) fn carry_out_beside(
         &mut self,
-        command: FaultCommand,
+        command: &FaultCommand,
         clients: Option<&mut (dyn Watcher + '_)>,
     ) -> Fallible {
-        if let FaultCommand::Inject { id, .. } = command {
+        if let FaultCommand::Inject { id, .. } = *command {
             let has_recovered = !self.recovery.is_recovering(self.now(), Duration::ZERO);
             self.services.observe_injection(
                 id,
@@ -100,27 +100,22 @@ impl Interpreter<'_> {
             );
             self.begin_recovery(id)?;
         }
-        let measured = self.measurement.is_running().then(|| command.clone());
         let crashes = self.faults.active_crashes();
-        let mut ops = Vec::new();
         let record = &mut self.reporter.record;
-        if let Some(change) = self.faults.begin(command, self.world, self.history.sink(), record)? {
-            ops.push(self.write(change.op(change.begun))?);
+        if let Some(change) = self.faults.begin(command.clone(), self.world, self.history.sink(), record)? {
+            let before = self.write(change.op(change.begun))?;
             let result = self.while_clients_run(clients, |world| change.apply(world))?;
             self.faults.finish(&change, result, self.world.now(), self.history.sink(), &mut self.reporter)?;
-            ops.push(self.write(change.op(self.world.now()))?);
-            for &node in change.disruption.nodes() {
-                self.measurement.views.set_down(change.begun, node, self.faults.keeps_down(node));
-            }
+            let after = self.write(change.op(self.world.now()))?;
+            self.measurement.observe_fault(
+                command,
+                change.disruption.nodes(),
+                &[before, after],
+                &self.faults,
+            );
         }
         if self.faults.active_crashes() != crashes {
             self.clients.workload_mut().observe_crash();
-        }
-        if let (Some(meter), Some(command)) = (&mut self.measurement.meter, measured) {
-            let nodes = &self.faults.nodes;
-            let leader = self.faults.leader(&self.faults.nodes);
-            let cluster = Cluster { nodes, roles: &self.faults.roles, running: nodes, leader, source: None };
-            meter.fault(&command, &ops, &cluster);
         }
         self.sample_nodes();
         self.faults.breakpoints.since = self.world.now();

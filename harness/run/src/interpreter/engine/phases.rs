@@ -11,7 +11,7 @@ use rashomon_core::{FaultKind, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
-use rashomon_verdict::{CheckResult, Deadline, Incident, RECOVERY_CHECK, Record};
+use rashomon_verdict::{CheckResult, Deadline, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::{delivered, scale_timeouts, silent_connections};
@@ -62,13 +62,7 @@ impl Interpreter<'_> {
         }
         self.faults.report_points(&mut self.reporter.record);
         self.services.finish(self.world.now(), &mut self.reporter.record);
-        if let Some(measurement) = &mut self.reporter.record.measurement {
-            self.measurement
-                .views
-                .figures(self.world.now())
-                .iter()
-                .for_each(|figures| measurement.add(figures));
-        }
+        self.measurement.finish(self.world.now(), &mut self.reporter.record);
         (self.reporter.record, failure)
     }
 
@@ -175,7 +169,7 @@ impl Interpreter<'_> {
         }
         self.faults.stop();
         self.faults.breakpoints.replace(Vec::new(), self.world)?;
-        if self.plan.is_exclusive() {
+        if self.policy.has_lasting_cluster {
             self.finish_remote_faults()?;
         }
         self.heal_all()?;
@@ -188,7 +182,7 @@ impl Interpreter<'_> {
         while !self.faults.active().is_empty() && self.check_nodes().is_ok() {
             for id in self.faults.active() {
                 if self.world.prepare_heal(id) {
-                    self.carry_out(FaultCommand::Heal { id })?;
+                    self.carry_out(&FaultCommand::Heal { id })?;
                 }
             }
             self.run_clients(POLL, &mut ())?;
@@ -225,9 +219,10 @@ impl Interpreter<'_> {
         // those trials, so that the known failure hides no other.
         self.reporter.record.is_complete =
             reads.is_ok() && self.check_nodes().is_ok() && !self.faults.has_dropped_trials;
-        if let (Status::Failed { .. }, Err(Halt::Failed(_))) = (self.recovery.status(), &reads) {
-            // The recovery check has already reported this failure.
-            return Err(Halt::Reported);
+        if let Status::Failed { .. } = self.recovery.status()
+            && let Err(Halt::Failed(failure)) = reads
+        {
+            return Err(Failure { other_cause: Some(OtherCause::FailedRecovery), ..*failure }.into());
         }
         // Checkers expect that nothing changes after the final reads, so new writes are not in the history.
         let has_writes = !self.clients.is_exhausted() && self.reporter.record.ended != Ended::Complete;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Doubt, Judgement, Signal};
+use rashomon_checkers::recovery::Signal;
 use rashomon_core::{FaultId, Time};
 use rashomon_nemesis::Observation;
 use rashomon_results::{Note, NoteKind};
@@ -13,7 +13,7 @@ use rashomon_verdict::{Deadline, Incident, Late};
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::Request;
-use crate::interpreter::recovery::{Command, EndedTimeline, POLL, Pausing, Requests, Status, Verify};
+use crate::interpreter::recovery::{CheckStep, Command, EndedTimeline, POLL, Pausing, Requests, Verify};
 use crate::interpreter::user_tests::Suite;
 use crate::interpreter::{Completed, Fallible, Halt, Report, Step, health};
 
@@ -73,16 +73,16 @@ impl Interpreter<'_> {
         let pausing = if self.measurement.is_running() { Pausing::Never } else { Pausing::Allowed };
         self.recovery.begin_check(self.now(), verify, pausing);
         let result = self.complete_check();
-        self.recovery.end_check(result.is_ok());
-        // A failed recovery ends its timeline.
-        result.map(|()| self.recovery.timeline().is_some())
+        self.recovery.end_check(matches!(result, Ok(true)));
+        result
     }
 
-    fn complete_check(&mut self) -> Step {
+    fn complete_check(&mut self) -> Step<bool> {
         while self.check_nodes().is_ok() {
             match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
-                Some(commands) => self.execute(commands)?,
-                None => return Ok(()),
+                CheckStep::Next(commands) => self.execute(commands)?,
+                CheckStep::Passed => return Ok(true),
+                CheckStep::Failed => return Ok(false),
             }
         }
         Err(Halt::Reported)
@@ -177,7 +177,7 @@ impl Interpreter<'_> {
             && self.world.running().len() + self.record().crashed.len() < self.nodes().len()
         {
             self.faults.disturb(now);
-            self.recovery.restart_timeout(now);
+            self.recovery.postpone_healing(now);
         }
         let is_back = |node| self.measurement.is_back(node);
         self.recovery.observe_nodes(now, self.faults.calm_since(), &self.world.ready(), is_back);
@@ -223,12 +223,12 @@ impl Interpreter<'_> {
             self.reporter.record.recoveries.push(summary);
         }
         let facts = RecoveryFacts { judgement, timeline, circumstances };
-        self.history.sink().recovery(&facts)?;
+        let stored = self.history.sink().recovery(&facts);
         if is_required && facts.judgement.outage().is_some() {
             self.go_on_after(&facts);
             self.reporter.record.failed_recoveries.push(facts);
         }
-        Ok(())
+        Ok(stored?)
     }
 
     fn circumstances(
@@ -261,7 +261,7 @@ impl Interpreter<'_> {
         });
         Circumstances {
             late: Late {
-                follows_crash: self.check_nodes().is_err(),
+                other_cause: self.reporter.crash(),
                 ..self.reporter.late(self.world, deadline, period)
             },
             mild_fault: self.faults.active_mild_fault().map(ToString::to_string),
@@ -276,30 +276,22 @@ impl Interpreter<'_> {
     fn go_on_after(&mut self, facts: &RecoveryFacts) {
         let outcome = facts.outcome();
         self.reporter.show_outcome(&outcome);
-        let status = match outcome {
-            Outcome::Passed | Outcome::FollowsCrash => return,
+        self.recovery.observe_outcome(&outcome, &mut self.clients);
+        match outcome {
+            Outcome::Passed | Outcome::Consequence => {}
             Outcome::MissingWork(_) => {
-                self.recovery.abandon_backlog(&mut self.clients);
                 // If the loss may be a known one, the remaining trials must still run.
                 let may_be_known = LOSSES.iter().any(|name| self.reporter.may_be_known(Some(name)));
                 if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
                     self.reporter.record.incidents.push((self.world.now(), Incident::EndedByMissingWork));
                 }
-                return;
             }
-            // The system may still recover once that fault is healed.
-            Outcome::Inconclusive(Incident::FailedUnderFault { .. }) => self.recovery.status(),
-            Outcome::Inconclusive(_) => match facts.judgement {
-                Judgement::NoEvidence(_, Doubt::Undecided) => Status::Undecided,
-                _ => Status::Failed { was_starved: false },
-            },
-            Outcome::Missed(_) => Status::Failed {
-                was_starved: facts.circumstances.as_ref().is_some_and(|run| run.late.is_starved()),
-            },
-        };
-        self.recovery.observe_failure(status);
-        if self.faults.scheduler.end_trials() {
-            self.faults.has_dropped_trials = self.plan.kinds().len() > 1 || self.plan.system.roles.len() > 1;
+            Outcome::Inconclusive(_) | Outcome::Missed(_) => {
+                if self.faults.scheduler.end_trials() {
+                    self.faults.has_dropped_trials =
+                        self.plan.kinds().len() > 1 || self.plan.system.roles.len() > 1;
+                }
+            }
         }
     }
 }

@@ -101,9 +101,9 @@ impl Interpreter<'_> {
             };
             let id = crash.id.unwrap_or_else(|| self.faults.scheduler.take_id());
             let disruption = self.faults.with_sharing(disruption);
-            self.carry_out(FaultCommand::Inject { id, fault: crash.attempt.fault, disruption })?;
+            self.carry_out(&FaultCommand::Inject { id, fault: crash.attempt.fault, disruption })?;
             self.faults.breakpoints.replace(Vec::new(), self.world)?;
-            self.carry_out(FaultCommand::Heal { id })?;
+            self.carry_out(&FaultCommand::Heal { id })?;
             // The warm-up has its own timeout, and observes the cluster as if no fault had come before.
             self.faults.forget_disturbance();
             self.await_start()?;

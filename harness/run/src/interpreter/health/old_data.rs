@@ -18,7 +18,7 @@ const DATA: [&str; 8] = ["value", "values", "blocks", "msgs", "kvs", "node", "ch
 /// Reads the keys with which the workload begins. These reads are not in the history.
 pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
     // A custom workload may begin with any state.
-    if !run.plan().is_exclusive() || run.plan().custom_workload().is_some() {
+    if !run.policy().has_lasting_cluster || run.plan().custom_workload().is_some() {
         return Ok(());
     }
     let end = run.now() + TIMEOUT;

@@ -11,12 +11,14 @@ mod sides;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
+use rashomon_core::{AnyProbe, Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
 use rashomon_nemesis::{FaultCommand, hit};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::{Measurement, Observations, Recovery, Request, min_outage};
+use rashomon_verdict::Record;
 use rashomon_workloads::Workload;
 
+use super::faults::Faults;
 use super::{Completed, StateRecorder};
 use returns::Returns;
 use sides::Sides;
@@ -36,7 +38,7 @@ pub(super) struct Instruments<'a> {
     /// `None` before and after the measurement.
     pub(super) meter: Option<Meter>,
     /// Collects the figures of the state views.
-    pub(super) views: StateRecorder,
+    views: StateRecorder,
     /// Takes the place of the world while that is busy with a fault.
     pub(super) stand_in: Option<&'a mut dyn World>,
 }
@@ -48,6 +50,44 @@ impl<'a> Instruments<'a> {
 
     pub(super) fn is_running(&self) -> bool {
         self.meter.is_some()
+    }
+
+    pub(super) fn observe_probe(&mut self, at: Time, node: NodeId, probe: &AnyProbe, faults: &Faults) {
+        self.views.observe(at, node, probe);
+        if let Some(meter) = &mut self.meter {
+            meter.count_leaders(at, faults.leader_changes());
+        }
+    }
+
+    /// Handles a command that has acted on the nodes `hit`. `ops` are the history events before and after it.
+    pub(super) fn observe_fault(
+        &mut self,
+        command: &FaultCommand,
+        hit: &[NodeId],
+        ops: &[Op; 2],
+        faults: &Faults,
+    ) {
+        for &node in hit {
+            self.views.set_down(ops[0].time, node, faults.keeps_down(node));
+        }
+        if let Some(meter) = &mut self.meter {
+            let nodes = &faults.nodes;
+            let cluster = Cluster {
+                nodes,
+                roles: &faults.roles,
+                running: nodes,
+                leader: faults.leader(nodes),
+                source: None,
+            };
+            meter.fault(command, ops, &cluster);
+        }
+    }
+
+    /// Adds the figures of the state views to the measurement of a run that ends `now`.
+    pub(super) fn finish(self, now: Time, record: &mut Record) {
+        if let Some(measurement) = &mut record.measurement {
+            self.views.figures(now).iter().for_each(|figures| measurement.add(figures));
+        }
     }
 
     /// Whether the measurement does not wait for this node to serve again after its fault.
@@ -157,9 +197,7 @@ impl Meter {
         }
     }
 
-    /// Records a nemesis command. `ops` are the history events before and after the command.
-    pub(super) fn fault(&mut self, command: &FaultCommand, ops: &[Op], cluster: &Cluster<'_>) {
-        let [before, after] = ops else { return };
+    fn fault(&mut self, command: &FaultCommand, [before, after]: &[Op; 2], cluster: &Cluster<'_>) {
         match command {
             FaultCommand::Inject { id, fault, disruption } => {
                 if self.seen.faults.is_empty() && fault.target() == Some(Target::Leader) {

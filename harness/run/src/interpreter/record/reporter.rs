@@ -17,7 +17,7 @@ use rashomon_results::measurement::min_outage;
 use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{
     BrokenInvariant, CheckResult, Deadline, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
-    Record, Rules, Symptom, tolerate,
+    OtherCause, Record, Rules, Symptom, tolerate,
 };
 
 use crate::interpreter::{Fallible, Halt, Step};
@@ -148,7 +148,8 @@ impl<'a> Reporter<'a> {
         match halt {
             Halt::Ended(ended) => self.record.ended = ended,
             Halt::Failed(failure) => {
-                self.add_failure(world, check, *failure, !self.record.crashed.is_empty());
+                let other_cause = self.crash().or(failure.other_cause.clone());
+                self.report(world, check, Failure { other_cause, ..*failure });
             }
             Halt::Reported => {}
             Halt::Error(error) => return Err(error),
@@ -156,16 +157,17 @@ impl<'a> Reporter<'a> {
         Ok(())
     }
 
-    /// Records a failure. The verdict decides later whether a missed deadline is tolerated.
-    pub(crate) fn report(&mut self, world: &dyn World, check: &str, failure: Failure) {
-        self.add_failure(world, check, failure, false);
+    /// The crash of a node that stays down, if there was one.
+    pub(crate) fn crash(&self) -> Option<OtherCause> {
+        (!self.record.crashed.is_empty()).then_some(OtherCause::Crash)
     }
 
-    fn add_failure(&mut self, world: &dyn World, check: &str, failure: Failure, follows_crash: bool) {
-        let Failure { class, mut anomaly, missed, samples } = failure;
+    /// Records a failure. The verdict decides later whether a missed deadline is tolerated.
+    pub(crate) fn report(&mut self, world: &dyn World, check: &str, failure: Failure) {
+        let Failure { class, mut anomaly, missed, samples, other_cause } = failure;
         anomaly.details.insert("time".to_owned(), world.now().0.into());
         if let Some((deadline, period)) = missed {
-            let late = Late { follows_crash, samples, ..self.late(world, deadline, period) };
+            let late = Late { other_cause, samples, ..self.late(world, deadline, period) };
             self.observe(world, check, Symptom::Late(late), anomaly);
             return;
         }
@@ -192,7 +194,7 @@ impl<'a> Reporter<'a> {
             delay,
             damaged,
             may_refuse,
-            follows_crash: false,
+            other_cause: None,
             samples: None,
         }
     }
@@ -235,7 +237,7 @@ impl<'a> Reporter<'a> {
     /// Shows what the judge will say about a failed recovery or check.
     pub(crate) fn show_outcome(&mut self, outcome: &Outcome) {
         match outcome {
-            Outcome::Passed | Outcome::FollowsCrash | Outcome::MissingWork(None) => {}
+            Outcome::Passed | Outcome::Consequence | Outcome::MissingWork(None) => {}
             Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
                 self.observer.event(&Event::Problem(&incident.to_string()));
             }

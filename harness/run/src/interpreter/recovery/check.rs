@@ -7,8 +7,8 @@
 //!                                   StaleRead, or NewWrite -> NewWriteReads
 //! ```
 //!
-//! If requests, health checks or nodes fail again, the check returns to `Service`. A failed recovery ends the
-//! timeline, and so the check, in any stage.
+//! If requests, health checks or nodes fail again, `OpenRequests` and `CatchUp` return to `Service`. A failed
+//! recovery ends the timeline, and so the check, in any stage.
 
 use std::time::Duration;
 
@@ -71,6 +71,14 @@ pub(crate) enum Pausing {
     Never,
 }
 
+pub(crate) enum CheckStep {
+    /// The check goes on after these commands.
+    Next(Vec<Command>),
+    Passed,
+    /// The checker has found an outage beyond the timeout, which has ended the timeline.
+    Failed,
+}
+
 impl Check {
     pub(super) fn holds_clients(&self) -> bool {
         match self.stage {
@@ -90,31 +98,34 @@ impl Recovery<'_> {
         self.checked_timeline().restart_wait(now);
     }
 
-    /// Ends the check, and lets the clients go on. Unless it `is_complete`, something has cut it short.
-    pub(crate) fn end_check(&mut self, is_complete: bool) {
+    /// Ends the check, and lets the clients go on.
+    pub(crate) fn end_check(&mut self, has_passed: bool) {
         let check = self.check.take().expect("a check has begun");
         self.backlog.end_settling();
         self.interrupted.end_check();
         if let Some(open) = &mut self.open {
             open.timeline.awaited = None;
-            if is_complete && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
+            if has_passed && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
                 self.status = Status::Recovered;
             }
         }
     }
 
-    /// The next commands of the check. `None` once it has passed, or a failure has ended its timeline.
+    /// Decides what the check does next.
     pub(crate) fn advance_check(
         &mut self,
         now: Time,
         baseline: &Baseline,
         clients: &mut Clients<'_>,
-    ) -> Option<Vec<Command>> {
-        let open = self.open.as_ref()?;
+    ) -> CheckStep {
+        let Some(open) = &self.open else { return CheckStep::Failed };
         let healed = open.timeline.healed;
         let has_requests = open.has(&Signal::Requests);
-        let is_out_of_service = has_requests && open.pending().is_some_and(|signal| signal < Signal::Backlog);
-        Some(match self.check().stage.clone() {
+        let is_out_of_service = has_requests
+            && open.pending().is_some_and(|signal| {
+                signal.is_of_requests() || matches!(signal, Signal::Ready(_) | Signal::Health(_))
+            });
+        CheckStep::Next(match self.check().stage.clone() {
             Stage::Service | Stage::OpenRequests(_) | Stage::CatchUp if is_out_of_service => {
                 self.enter(Stage::Service);
                 self.wait(now)
@@ -131,7 +142,7 @@ impl Recovery<'_> {
                 self.enter(Stage::InterruptedKeys)
             }
             Stage::InterruptedKeys => self.write_interrupted_key(now, baseline, clients),
-            Stage::CatchUp => self.catch_up(now, clients)?,
+            Stage::CatchUp => return self.catch_up(now, clients),
             Stage::StaleRead(_) => self.enter(Stage::CatchUp),
             Stage::NewWrite(since) => self.await_new_write(now, since, clients),
             Stage::NewWriteReads { read, until } if now < until => self.repeat_read(read, clients),
@@ -162,11 +173,11 @@ impl Recovery<'_> {
     }
 
     /// Samples the signal that is pending. If there is none, begins the next part that the check still lacks.
-    fn catch_up(&mut self, now: Time, clients: &mut Clients<'_>) -> Option<Vec<Command>> {
+    fn catch_up(&mut self, now: Time, clients: &mut Clients<'_>) -> CheckStep {
         let &mut Check { verify, pausing, .. } = self.check();
-        let open = self.open.as_ref()?;
+        let Some(open) = &self.open else { return CheckStep::Failed };
         let has_stale_reads = pausing == Pausing::Allowed && self.stale.next().is_some();
-        Some(match open.pending() {
+        CheckStep::Next(match open.pending() {
             Some(Signal::FreshReads) => self.repeat_stale_read(now, clients),
             Some(Signal::Verify) => self.run_verify(now),
             Some(_) => self.wait(now),
@@ -179,7 +190,7 @@ impl Recovery<'_> {
             None if verify == Verify::Due && self.plan.test_command(TestCommand::Verify).is_some() => {
                 self.run_verify(now)
             }
-            None => return None,
+            None => return CheckStep::Passed,
         })
     }
 

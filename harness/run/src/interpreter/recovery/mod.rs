@@ -13,7 +13,8 @@
 //! 5. Each timeline is stored when it ends. The [judge](rashomon_verdict::recovery) decides from the stored
 //!    samples whether the system is at fault.
 //!
-//! [`Recovery`] gets observations and the time, and returns [`Command`]s. It sees no world.
+//! [`Recovery`] gets observations and the time, and returns [`Command`]s. It sees no world. It borrows the
+//! clients to follow their backlog, and to prepare its own requests.
 
 mod timeline;
 mod samples;
@@ -29,12 +30,14 @@ use rashomon_checkers::recovery::{Judgement, Signal, Timeline, decision_deadline
 use rashomon_core::{FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
+use rashomon_verdict::recovery::Outcome;
+use rashomon_verdict::{Incident, Symptom};
 
 use super::baseline::Baseline;
 use super::clients::{Clients, Request};
 use backlog::BacklogReader;
 use check::Check;
-pub(super) use check::{Pausing, Verify};
+pub(super) use check::{CheckStep, Pausing, Verify};
 use interrupted::InterruptedWrites;
 use stale::StaleReads;
 use timeline::OpenTimeline;
@@ -183,16 +186,26 @@ impl<'a> Recovery<'a> {
         self.status
     }
 
-    /// Handles a timeline that has ended with an outage which the run cannot ignore.
-    pub(super) fn observe_failure(&mut self, status: Status) {
-        self.status = status;
+    /// Handles what the judge makes of a timeline that has ended with an outage.
+    pub(super) fn observe_outcome(&mut self, outcome: &Outcome, clients: &mut Clients<'_>) {
+        match outcome {
+            // After a failure under a mild fault, the system may still recover once that fault is healed.
+            Outcome::Passed
+            | Outcome::Consequence
+            | Outcome::Inconclusive(Incident::FailedUnderFault { .. }) => {}
+            Outcome::MissingWork(_) => self.backlog.abandon(clients),
+            Outcome::Inconclusive(Incident::TooFewSamples { .. } | Incident::BacklogTimedOut { .. }) => {
+                self.status = Status::Undecided;
+            }
+            Outcome::Inconclusive(_) => self.status = Status::Failed { was_starved: false },
+            Outcome::Missed(observation) => {
+                let was_starved = matches!(&observation.symptom, Symptom::Late(late) if late.is_starved());
+                self.status = Status::Failed { was_starved };
+            }
+        }
     }
 
-    /// Stops waiting for the backlog. The final reads show whether that work is lost.
-    pub(super) fn abandon_backlog(&mut self, clients: &mut Clients<'_>) {
-        self.backlog.abandon(clients);
-    }
-
+    /// Whether the run has stopped waiting for some work. The final reads show whether it is lost.
     pub(super) fn has_abandoned_backlog(&self) -> bool {
         self.backlog.is_abandoned()
     }

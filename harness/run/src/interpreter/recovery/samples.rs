@@ -79,7 +79,7 @@ impl Recovery<'_> {
     }
 
     /// Lets the recovery timeout begin again, because the system had no chance to recover until now.
-    pub(crate) fn restart_timeout(&mut self, now: Time) {
+    pub(crate) fn postpone_healing(&mut self, now: Time) {
         if let Some(open) = &mut self.open {
             open.set_healed(now);
         }
