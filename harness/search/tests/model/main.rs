@@ -15,10 +15,14 @@ mod cluster;
 mod world;
 mod scenario;
 mod outcome;
+mod assertions;
 
 mod draw;
 mod property;
 mod rules;
+mod health;
+mod backlog;
+mod trials;
 mod regressions;
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]

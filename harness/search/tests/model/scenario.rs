@@ -12,6 +12,7 @@ use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings, TimeBudget, VirtualHost};
 use rashomon_search::sweep::{Exploration, PlanRunner};
 
+use crate::cluster::interceptor::Interceptor;
 use crate::outcome::Outcome;
 use crate::program::Program;
 use crate::system_file;
@@ -23,6 +24,7 @@ const DEFAULT_RATE: u32 = 10;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scenario {
     pub(crate) program: Program,
+    pub(crate) interceptor: Option<Interceptor>,
     /// A plan file in TOML, without `version` and `system`.
     pub(crate) plan: String,
     /// Further lines of the system file, such as `[[known]]` entries.
@@ -41,7 +43,7 @@ impl Scenario {
         // Results are synced, which takes no time in memory.
         let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let plan = self.assemble(folder.path());
-        let model = Arc::new(ModelHost::new(self.program));
+        let model = Arc::new(ModelHost::new(self.program, self.interceptor));
         let host = Host::Virtual(model.clone());
         let settings = Settings {
             out: folder.path().to_owned(),

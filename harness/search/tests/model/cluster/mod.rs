@@ -8,6 +8,7 @@ mod store;
 mod supervisor;
 mod service;
 mod flaws;
+pub(crate) mod interceptor;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,6 +21,7 @@ use rashomon_plan::Plan;
 use crate::oracle::Oracle;
 use crate::program::{Program, millis};
 use crate::system_file::RECOVERY_TIMEOUT;
+use interceptor::Interceptor;
 pub(crate) use node::{Node, State};
 use store::Store;
 
@@ -28,6 +30,7 @@ pub(crate) const TICK: Duration = millis(100);
 
 pub(crate) struct Cluster {
     pub(crate) program: Program,
+    pub(crate) interceptor: Option<Interceptor>,
     pub(crate) now: Time,
     pub(crate) ids: Vec<NodeId>,
     pub(crate) apis: Vec<NodeId>,
@@ -65,6 +68,7 @@ impl Cluster {
         let apis = roles.nodes("api").to_vec();
         Cluster {
             program: *program,
+            interceptor: None,
             now: Time::ZERO,
             database: if ids.len() == 1 { ids[0] } else { roles.nodes("db")[0] },
             nodes: ids.iter().map(|id| (*id, Node::default())).collect(),

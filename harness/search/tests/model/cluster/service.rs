@@ -25,6 +25,9 @@ impl Cluster {
 
     /// Serves a request at a node that is ready. Returns `None` while the node waits for the database.
     pub(crate) fn serve(&mut self, id: NodeId, request: &Body, is_awaited: bool) -> Option<Attempt> {
+        if let Some(answer) = self.intercept(id, request) {
+            return self.send_answer(answer, request);
+        }
         let is_local = self.program.layout == Layout::Replicas
             && matches!(request["type"].as_str(), Some("read_set" | "fetch"));
         let contact = if is_local { Contact::Answered } else { self.call_database(id) };

@@ -10,6 +10,7 @@ use rashomon_run::{RunWorld, VirtualHost};
 
 use super::ModelWorld;
 use crate::cluster::Cluster;
+use crate::cluster::interceptor::Interceptor;
 use crate::oracle::Oracle;
 use crate::program::{Program, seconds};
 
@@ -19,6 +20,7 @@ const MAX_TIME: Duration = seconds(7200);
 #[derive(Debug)]
 pub(crate) struct ModelHost {
     program: Program,
+    interceptor: Option<Interceptor>,
     clock: Clock,
     pub(crate) oracle: Arc<Mutex<Oracle>>,
     /// The number of clusters so far, including those of control runs.
@@ -37,8 +39,14 @@ impl Clock {
 }
 
 impl ModelHost {
-    pub(crate) fn new(program: Program) -> ModelHost {
-        ModelHost { program, clock: Clock::default(), oracle: Arc::default(), clusters: AtomicU64::new(0) }
+    pub(crate) fn new(program: Program, interceptor: Option<Interceptor>) -> ModelHost {
+        ModelHost {
+            program,
+            interceptor,
+            clock: Clock::default(),
+            oracle: Arc::default(),
+            clusters: AtomicU64::new(0),
+        }
     }
 }
 
@@ -49,7 +57,8 @@ impl VirtualHost for ModelHost {
 
     fn start(&self, plan: &Plan) -> Result<Box<dyn RunWorld>, WorldError> {
         self.clusters.fetch_add(1, Ordering::Relaxed);
-        let cluster = Cluster::new(&self.program, plan, Arc::clone(&self.oracle));
+        let mut cluster = Cluster::new(&self.program, plan, Arc::clone(&self.oracle));
+        cluster.interceptor = self.interceptor;
         let mut world = ModelWorld::new(cluster, self.clock.clone());
         world.verify_healed()?;
         Ok(Box::new(world))
