@@ -433,14 +433,15 @@ fn a_bad_schedule_exits_254_and_names_file_line_and_reason() {
 #[test]
 fn a_sweep_lists_each_finding_once_and_keeps_its_simplest_run() {
     let folder = folder();
-    let few = FAILING.replace("200", "30");
-    let report: Value = run(&folder, &format!("{few} --no-shrink --json --keep-going")).json();
+    let few = FAILING.replace("200", "10");
+    let report: Value = run(&folder, &format!("{few} --no-shrink --no-trace --json --keep-going")).json();
     let cases = report["cases"].as_array().unwrap();
     let invalid: Vec<&Value> =
         cases.iter().filter(|case| case["findings"][0]["signature"].is_string()).collect();
     let findings: std::collections::BTreeSet<&str> =
         invalid.iter().filter_map(|case| case["findings"][0]["signature"].as_str()).collect();
     let kept: Vec<&&Value> = invalid.iter().filter(|case| case["run"].is_string()).collect();
+    assert!(invalid.len() > findings.len(), "no finding has several runs: {report}");
     assert!(!kept.is_empty() && kept.len() == findings.len().min(5), "{report}");
     for run in kept {
         let same =

@@ -18,12 +18,14 @@ fn a_bug_that_did_not_show_comes_with_a_command_that_finds_it() {
             .prints("leader-counts-twice did not show")
             .prints(search);
     }
-    assert!(!rashomon(&format!("{search} --no-shrink")).exits(1).stdout.contains("did not show"));
+    assert!(!rashomon(&format!("{search} --no-shrink --no-trace")).exits(1).stdout.contains("did not show"));
 }
 
 #[test]
 fn redlock_says_that_it_fails_by_design() {
-    rashomon("sim redlock --seeds 2000 --no-shrink").exits(1).prints("redlock fails by design: a holder");
+    rashomon("sim redlock --seeds 2000 --no-shrink --no-trace")
+        .exits(1)
+        .prints("redlock fails by design: a holder");
     rashomon("list systems redlock").exits(0).prints("fails by design");
 }
 

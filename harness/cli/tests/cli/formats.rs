@@ -126,8 +126,8 @@ fn verdicts_and_the_files_of_a_run_have_the_documented_fields() {
 fn suites_have_the_documented_fields() {
     let folder = tempfile::tempdir().unwrap();
     for arguments in [
-        "sim raft --seeds 30 --shard 1/2 --json -t 2s",
-        "sim raft --seeds 200 --bug leader-counts-twice --no-shrink --json -t 3s",
+        "sim raft --seeds 30 --shard 1/2 --json -t 2s --rate 30",
+        "sim raft --seeds 200 --bug leader-counts-twice --no-shrink --no-trace --json -t 3s",
         "test echo --times 2 --time-limit 300ms --json",
         "zoo echo --seeds 2 --json",
         "merge runs --json",

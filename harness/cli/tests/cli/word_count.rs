@@ -22,13 +22,13 @@ fn assert_counts(command: &str) {
 
 #[test]
 fn mapreduce_counts_words() {
-    assert_counts("sim mapreduce");
+    assert_counts("sim mapreduce --no-trace");
     assert_counts("test mapreduce");
 }
 
 #[test]
 fn spark_counts_words() {
-    assert_counts("sim spark");
+    assert_counts("sim spark --no-trace");
     assert_counts("test spark");
 }
 

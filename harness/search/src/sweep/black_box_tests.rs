@@ -22,7 +22,8 @@ fn plan(fields: &str) -> Plan {
 fn stored_run(plan: &Plan) -> (tempfile::TempDir, rashomon_run::FinishedRun) {
     let out = tempfile::tempdir().unwrap();
     let stop = std::sync::atomic::AtomicBool::new(false);
-    let settings = rashomon_run::Settings { out: out.path().to_owned(), ..Default::default() };
+    let settings =
+        rashomon_run::Settings { out: out.path().to_owned(), no_trace: true, ..Default::default() };
     let run =
         rashomon_run::simulated(plan, &settings, &mut rashomon_run::progress::NoObserver, &stop).unwrap();
     (out, run)
