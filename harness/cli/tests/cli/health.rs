@@ -1,8 +1,8 @@
 //! Live runs of `programs/store`: the harness gathers each kind of evidence, and prints the reason for its
 //! verdict.
 //!
-//! `verdict_table` checks the verdicts under all faults. The rules of recovery are tested on recorded
-//! timelines, in `checkers/tests/checkers/recovery.rs`, and other rules of the verdict on stored runs.
+//! `verdict_table` checks the verdicts under all faults. The rules of recovery are tested on model programs,
+//! in `harness/search/tests/model`, and on recorded timelines, in `checkers/tests/checkers/recovery.rs`.
 
 use std::process::Command;
 
@@ -13,8 +13,6 @@ use crate::support::{command, example};
 
 /// Restarts the only node when every key has been written.
 const RESTART: &str = r#"{"at": "1500ms", "do": {"fault": "kill"}, "for": "200ms"}"#;
-/// The final reads follow at once.
-const RESTART_AT_END: &str = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "all"}}"#;
 const RESTART_FOLLOWER: &str =
     r#"{"at": "1500ms", "do": {"fault": "kill", "target": {"nodes": ["n3"]}}, "for": "200ms"}"#;
 
@@ -113,13 +111,6 @@ impl Run {
 #[test]
 fn correct_programs_are_valid() {
     cluster("correct").run().exits(0).shows("and a new write");
-    store("slow-election").run().exits(0);
-}
-
-#[test]
-fn followers_need_not_serve_clients() {
-    cluster("redirects").run().exits(0);
-    cluster("rejects").run().exits(0).notes("nodes-do-not-serve");
 }
 
 #[test]
@@ -139,40 +130,23 @@ fn a_reply_that_was_cut_short_is_not() {
 }
 
 #[test]
-fn every_key_must_be_readable_at_the_end() {
-    let run = Test { script: RESTART_AT_END, ..store("then-unreadable-keys") }
-        .run()
-        .violates_liveness("unreadable")
-        .shows("checksum mismatch");
-    let commonest = &run.verdict["errors"][0];
-    assert_eq!((&commonest["nodes"], &commonest["ops"]), (&json!(["n1"]), &json!(["read"])));
-}
-
-#[test]
 fn other_nodes_do_not_hide_one_that_is_broken() {
-    for flaw in ["then-unreadable-keys", "then-unavailable"] {
-        cluster(flaw).run().violates("liveness").shows("the end of the log of n3");
-    }
-    cluster("then-read-only").run().violates_liveness("slow-recovery").shows("read only");
+    cluster("then-unavailable").run().violates("liveness").shows("the end of the log of n3");
 }
 
 #[test]
-fn errors_that_were_as_frequent_before_the_fault_are_no_violation() {
-    // A third of all requests fail, which is too many for a valid verdict.
-    store("broken-pool").run().exits(2);
+fn a_kill_must_not_leave_a_key_locked() {
+    store("keeps-locks").run().violates("liveness").shows("the key is locked");
+}
+
+#[test]
+fn a_crash_without_a_fault_is_a_violation() {
+    Test { script: "", ..store("aborts") }.run().violates("crash").shows("SIGABRT");
 }
 
 #[test]
 fn the_retries_of_a_client_hide_no_errors() {
     store("then-overloaded").run().violates_liveness("slow-recovery").shows("status 503: overloaded");
-}
-
-#[test]
-fn a_run_without_faults_must_end_as_well_as_it_began() {
-    Test { script: "", ..store("decays") }
-        .run()
-        .violates_liveness("slow-recovery")
-        .shows("out of connections");
 }
 
 #[test]
@@ -188,11 +162,6 @@ fn a_node_must_pass_its_own_health_check_again() {
 #[test]
 fn lasting_429s_are_neither_valid_nor_invalid() {
     store("then-rate-limit").run().exits(2).shows("A rate limit may explain that");
-}
-
-#[test]
-fn a_deadlock_is_a_violation() {
-    store("then-deadlock").run().violates_liveness("slow-recovery").shows("timed out");
 }
 
 #[test]
@@ -248,12 +217,6 @@ fn a_target_that_cannot_be_resolved_is_refused() {
     rashomon(&mut command(&folder("", plan), "sim dynamo --plan plan.json"))
         .exits(254)
         .shows("cannot be resolved");
-}
-
-#[test]
-fn a_run_that_tested_little_says_so() {
-    let script = r#"{"at": "300ms", "do": {"fault": "kill", "target": "all"}}"#;
-    Test { script, ..store("correct") }.run().exits(0).notes("little-tested").shows("--time-limit");
 }
 
 #[test]

@@ -47,6 +47,14 @@ fn lost_records_and_stuck_jobs_are_invalid() {
 }
 
 #[test]
+fn reads_from_a_copy_that_has_stopped_following_are_invalid() {
+    let with = |behaviour| test(&format!("settle = '1s'\nsettings.behaviour = '{behaviour}'"));
+    with("correct").exits(0);
+    with("stuck-replica").exits(1).prints("no-progress");
+    with("stale-reads").exits(1).prints("stale-answers");
+}
+
+#[test]
 fn a_selector_that_has_never_matched_is_a_wrong_file() {
     test("client.http.create.id = '/key'").exits(254).logs("no `/key` in the reply").logs(r#"{"id":"#);
     test("client.http.fetch.value = '/state'").exits(254).logs("is not an integer");

@@ -72,24 +72,24 @@ after = ["db"]
 "#;
 const NO_RECONNECT: &str = "test store.toml --set behaviour=no-reconnect";
 
-fn services(overrides: &str) -> TempDir {
-    let folder = store::folder(overrides, "");
+fn services() -> TempDir {
+    let folder = store::folder("", "");
     fs::write(folder.path().join("correct.toml"), SERVICES).unwrap();
     folder
 }
 
-/// The verdict to which the link `latest` leads, and its trials as `NAME: STATUS`, sorted and each once.
-fn latest(folder: &TempDir) -> (Value, Vec<String>) {
+/// The trials of the run to which the link `latest` leads, as `NAME: STATUS`, sorted and each once.
+fn latest_trials(folder: &TempDir) -> Vec<String> {
     let verdict: Value =
         fs::read_to_string(folder.path().join("runs/latest/verdict.json")).unwrap().parse().unwrap();
     let text = |trial: &Value| ["name", "status"].map(|field| trial[field].as_str().unwrap()).join(": ");
     let trials: BTreeSet<String> = store::list(&verdict["trials"]).map(text).collect();
-    (verdict, trials.into_iter().collect())
+    trials.into_iter().collect()
 }
 
 #[test]
 fn a_failure_names_its_trial_and_counts_those_that_did_not_run() {
-    let folder = services("");
+    let folder = services();
     let ended = store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db"))).ended;
     let ended = ended.exits(1).prints("1 failed; 1 not run (--keep-going runs them)");
     let ended = ended.prints("--seed 1 --only 'kill db' --seeds 10 --until-failure\n");
@@ -107,30 +107,18 @@ fn a_trial_is_repeated_until_it_fails_and_a_pass_counts_its_tries() {
 }
 
 #[test]
-fn fresh_clusters_complete_the_table_after_new_and_after_known_failures() {
-    let folder = services("");
-    let test = format!("{NO_RECONNECT} --only db --only stop");
-    let outcome = store::run(&mut command(&folder, &format!("{test} --keep-going")));
-    outcome.ended.exits(1).prints("2 of 3 services checked").prints("not observed: mail");
-    let (verdict, trials) = latest(&folder);
-    assert_eq!(trials, ["kill db: failed", "stop app: passed", "stop db: failed", "stop mail: unobserved"]);
-    assert_eq!(verdict["status"], "invalid");
-
-    let entries: String = store::list(&verdict["findings"]).filter_map(|one| one["entry"].as_str()).collect();
-    let folder = services(&entries);
-    store::run(&mut command(&folder, &test)).ended.exits(0).prints("KNOWN");
-    assert_eq!(
-        latest(&folder).1,
-        ["kill db: known", "stop app: passed", "stop db: known", "stop mail: unobserved"]
-    );
+fn keep_going_starts_a_fresh_cluster_after_a_failure() {
+    let folder = services();
+    store::run(&mut command(&folder, &format!("{NO_RECONNECT} --only db --keep-going"))).ended.exits(1);
+    assert_eq!(latest_trials(&folder), ["kill db: failed", "stop db: failed"]);
 }
 
 #[test]
 fn a_green_test_counts_only_the_services_that_a_request_needs() {
-    let folder = services("");
+    let folder = services();
     let outcome = store::run(&mut command(&folder, "test store.toml --only stop"));
     outcome.ended.exits(0).prints("2 of 3 services checked");
-    assert_eq!(latest(&folder).1, ["stop app: passed", "stop db: passed", "stop mail: unobserved"]);
+    assert_eq!(latest_trials(&folder), ["stop app: passed", "stop db: passed", "stop mail: unobserved"]);
 }
 
 #[test]

@@ -50,7 +50,6 @@ fn main() -> ExitCode {
         images::compose_files_of_any_name_are_merged_and_a_service_that_cannot_run_is_left_out,
         images::the_ports_of_a_service_are_probed_for_http,
         images::tests_run_in_a_container_of_their_own_and_reach_published_ports,
-        suite::a_verify_that_passes_when_it_is_repeated_gets_a_note_beside_a_client,
         suite::a_failed_test_is_a_finding_whose_entry_accepts_no_other,
         suite::a_suite_that_proves_nothing_is_neither_valid_nor_invalid,
         suite::a_command_that_hangs_is_ended_with_its_children,

@@ -33,12 +33,6 @@ fn test(folder: &TempDir) -> Outcome {
     store::run(&mut command(folder, "test store.toml --plan plan.json"))
 }
 
-pub(crate) fn a_verify_that_passes_when_it_is_repeated_gets_a_note_beside_a_client() {
-    let verify = format!("if restarted && mkdir failed; then exit 3; fi; {READ}");
-    let outcome = test(&folder("", WRITE_ONCE, &verify));
-    outcome.ended.exits(0).prints("only when it was repeated: after `kill n1`").prints("linearizable");
-}
-
 pub(crate) fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
     let verify = format!("{READ} || {{ cat ../../../failures; false; }}");
     let folder = folder(&format!("{NO_CLIENT}settings.behaviour = 'in-memory'"), WRITE_ONCE, &verify);

@@ -96,6 +96,20 @@ fn await_answer(ip: &str) -> io::Result<()> {
     stream.read_exact(&mut [0])
 }
 
+/// Keeps a lock file for so long that a kill almost always leaves some behind.
+fn hold_lock(dir: &Path, key: &str, request: usize) -> io::Result<()> {
+    let locks = dir.join("locks").join(key);
+    let lock = locks.join(request.to_string());
+    fs::create_dir_all(locks)?;
+    fs::write(&lock, "")?;
+    thread::sleep(Duration::from_millis(200));
+    fs::remove_file(lock)
+}
+
+fn is_locked(dir: &Path, key: &str) -> bool {
+    fs::read_dir(dir.join("locks").join(key)).is_ok_and(|mut locks| locks.next().is_some())
+}
+
 /// Handles SIGTERM. Acknowledged writes are already synced, so there is nothing to flush.
 fn stop(behaviour: &str) {
     match behaviour {
@@ -132,7 +146,11 @@ impl Node {
                 {
                     segfault();
                 }
-                "deadlock" => thread::sleep(Duration::MAX),
+                "keeps-locks" if value.is_some() && !self.has_restarted => hold_lock(dir, key, count)?,
+                "keeps-locks" if value.is_some() && is_locked(dir, key) => {
+                    http::write_reply(stream.get_mut(), &(507, "the key is locked".to_owned()))?;
+                    continue;
+                }
                 "cut-short" if value.is_none() && count.is_multiple_of(3) => {
                     return stream.get_mut().write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"val");
                 }
@@ -168,15 +186,10 @@ impl Node {
                 (500, "the worker has died")
             }
             ("overloaded", _) if count.is_multiple_of(2) => (503, "overloaded"),
-            ("decays", _) if count > 100 && count.is_multiple_of(2) => (500, "out of connections"),
-            ("broken-pool", _) if count.is_multiple_of(3) => (500, "connection closed"),
-            ("slow-election", _) if count < 4 => (500, "no leader yet"),
             ("404-at-start", _) if age < 700 => (404, "no routes yet"),
             ("recovers-in-2s", _) if age < 2000 => (503, "recovering"),
             ("recovers-in-7s", _) if age < 7000 => (503, "recovering"),
             ("unavailable", _) => (503, "try another node"),
-            ("redirects", _) if self.primary.is_some() => (503, "not the leader"),
-            ("rejects", _) if self.primary.is_some() => (409, "not the leader"),
             ("read-only", true) => (507, "read only"),
             // The outage begins after the baseline, which is not measured.
             ("write-outage", true) if (count > 115 || self.has_restarted) && self.is_in_outage() => {
@@ -184,7 +197,6 @@ impl Node {
             }
             // Otherwise new writes could replace all lost values before a client reads one.
             ("in-memory" | "no-fsync", true) if self.has_restarted && count < 15 => (507, "warming up"),
-            ("unreadable-keys", false) if key != "0" => (500, "checksum mismatch"),
             ("garbage", false) if count > 10 => (200, r#"{"value":"@@garbage"}"#),
             ("not-json", false) if count > 2 => (200, "<html>"),
             _ => return None,

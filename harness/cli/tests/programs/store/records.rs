@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::http::{PORT, read_head};
 
 pub(crate) fn serve(behaviour: &str, ip: &str, dir: &Path) -> io::Result<()> {
+    let has_restarted = fs::read_dir(dir)?.next().is_some();
     let start = format!("{}e", fs::read_dir(dir)?.count() + 1);
     let (token, mut finished) = (format!("secret-{start}-{}", process::id()), BTreeSet::new());
     eprintln!("the token is {token}");
@@ -28,7 +29,11 @@ pub(crate) fn serve(behaviour: &str, ip: &str, dir: &Path) -> io::Result<()> {
             }
             [sent, "fetch", id] if sent == token => {
                 let has_flaw = |flaw| behaviour == flaw && !id.starts_with(&start);
-                match fs::read_to_string(dir.join(id)).ok().filter(|_| !has_flaw("forgets")) {
+                // The copy has stopped following at the restart.
+                let uses_copy =
+                    behaviour == "stuck-replica" || behaviour == "stale-reads" && is_chosen(number);
+                let is_missing = has_flaw("forgets") || uses_copy && has_restarted && id.starts_with(&start);
+                match fs::read_to_string(dir.join(id)).ok().filter(|_| !is_missing) {
                     None => (404, json!("no such job")),
                     Some(_) if finished.insert(id.to_owned()) || has_flaw("stuck") => {
                         (200, json!({"state": "open"}))
@@ -42,4 +47,9 @@ pub(crate) fn serve(behaviour: &str, ip: &str, dir: &Path) -> io::Result<()> {
         let _ = stream.write_all(format!("HTTP/1.0 {status} X\r\n\r\n{body}").as_bytes());
     }
     Ok(())
+}
+
+/// Chooses half of the requests, without a pattern that the order of the requests could match.
+fn is_chosen(request: usize) -> bool {
+    crc32c::crc32c(request.to_string().as_bytes()) % 101 < 50
 }
