@@ -48,7 +48,12 @@ fn lost_records_and_stuck_jobs_are_invalid() {
 
 #[test]
 fn reads_from_a_copy_that_has_stopped_following_are_invalid() {
-    let with = |behaviour| test(&format!("settle = '1s'\nsettings.behaviour = '{behaviour}'"));
+    // With a login, a 404 may also mean that the token has expired, and then counts as an error.
+    let lines = "settle = '1s'
+        client.http.login = false
+        client.http.create.post = '/public/create/{value}'
+        client.http.fetch.get = '/public/fetch/{id}'";
+    let with = |behaviour| test(&format!("{lines}\nsettings.behaviour = 'public-{behaviour}'"));
     with("correct").exits(0);
     with("stuck-replica").exits(1).prints("no-progress");
     with("stale-reads").exits(1).prints("stale-answers");

@@ -1,6 +1,7 @@
 //! An API with jobs, which survives kills: `/login`, `/TOKEN/create/VALUE` and `/TOKEN/fetch/ID`.
 //!
 //! A job finishes after its first fetch. A restart makes all jobs open again, and changes the token.
+//! If the behaviour has the prefix `public-`, the token is always `public`.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufReader, Write};
@@ -15,7 +16,11 @@ use crate::http::{PORT, read_head};
 pub(crate) fn serve(behaviour: &str, ip: &str, dir: &Path) -> io::Result<()> {
     let has_restarted = fs::read_dir(dir)?.next().is_some();
     let start = format!("{}e", fs::read_dir(dir)?.count() + 1);
-    let (token, mut finished) = (format!("secret-{start}-{}", process::id()), BTreeSet::new());
+    let (behaviour, token) = match behaviour.strip_prefix("public-") {
+        Some(behaviour) => (behaviour, "public".to_owned()),
+        None => (behaviour, format!("secret-{start}-{}", process::id())),
+    };
+    let mut finished = BTreeSet::new();
     eprintln!("the token is {token}");
     for (number, stream) in TcpListener::bind((ip, PORT))?.incoming().enumerate() {
         let mut stream = stream?;
