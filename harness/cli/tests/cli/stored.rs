@@ -54,13 +54,14 @@ fn record_missing_runs() {
     }
 }
 
-/// Removes the path of the temporary folder from the log, and from the facts that quote it.
+/// Removes the path of the temporary folder from the log, and from the files that quote it.
 fn remove_path(run: &RunFolder, temporary: &Path) {
     let shorten = |text: String| text.replace(temporary.to_str().unwrap(), ".");
     let facts: Value = run.facts().unwrap().unwrap();
+    for file in [FILES[3], FILES[5]].map(|name| run.path().join(name)) {
+        fs::write(&file, shorten(fs::read_to_string(&file).unwrap())).unwrap();
+    }
     run.write_facts(&shorten(facts.to_string()).parse::<Value>().unwrap()).unwrap();
-    let log = run.path().join(FILES[5]);
-    fs::write(&log, shorten(fs::read_to_string(&log).unwrap())).unwrap();
 }
 
 /// A folder with the file of the correct store, and with a copy of a stored run in `run`.
