@@ -72,7 +72,8 @@ prop_compose! {
         unanswered_request in sometimes(1..300_u64),
         refuses_cleanly in any::<bool>(),
         lag in delay(100..3000),
-        job_time in delay(1..1000 / rate),
+        // `load` adds up to three jobs per second.
+        job_time in delay(1..800 / (rate + 3)),
         jobs_per_worker in sometimes(2 * rate..8 * rate),
         breaker in delay(100..7000),
         exits_without_database in sometimes(Just(true)),

@@ -158,6 +158,10 @@ impl Program {
         self.traits.restart_policy || self.traits.exits_without_database || self.traits.jobs_per_worker > 0
     }
 
+    pub(crate) fn has_errors_without_fault(&self) -> bool {
+        self.traits.error_percent > 0 || !self.traits.cold_start.is_zero()
+    }
+
     pub(crate) fn has_tests(&self) -> bool {
         self.traits.own_tests || self.workload == Workload::TestsOnly
     }

@@ -48,6 +48,10 @@ impl Cluster {
             Some(Flaw::NeverReconnects) if is_last_api => self.visibility_of_errors(),
             // A single run of `verify` may pass by luck.
             Some(Flaw::BrokenPool) if is_api && program.workload == Workload::TestsOnly => Visibility::Never,
+            // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
+            Some(Flaw::BrokenPool) if self.apis.len() > 1 && program.has_errors_without_fault() => {
+                Visibility::Never
+            }
             Some(Flaw::BrokenPool) if is_api => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api && program.traits.health_checks => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api => of_stall,
@@ -66,10 +70,11 @@ impl Cluster {
     /// Counts the answers to clients that lack an old write. Until there are some, [`Flaw::StaleReads`] looks
     /// like a lag, and a short trial may pass.
     pub(super) fn before_local_read(&mut self, id: NodeId, read: &Body, view: View) {
-        if !self.suffers(id, Flaw::StaleReads) || self.faults.is_active() {
+        let long_ago = self.now - (self.program.traits.lag * 2 + seconds(3));
+        if !self.suffers(id, Flaw::StaleReads) || self.calm_since > long_ago {
             return;
         }
-        let old_writes = self.store.len_at(self.now - (self.program.traits.lag * 2 + seconds(3)));
+        let old_writes = self.store.len_at(long_ago);
         let promised = View { length: view.length.max(old_writes), ..view };
         if self.store.execute(read, view, self.now, true)
             != self.store.execute(read, promised, self.now, true)
@@ -91,7 +96,8 @@ impl Cluster {
             && let Some(write) = open_writes.first()
         {
             self.store.locked.insert(key_of(write).to_owned());
-            self.oracle().record_damage(true);
+            // The harness checks a key only if few writes have failed in the baseline, which may be short.
+            self.oracle().record_damage(!self.program.has_errors_without_fault());
         }
     }
 

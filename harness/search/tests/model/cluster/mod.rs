@@ -49,6 +49,8 @@ pub(crate) struct Cluster {
     pub(crate) replies: u64,
     /// The number of jobs that all workers have done.
     jobs_done: usize,
+    /// When a fault was last active.
+    calm_since: Time,
     rng: Rng,
     oracle: Arc<Mutex<Oracle>>,
 }
@@ -82,6 +84,7 @@ impl Cluster {
             had_fault: false,
             replies: 0,
             jobs_done: 0,
+            calm_since: Time::ZERO,
             rng: plan.seed.split("program").rng(),
             oracle,
         }
@@ -96,6 +99,9 @@ impl Cluster {
     }
 
     pub(crate) fn tick(&mut self) {
+        if self.faults.is_active() {
+            self.calm_since = self.now;
+        }
         self.oracle().pass_time(TICK, self.faults.is_active());
         for id in self.ids.clone() {
             self.supervise(id);
