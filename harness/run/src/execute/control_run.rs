@@ -109,7 +109,8 @@ fn without(
         // Later faults belong to scenarios, which the plan repeats by itself.
         recorded.at <= tested && (!is_suspect || kind.ends_process())
     });
-    plan.time_limit = plan.time_limit.min(tested + Duration::from_secs(1));
+    // This may exceed the original limit, if faults have waited for a recovery.
+    plan.time_limit = tested + Duration::from_secs(1);
     plan.nemesis = Nemesis::Recorded(faults);
     plan
 }

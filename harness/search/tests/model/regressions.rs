@@ -38,3 +38,10 @@ fn a_short_budget_does_not_put_the_errors_of_the_start_into_the_baseline() {
     let scenario = Scenario::new(Program { traits, ..Program::default() }, "nemesis.kinds = ['kill']");
     Scenario { budget: Some(seconds(30)), ..scenario }.run().assert_valid();
 }
+
+#[test]
+fn a_control_run_has_time_for_the_faults_that_were_postponed() {
+    let program = Program { layout: Layout::Single, ..Program::with_flaw(Flaw::NeedsMonotonicClock) };
+    let plan = script_text(&[step(1, 1, "clock", "api"), step(13, 4, "pause", "api")], 15);
+    Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+}
