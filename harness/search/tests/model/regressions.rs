@@ -25,10 +25,11 @@ fn a_stuck_replica_is_not_taken_for_a_slow_queue() {
 
 #[test]
 fn a_timed_fault_waits_until_a_stalled_backlog_has_been_read() {
-    let traits = Traits { latency: millis(300), ..Traits::default() };
+    let traits = Traits { latency: millis(300), service_time: millis(70), ..Traits::default() };
     let flaw = Some(Flaw::StuckWorker);
     let program = Program { layout: Layout::Queue, workload: Workload::Records, traits, flaw };
-    let plan = script_text(&[step(2, 2, "kill", "db"), step(20, 2, "kill", "worker")], 25);
+    let script = script_text(&[step(2, 1, "kill", "db"), step(15, 2, "kill", "worker")], 20);
+    let plan = format!("seed = 100\nconcurrency = 4\n{script}");
     Scenario::new(program, &plan).run().assert_invalid("no-progress");
 }
 

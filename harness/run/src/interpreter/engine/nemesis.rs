@@ -22,7 +22,7 @@ impl Interpreter<'_> {
         let may_wait = !self.faults.scheduler.has_trials()
             && !self.measurement.is_running()
             && self.faults.breakpoints.reached.is_none();
-        if may_wait && self.recovery.holds_timed_faults(now) {
+        if may_wait && self.recovery.holds_timed_faults(now, self.reporter.last_served) {
             self.faults.scheduler.postpone(now.since(due) + TICK);
             return Ok(());
         }

@@ -57,7 +57,7 @@ pub(crate) struct Reporter<'a> {
     guarantees: Guarantees,
     phase: Phase,
     /// When the system last served a client in the main phase.
-    last_served: Time,
+    pub(crate) last_served: Time,
     /// The names of the violations that were shown.
     shown: BTreeSet<String>,
     /// The topics of the notes that are not repeated.

@@ -26,7 +26,9 @@ mod stale;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{Judgement, Signal, Timeline, decision_deadline};
+use rashomon_checkers::recovery::{
+    Judgement, Progress, Signal, Timeline, backlog_progress, decision_deadline,
+};
 use rashomon_core::{FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
@@ -309,9 +311,13 @@ impl<'a> Recovery<'a> {
     /// Whether to postpone the next fault on a timer, because the system has not recovered for
     /// [`LONG_RECOVERY`]. That fault could repair the system and hide the failure. A fault that is due sooner
     /// is not postponed: it is meant to interrupt the recovery.
-    pub(super) fn holds_timed_faults(&self, now: Time) -> bool {
+    pub(super) fn holds_timed_faults(&self, now: Time, last_served: Time) -> bool {
         self.enforced_signal().is_some_and(|(timeline, signal)| {
-            (timeline.healed + LONG_RECOVERY..decision_deadline(timeline, signal, now)).contains(&now)
+            // Only a read of each waiting key shows that a backlog is late. Wait while those reads succeed.
+            let is_reading = self.backlog.is_settling()
+                && backlog_progress(timeline.limits, last_served, now) < Progress::Stopped;
+            now >= timeline.healed + LONG_RECOVERY
+                && (is_reading || now < decision_deadline(timeline, signal, now))
         })
     }
 
