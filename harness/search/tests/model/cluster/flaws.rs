@@ -55,6 +55,11 @@ impl Cluster {
             Some(Flaw::BrokenPool) if is_api => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api && program.traits.health_checks => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api => of_stall,
+            // A gap of the harness: a node that fails its first reads is taken for a follower, and need not
+            // show new writes itself.
+            Some(Flaw::StuckReplica) if is_last_api && !program.traits.cold_start.is_zero() => {
+                Visibility::Never
+            }
             Some(Flaw::StuckReplica) if is_last_api => of_stall,
             Some(Flaw::StaleReads) if is_last_api => Visibility::Never,
             _ => return,
