@@ -118,8 +118,9 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
             format!("{limit}nemesis = {{ kinds = {kinds:?}, adaptive = true, search = {search} }}")
         },
     );
-    // Faults excuse much, so some wrong verdicts need a long run without any.
-    let calm = (10..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
+    // Faults excuse much, so some wrong verdicts need a long run without any. It must also outlast a
+    // cold start by far, or else a large share of its requests really fails.
+    let calm = (40..90_u64).prop_map(|limit| format!("time-limit = '{limit}s'\nnemesis.kinds = []"));
     let needs_fault = !matches!(flaw, None | Some(Flaw::DropsJob | Flaw::CrashesWithoutFault));
     prop_oneof![
         if needs_fault { 1 } else { 8 } => calm,

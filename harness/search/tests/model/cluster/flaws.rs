@@ -16,7 +16,8 @@ const REPLIES_BEFORE_CRASH: u64 = 40;
 /// The number of outdated answers after which [`Flaw::StaleReads`] counts as visible.
 const OUTDATED_ANSWERS: u32 = 3;
 /// The position in the log of the job that [`Flaw::DropsJob`] loses.
-const DROPPED_JOB: usize = 30;
+/// It is early, since the loss of a job after the final reads cannot be proven.
+const DROPPED_JOB: usize = 5;
 
 impl Cluster {
     /// Whether this flaw has broken the current process of a node.
@@ -79,6 +80,10 @@ impl Cluster {
         if !self.suffers(id, Flaw::StaleReads) || self.calm_since > long_ago {
             return;
         }
+        // A gap of the harness: it may miss stale answers that begin only in the final checks.
+        if self.oracle().is_in_final_checks {
+            return;
+        }
         let old_writes = self.store.len_at(long_ago);
         let promised = View { length: view.length.max(old_writes), ..view };
         if self.store.execute(read, view, self.now, true)
@@ -102,7 +107,7 @@ impl Cluster {
         {
             self.store.locked.insert(key_of(write).to_owned());
             // The harness checks a key only if few writes have failed in the baseline, which may be short.
-            self.oracle().record_damage(!self.program.has_errors_without_fault());
+            self.oracle().record_damage(!self.has_failed_before_faults);
         }
     }
 

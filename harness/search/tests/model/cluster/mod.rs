@@ -45,6 +45,8 @@ pub(crate) struct Cluster {
     pub(crate) restart_timeout: Duration,
     /// Whether a fault has ever been injected.
     pub(crate) had_fault: bool,
+    /// Whether an operation of a client has failed before the first fault.
+    pub(crate) has_failed_before_faults: bool,
     /// The number of replies to clients and tests.
     pub(crate) replies: u64,
     /// The number of jobs that all workers have done.
@@ -82,6 +84,7 @@ impl Cluster {
             events: VecDeque::new(),
             restart_timeout: RECOVERY_TIMEOUT,
             had_fault: false,
+            has_failed_before_faults: false,
             replies: 0,
             jobs_done: 0,
             calm_since: Time::ZERO,
