@@ -9,6 +9,7 @@ use rashomon_plan::Nemesis;
 use rashomon_results::services::Observed;
 use rashomon_results::{NoteKind, Status};
 use rashomon_run::FinishedRun;
+use rashomon_verdict::Incident;
 use rashomon_verdict::stored::{Options, judge_folder};
 
 use crate::cases::cases;
@@ -30,7 +31,10 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
             outcome.status == Status::Invalid || scenario.budget.is_some() && lacks_control_run(outcome)
         }
     };
-    prop_assert!(is_right, "{outcome}");
+    prop_assert!(
+        is_right || scenario.program.traits.error_percent > 0 && has_too_few_samples(outcome),
+        "{outcome}"
+    );
     for run in &outcome.runs {
         prop_assert!(run.failure.is_none(), "the harness has failed: {:?}", run.failure);
         let stored = judge_folder(&run.folder, Options::default()).unwrap().verdict;
@@ -68,6 +72,14 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
     let is_untested = |kind| kind != FaultKind::SlowDisk && !oracle.effective_faults.contains(&kind);
     let steps = if let Nemesis::Script(script) = &plan.nemesis { script.steps.len() } else { 0 };
     plan.kinds().into_iter().any(is_untested) || oracle.injections < steps * runs.len()
+}
+
+/// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor clearly
+/// higher. With random errors, a statistical test cannot always decide.
+fn has_too_few_samples(outcome: &Outcome) -> bool {
+    let mut incidents = outcome.runs.iter().flat_map(|run| &run.facts.record.incidents);
+    outcome.status == Status::Unknown
+        && incidents.any(|(_, incident)| matches!(incident, Incident::TooFewSamples { .. }))
 }
 
 /// Whether the verdict is unknown because the budget had no time for a control run.

@@ -50,7 +50,10 @@ impl Cluster {
             // A single run of `verify` may pass by luck.
             Some(Flaw::BrokenPool) if is_api && program.workload == Workload::TestsOnly => Visibility::Never,
             // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
-            Some(Flaw::BrokenPool) if self.apis.len() > 1 && program.has_errors_without_fault() => {
+            Some(Flaw::BrokenPool)
+                if self.apis.len() > 1
+                    && (program.traits.refuses_cleanly || program.has_errors_without_fault()) =>
+            {
                 Visibility::Never
             }
             Some(Flaw::BrokenPool) if is_api => Visibility::Always,
@@ -80,8 +83,8 @@ impl Cluster {
         if !self.suffers(id, Flaw::StaleReads) || self.calm_since > long_ago {
             return;
         }
-        // A gap of the harness: it may miss stale answers that begin only in the final checks.
-        if self.oracle().is_in_final_checks {
+        // A gap of the harness: it may miss stale reads of a set that begin only in the final checks.
+        if self.program.workload == Workload::Set && self.oracle().is_in_final_checks {
             return;
         }
         let old_writes = self.store.len_at(long_ago);
