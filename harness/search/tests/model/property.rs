@@ -10,6 +10,7 @@ use rashomon_results::services::Observed;
 use rashomon_results::{NoteKind, Status};
 use rashomon_run::FinishedRun;
 use rashomon_verdict::Incident;
+use rashomon_verdict::recovery::Outcome::Inconclusive;
 use rashomon_verdict::stored::{Options, judge_folder};
 
 use crate::cases::cases;
@@ -52,16 +53,17 @@ fn is_vacuous(outcome: &Outcome) -> bool {
 ///
 /// - The home page needs no worker.
 /// - The traffic of `[tests]` does not stand out from that of a service that polls.
-/// - A short outage of a worker looks like its usual lag.
+/// - A short outage of a worker looks like its usual lag. At a fixed time, it may also meet no read.
 /// - If faults overlap, errors cannot be attributed to one service.
 fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     let is_indirect = matches!(
         (program.layout, program.workload),
         (Layout::Queue, Workload::HomePage) | (Layout::Queue | Layout::Replicas, Workload::TestsOnly)
     );
-    let has_lag = program.layout == Layout::Queue && !program.traits.lag.is_zero();
+    let may_be_short = program.layout == Layout::Queue
+        && (!program.traits.lag.is_zero() || outcome.plan.nemesis.adaptive().is_none());
     let mut services = outcome.runs.iter().flat_map(|run| run.facts.record.observed.values());
-    (is_indirect || has_lag || outcome.oracle.has_overlap)
+    (is_indirect || may_be_short || outcome.oracle.has_overlap)
         && services.any(|observed| *observed == Observed::No)
 }
 
@@ -77,9 +79,9 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
 /// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor clearly
 /// higher. With random errors, a statistical test cannot always decide.
 fn has_too_few_samples(outcome: &Outcome) -> bool {
-    let mut incidents = outcome.runs.iter().flat_map(|run| &run.facts.record.incidents);
+    let mut recoveries = outcome.runs.iter().flat_map(|run| &run.facts.record.failed_recoveries);
     outcome.status == Status::Unknown
-        && incidents.any(|(_, incident)| matches!(incident, Incident::TooFewSamples { .. }))
+        && recoveries.any(|facts| matches!(facts.outcome(), Inconclusive(Incident::TooFewSamples { .. })))
 }
 
 /// Whether the verdict is unknown because the budget had no time for a control run.
