@@ -116,8 +116,8 @@ impl Exploration<'_> {
         self.interrupted.store(true, Ordering::Relaxed);
     }
 
-    /// Adds a run to the sweep, and returns it unless it is left out. The next run may begin as soon as `link`
-    /// has ended.
+    /// Adds a run to the sweep, and returns it unless it is left out. The next run may begin as soon as
+    /// `link` has ended.
     fn record(
         &self,
         sweep: &mut Sweep,

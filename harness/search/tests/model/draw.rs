@@ -131,8 +131,8 @@ fn faults(layout: Layout, flaw: Option<Flaw>) -> impl Strategy<Value = String> {
     ]
 }
 
-/// A fault at the store, and later a restart of the last role. That restart repairs most flaws, so the harness
-/// must notice them before it.
+/// A fault at the store, and later a restart of the last role. That restart repairs most flaws, so the
+/// harness must notice them before it.
 fn outage_and_repair(layout: Layout, kind: &'static str) -> impl Strategy<Value = String> {
     let (store, _) = roles(layout)[0];
     let (last, _) = roles(layout).last().unwrap();

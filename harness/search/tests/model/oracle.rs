@@ -48,8 +48,6 @@ pub(crate) struct Oracle {
     pub(crate) injections: usize,
     /// Whether a fault has begun while another was active, or while a node was not ready.
     pub(crate) has_overlap: bool,
-    /// Whether the current cluster has reached its final reads.
-    pub(crate) is_in_final_checks: bool,
 }
 
 impl Oracle {

@@ -76,8 +76,8 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
     plan.kinds().into_iter().any(is_untested) || oracle.injections < steps * runs.len()
 }
 
-/// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor clearly
-/// higher. With random errors, a statistical test cannot always decide.
+/// Whether the verdict is unknown because a share of errors was neither clearly the same as before nor
+/// clearly higher. With random errors, a statistical test cannot always decide.
 fn has_too_few_samples(outcome: &Outcome) -> bool {
     let mut recoveries = outcome.runs.iter().flat_map(|run| &run.facts.record.failed_recoveries);
     outcome.status == Status::Unknown

@@ -46,3 +46,14 @@ fn a_control_run_has_time_for_the_faults_that_were_postponed() {
     let plan = script_text(&[step(1, 1, "clock", "api"), step(13, 4, "pause", "api")], 15);
     Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
 }
+
+#[test]
+fn errors_of_the_start_do_not_hide_a_stuck_replica() {
+    let traits = Traits { cold_start: seconds(3), ..Traits::default() };
+    let program = Program { layout: Layout::Replicas, traits, ..Program::with_flaw(Flaw::StuckReplica) };
+    let script = script_text(&[step(1, 2, "kill", "db"), step(16, 1, "kill", "api")], 18);
+    // With some of these seeds, a node fails all reads of the warm-up.
+    for seed in 0..12 {
+        Scenario::new(program, &format!("seed = {seed}\n{script}")).run().assert_invalid("no-progress");
+    }
+}

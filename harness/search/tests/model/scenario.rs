@@ -8,7 +8,7 @@ use std::time::Duration;
 use rashomon_core::{DiskKind, FabricKind, Time};
 use rashomon_plan::{Environment, Faults, Plan, PlanFile};
 use rashomon_results::{RunInfo, Shard};
-use rashomon_run::progress::{Event, Observer, Phase};
+use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings, TimeBudget, VirtualHost};
 use rashomon_search::sweep::{Exploration, PlanRunner};
 
@@ -129,16 +129,13 @@ impl PlanRunner for Runner<'_> {
     fn log(&self, _plan: &Plan, _text: &str) {}
 }
 
-/// Reports phases and the ends of trials to the oracle, but no results.
+/// Reports the end of each trial to the oracle, but not its result.
 struct OracleObserver<'a>(&'a ModelHost);
 
 impl Observer for OracleObserver<'_> {
     fn event(&mut self, event: &Event<'_>) {
-        let oracle = || self.0.oracle.lock().unwrap();
-        match event {
-            Event::Trial(_) => oracle().record_end_of_test(),
-            Event::Phase(phase) => oracle().is_in_final_checks = *phase == Phase::FinalReads,
-            _ => {}
+        if let Event::Trial(_) = event {
+            self.0.oracle.lock().unwrap().record_end_of_test();
         }
     }
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors, has_too_many_errors};
+use rashomon_core::generator::Invocation;
 use rashomon_core::{Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
 
@@ -101,6 +102,15 @@ impl Baseline {
 
     pub(crate) fn fallback(&self, node: NodeId) -> Fallback {
         self.fallbacks.get(&node).copied().unwrap_or(Fallback::Redirect)
+    }
+
+    /// Whether the warm-up may have taken errors of the start for the refusals of a follower: each node that
+    /// clients have sent this `read` since has executed it itself.
+    pub(super) fn doubts_fallbacks(&self, read: &Invocation) -> bool {
+        let results = |node: &NodeId| self.signals.of(&Signal::OperationAt(read.f.clone(), *node));
+        self.attempts.is_some()
+            && self.fallbacks.values().any(|fallback| *fallback != Fallback::Never)
+            && self.fallbacks.keys().map(results).all(|results| results.total == 0 || has_worked(results))
     }
 
     /// Forgets the replies of a warm-up that is repeated.

@@ -157,6 +157,11 @@ impl Interpreter<'_> {
             let time = self.plan.time_limit.min(self.pacing.time_to_prepare());
             self.gather_requests(time.clamp(MIN_TIME, MAX_TIME))?;
             self.drain(&mut ())?;
+            if self.workload().final_reads().first().is_some_and(|read| self.baseline.doubts_fallbacks(read))
+            {
+                self.reporter.record.notes.retain(|note| note.kind != NoteKind::NodesDoNotServe);
+                self.baseline.fallbacks = health::learn_fallbacks(self)?;
+            }
         }
         self.gather_health_checks()
     }

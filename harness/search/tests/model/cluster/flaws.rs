@@ -59,11 +59,6 @@ impl Cluster {
             Some(Flaw::BrokenPool) if is_api => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api && program.traits.health_checks => Visibility::Always,
             Some(Flaw::StuckWorker) if !is_api => of_stall,
-            // A gap of the harness: a node that fails its first reads is taken for a follower, and need not
-            // show new writes itself.
-            Some(Flaw::StuckReplica) if is_last_api && !program.traits.cold_start.is_zero() => {
-                Visibility::Never
-            }
             Some(Flaw::StuckReplica) if is_last_api => of_stall,
             Some(Flaw::StaleReads) if is_last_api => Visibility::Never,
             _ => return,
@@ -76,18 +71,20 @@ impl Cluster {
         if is_sampled { Visibility::Always } else { Visibility::InChecks }
     }
 
-    /// Counts the answers to clients that lack an old write. Until there are some, [`Flaw::StaleReads`] looks
-    /// like a lag, and a short trial may pass.
+    /// Counts the answers that lack a write which a client has read long ago. Until there are some, a client
+    /// cannot distinguish [`Flaw::StaleReads`] from a lag or a backlog.
     pub(super) fn before_local_read(&mut self, id: NodeId, read: &Body, view: View) {
+        if !self.program.has(Flaw::StaleReads) {
+            return;
+        }
         let long_ago = self.now - (self.program.traits.lag * 2 + seconds(3));
+        let answers = self.answers.entry(format!("{read:?}")).or_default();
+        answers.push((self.now, view.length));
+        let old_answers = answers.iter().filter(|(time, _)| *time < long_ago);
+        let old_writes = old_answers.map(|(_, length)| *length).max().unwrap_or(0);
         if !self.suffers(id, Flaw::StaleReads) || self.calm_since > long_ago {
             return;
         }
-        // A gap of the harness: it may miss stale reads of a set that begin only in the final checks.
-        if self.program.workload == Workload::Set && self.oracle().is_in_final_checks {
-            return;
-        }
-        let old_writes = self.store.len_at(long_ago);
         let promised = View { length: view.length.max(old_writes), ..view };
         if self.store.execute(read, view, self.now, true)
             != self.store.execute(read, promised, self.now, true)

@@ -1,7 +1,7 @@
 //! The nodes of a model program, and the network between them.
 //!
-//! A call between nodes takes no time: it succeeds, is refused, or gets no answer. That is enough, because the
-//! harness sees only requests, exits and health checks.
+//! A call between nodes takes no time: it succeeds, is refused, or gets no answer. That is enough, because
+//! the harness sees only requests, exits and health checks.
 
 mod node;
 mod store;
@@ -51,6 +51,8 @@ pub(crate) struct Cluster {
     pub(crate) replies: u64,
     /// The number of jobs that all workers have done.
     jobs_done: usize,
+    /// For each read of a replica: when it was answered, and how many writes that answer had.
+    answers: BTreeMap<String, Vec<(Time, usize)>>,
     /// When a fault was last active.
     calm_since: Time,
     rng: Rng,
@@ -87,6 +89,7 @@ impl Cluster {
             has_failed_before_faults: false,
             replies: 0,
             jobs_done: 0,
+            answers: BTreeMap::new(),
             calm_since: Time::ZERO,
             rng: plan.seed.split("program").rng(),
             oracle,
