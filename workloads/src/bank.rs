@@ -157,7 +157,13 @@ mod tests {
         let (mut bank, mut rng) = ((Bank::INFO.make)(), Seed(5).rng());
         let (mut ids, mut pairs, mut reads) = (BTreeSet::new(), BTreeSet::new(), 0);
         for _ in 0..2000 {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0, 1],
+                threads: 2,
+                rng: &mut rng,
+            };
             let Next::Do(_, invocation) = bank.next(&mut context) else { panic!("the workload is endless") };
             if invocation.f == "read" {
                 reads += 1;

@@ -113,7 +113,13 @@ mod tests {
         let mut consensus = (Consensus::INFO.make)();
         let (mut values, mut ops) = (BTreeSet::new(), BTreeMap::new());
         for _ in 0..1000 {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0, 1],
+                threads: 2,
+                rng: &mut rng,
+            };
             let Next::Do(_, invocation) = consensus.next(&mut context) else { panic!("it is endless") };
             *ops.entry(invocation.key).or_insert(0) += 1;
             if invocation.f == "propose" {

@@ -113,7 +113,13 @@ mod tests {
     fn only_one_of_the_counters_goes_down() {
         for (info, least) in [(EventualCounter::GROW_ONLY, 1), (EventualCounter::POSITIVE_NEGATIVE, -5)] {
             let (mut counter, mut rng) = ((info.make)(), Seed(5).rng());
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng: &mut rng,
+            };
             let deltas = (0..500).filter_map(|_| match counter.next(&mut context) {
                 Next::Do(_, invocation) => invocation.value.as_i64(),
                 other => panic!("{other:?}"),

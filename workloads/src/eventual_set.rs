@@ -141,7 +141,13 @@ mod tests {
         let (mut set, mut rng) = ((EventualSet::G_SET.make)(), Seed(5).rng());
         let (mut added, mut read, mut first_reads) = (0, 0, 0);
         for number in 0..10_000 {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng: &mut rng,
+            };
             let Next::Do(_, invocation) = set.next(&mut context) else { panic!("the workload is endless") };
             if invocation.f == "read" {
                 read += added;

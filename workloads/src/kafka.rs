@@ -309,7 +309,13 @@ mod tests {
     fn next(kafka: &mut Kafka, f: &str) -> Invocation {
         let mut rng = Seed(5).rng();
         loop {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng: &mut rng,
+            };
             match kafka.next(&mut context) {
                 Next::Do(0, invocation) if invocation.f == f => return invocation,
                 Next::Do(..) => {}

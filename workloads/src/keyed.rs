@@ -119,7 +119,13 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
     fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
         // Draw from other keys, so that the discarded operations retire no key of the run.
         let mut keys = Keys::new(1);
-        let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng };
+        let mut context = GeneratorContext {
+            now: Time::ZERO,
+            stalls: &rashomon_core::Stalls::NONE,
+            free: &[0],
+            threads: 1,
+            rng,
+        };
         (0..MAX_DRAWS).find_map(|_| match self.inner.next(&mut keys, &mut context) {
             Next::Do(_, drawn) if drawn.f == write.f && W::covers(&drawn, write) => {
                 Some(Invocation { key: write.key.clone(), ..drawn })

@@ -223,7 +223,13 @@ mod tests {
         let (mut mutex, mut rng) = (Mutex::new(true), Seed(5).rng());
         let mut next = |mutex: &mut Mutex| {
             let now = Time::ZERO + 2 * LONGEST_HOLD * mutex.last_owner as u32;
-            let mut context = GeneratorContext { now, free: &[3], threads: 4, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[3],
+                threads: 4,
+                rng: &mut rng,
+            };
             match mutex.next(&mut context) {
                 Next::Do(3, invocation) => invocation,
                 other => panic!("{other:?}"),

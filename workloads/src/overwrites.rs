@@ -183,7 +183,13 @@ mod tests {
     fn run(workload: &mut dyn Workload, count: usize, outcome: Kind, rng: &mut Rng) -> Vec<(String, bool)> {
         let mut accesses = Vec::new();
         for _ in 0..count {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng,
+            };
             let Next::Do(_, asked) = workload.next(&mut context) else { panic!("it never waits") };
             match (&asked.key, asked.value.as_array()) {
                 (Some(key), _) => accesses.push((key.clone(), asked.f != "read")),

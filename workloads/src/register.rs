@@ -273,8 +273,13 @@ mod tests {
         let mut rng = Seed(5).rng();
         (0..count)
             .map(|_| {
-                let mut context =
-                    GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
+                let mut context = GeneratorContext {
+                    now: Time::ZERO,
+                    stalls: &rashomon_core::Stalls::NONE,
+                    free: &[0, 1],
+                    threads: 2,
+                    rng: &mut rng,
+                };
                 match register.next(&mut context) {
                     Next::Do(_, invocation) => invocation,
                     other => panic!("{other:?}"),

@@ -156,7 +156,13 @@ mod tests {
         let (mut set, mut rng) = ((RemovalSet::INFO.make)(), Seed(5).rng());
         let (mut added, mut removed) = (BTreeSet::new(), BTreeSet::new());
         for _ in 0..2000 {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng: &mut rng,
+            };
             let Next::Do(_, Invocation { f, key, value, .. }) = set.next(&mut context) else {
                 panic!("the workload is endless")
             };

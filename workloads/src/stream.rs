@@ -289,7 +289,7 @@ impl Generator<Invocation> for Stream {
             return Next::Wait(None);
         }
         self.due = context.now + POLL;
-        self.next_closing(context.now, context.rng)
+        self.next_closing(context.active_now(), context.rng)
             .map_or(Next::Done, |next| Next::Do(context.thread(), next))
     }
 

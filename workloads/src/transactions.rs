@@ -283,7 +283,13 @@ mod tests {
     fn drawn(workload: &mut Transactions, count: usize) -> Vec<Invocation> {
         let mut rng = Seed(5).rng();
         let mut next = || {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0, 1],
+                threads: 2,
+                rng: &mut rng,
+            };
             match workload.next(&mut context) {
                 Next::Do(_, invocation) => invocation,
                 other => panic!("{other:?}"),

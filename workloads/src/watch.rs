@@ -205,7 +205,13 @@ mod tests {
         let mut watch = Watch::default();
         let mut rng = rashomon_core::Seed(1).rng();
         let mut compactions = |watch: &mut Watch| -> BTreeSet<u64> {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0, 1], threads: 2, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0, 1],
+                threads: 2,
+                rng: &mut rng,
+            };
             let invocations = (0..500).map(|_| watch.next(&mut context));
             let compacted = |next| match next {
                 Next::Do(_, Invocation { f, value, .. }) if f == "compact" => value.as_u64(),

@@ -368,8 +368,13 @@ mod tests {
             let mut drawn = workload.final_reads();
             for _ in 0..300 {
                 let free = [0, 1, 2, 3];
-                let mut context =
-                    GeneratorContext { now: Time::ZERO, free: &free, threads: 4, rng: &mut rng };
+                let mut context = GeneratorContext {
+                    now: Time::ZERO,
+                    stalls: &rashomon_core::Stalls::NONE,
+                    free: &free,
+                    threads: 4,
+                    rng: &mut rng,
+                };
                 if let Next::Do(_, invocation) = workload.next(&mut context) {
                     drawn.push(invocation);
                 }
@@ -422,7 +427,13 @@ mod tests {
             let mut unused: Vec<usize> = (0..examples.len()).collect();
             for second in 0..300 {
                 let now = Time(second * 1_000_000_000);
-                let mut context = GeneratorContext { now, free: &[0], threads: 1, rng: &mut rng };
+                let mut context = GeneratorContext {
+                    now,
+                    stalls: &rashomon_core::Stalls::NONE,
+                    free: &[0],
+                    threads: 1,
+                    rng: &mut rng,
+                };
                 let Next::Do(_, mut invocation) = workload.next(&mut context) else { break };
                 let body = workload.request(&invocation).body;
                 let matching = examples.iter().position(|(request, _)| shape(request) == shape(&body));

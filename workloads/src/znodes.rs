@@ -327,7 +327,13 @@ mod tests {
     fn next(znodes: &mut Znodes, f: &str) -> Invocation {
         let mut rng = Seed(5).rng();
         for _ in 0..1000 {
-            let mut context = GeneratorContext { now: Time::ZERO, free: &[0], threads: 1, rng: &mut rng };
+            let mut context = GeneratorContext {
+                now: Time::ZERO,
+                stalls: &rashomon_core::Stalls::NONE,
+                free: &[0],
+                threads: 1,
+                rng: &mut rng,
+            };
             match znodes.next(&mut context) {
                 Next::Do(0, invocation) if invocation.f == f => return invocation,
                 Next::Do(..) => {}

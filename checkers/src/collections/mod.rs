@@ -4,5 +4,4 @@
 pub mod counters;
 pub mod queues;
 pub mod records;
-pub mod lag;
 pub mod set;

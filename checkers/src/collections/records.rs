@@ -6,7 +6,6 @@ use rashomon_core::history::Pair;
 use rashomon_core::rpc::{MISSING, PENDING};
 use rashomon_core::{History, Kind, Phase, Validity, Value, Verdict};
 
-use super::lag::Lag;
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
 use crate::undecided::Undecided;
@@ -27,9 +26,9 @@ use crate::undecided::Undecided;
 /// fetch of each has found it complete.
 #[derive(Clone, Debug, Default)]
 pub struct Records {
-    /// How far fetches may lag. If they never do, a record that disappears for a while makes the verdict
+    /// Whether fetches are known not to lag. Then a record that disappears for a while makes the verdict
     /// *unknown*: that is either a bug, or a cache that the system file does not mention.
-    pub lag: Option<Lag>,
+    pub never_lags: bool,
 }
 
 /// The anomalies, the worst first.
@@ -157,7 +156,7 @@ impl Decide for Records {
         let verdict = anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts);
         let creates: Vec<Pair<'_>> = records.iter().map(|(create, _)| *create).collect();
         if verdict.valid == Validity::Valid
-            && self.lag.as_ref().is_some_and(|lag| lag.settle.is_zero())
+            && self.never_lags
             && let Some((create, _)) = records.iter().find(|(_, fetches)| has_vanished(fetches, &creates))
         {
             return Err(Undecided::inconclusive(&format!(

@@ -14,7 +14,7 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
             // Some work is always in progress, so once the system has caught up, a later backlog does not
             // undo its recovery.
             caught_up.get_or_insert(sample.end);
-        } else if sample.end.since(last_progress) >= limit {
+        } else if timeline.active(last_progress, sample.end) >= limit {
             return State::Missed(new_outage(series, last_progress));
         }
     }

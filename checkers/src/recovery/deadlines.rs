@@ -1,4 +1,6 @@
-//! The deadlines of a recovery.
+//! The deadlines of a recovery. They count active time.
+
+use std::time::Duration;
 
 use rashomon_core::Time;
 
@@ -11,7 +13,8 @@ const MAX_TIMEOUTS: u32 = 2;
 pub(super) fn is_overdue(timeline: &Timeline, outage: &Outage, at: Time) -> bool {
     let limits = timeline.limits;
     let timeout = if outage.signal == Signal::Verify { limits.catch_up_timeout() } else { limits.timeout };
-    at >= timeline.healed + timeout && at.since(outage.since) >= limits.min_failure
+    at >= timeline.stalls.after(timeline.healed, timeout)
+        && timeline.active(outage.since, at) >= limits.min_failure
 }
 
 /// Whether the run should stop waiting for a signal that neither works nor clearly fails.
@@ -19,25 +22,12 @@ pub(super) fn has_waited_enough(timeline: &Timeline, series: &Series, outage: &O
     let Some(awaited) = timeline.awaited else { return false };
     let limits = timeline.limits;
     let limit = limits.catch_up_timeout().max(limits.sampling_time).saturating_mul(MAX_TIMEOUTS);
-    let end = awaited.max(outage.since) + limit;
+    let end = timeline.stalls.after(awaited.max(outage.since), limit);
     if series.signal == Signal::Verify {
         // One attempt may take minutes, so attempts go on for as long as they pass.
         return series.samples.last().is_some_and(|last| last.result.is_error() && last.start >= end);
     }
     timeline.until >= end
-}
-
-/// When a pending `signal` will have missed its recovery, if it keeps failing. A new fault before that time
-/// could repair the system, and so hide the failure.
-pub fn decision_deadline(timeline: &Timeline, signal: &Signal, now: Time) -> Time {
-    let limits = timeline.limits;
-    // A stalled backlog has missed its deadline only when each key was read after it. So the wait counts from
-    // the oldest of the latest reads, which is the end of the last sample.
-    let since = (timeline.series(signal).and_then(|series| series.samples.last()))
-        .filter(|last| signal.is_of_backlog() && last.result.is_error())
-        .filter(|last| backlog_progress(limits, last.start, now) >= Progress::Slow)
-        .map_or(timeline.healed, |last| last.end.max(timeline.healed));
-    since + limits.catch_up_timeout() + limits.min_failure
 }
 
 /// How long a backlog has been without progress, from best to worst.
@@ -53,9 +43,9 @@ pub enum Progress {
     Stopped,
 }
 
-/// Rates a backlog that last made progress at the time `last`.
-pub fn backlog_progress(limits: Limits, last: Time, now: Time) -> Progress {
-    match now.since(last) {
+/// Rates a backlog that has made no progress for this much active time.
+pub fn backlog_progress(limits: Limits, idle: Duration) -> Progress {
+    match idle {
         idle if idle > limits.catch_up_timeout() => Progress::Stopped,
         idle if idle >= limits.timeout => Progress::Overdue,
         idle if idle >= limits.min_failure => Progress::Slow,

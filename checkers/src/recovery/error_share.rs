@@ -30,7 +30,7 @@ struct BadPeriod {
 }
 
 pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
-    let start = if series.signal == Signal::Requests { service_start(timeline) } else { timeline.healed };
+    let start = if series.signal.is_of_all_requests() { service_start(timeline) } else { timeline.healed };
     let samples: Vec<&Sample> = (series.samples.iter())
         .filter(|sample| sample.start >= start)
         .skip_while(|sample| sample.result != SampleResult::Ok)
@@ -44,11 +44,13 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         allowed = allowed.max(1.0 / HEALTH_WINDOW as f64);
     }
 
+    let stalls = &timeline.stalls;
     let mut window = Window::default();
     let mut bad: Option<BadPeriod> = None;
     let mut working_since = timeline.healed;
     for (position, sample) in samples.iter().enumerate() {
-        window.advance(&samples[..=position], size, sample.end - timeline.limits.min_failure);
+        let horizon = stalls.to_wall(stalls.to_active(sample.end) - timeline.limits.min_failure);
+        window.advance(&samples[..=position], size, horizon);
         if window.results.share() <= allowed {
             bad = None;
             continue;
@@ -104,11 +106,11 @@ fn window_size(timeline: &Timeline, series: &Series) -> u64 {
 /// Whether `count` results, collected since the time `first`, are enough to estimate the error rate.
 fn has_enough_samples(timeline: &Timeline, series: &Series, first: Time, count: u64) -> bool {
     let size = window_size(timeline, series);
-    let elapsed = timeline.until.since(first);
+    let elapsed = timeline.active(first, timeline.until);
     let is_slow = elapsed >= timeline.limits.sampling_time;
     // A workload may send too few requests to ever fill the window. Health checks and `verify` need no such
     // exception, since they can be repeated.
-    let is_out_of_requests = series.signal == Signal::Requests
+    let is_out_of_requests = series.signal.is_of_all_requests()
         && (timeline.is_closed || is_slow && elapsed >= timeline.limits.timeout);
     count >= size || is_slow && count * SLOW_DIVISOR >= size || is_out_of_requests
 }

@@ -22,14 +22,14 @@ pub(super) fn judge(timeline: &Timeline, series: &Series) -> State {
         if !sample.result.is_error() {
             fresh += u64::from(sample.count);
             fresh_until = sample.end;
-        } else if sample.start.since(first.start) >= limits.catch_up_timeout() {
+        } else if timeline.active(first.start, sample.start) >= limits.catch_up_timeout() {
             return State::Missed(outage);
         } else {
             last_stale = Some(sample.end);
             fresh = 0;
         }
     }
-    let has_lasted = fresh_until.since(last_stale.unwrap_or(first.start)) >= limits.sampling_time;
+    let has_lasted = timeline.active(last_stale.unwrap_or(first.start), fresh_until) >= limits.sampling_time;
     if fresh / FRESH_ANSWERS > outage.results.errors || has_lasted && fresh >= FEW_ANSWERS {
         State::Working(last_stale.unwrap_or(timeline.healed))
     } else {

@@ -12,7 +12,7 @@
 //!
 //! A signal has *missed* its recovery if it still fails after the timeout, and has failed for
 //! [`min_failure`](Limits::min_failure). Only samples are evidence, so an idle system never misses one.
-//! `deadlines` has these times, and supplies them to the run.
+//! `deadlines` has these times, which leave out the stalls of the machine.
 //!
 //! ```
 //! use std::time::Duration;
@@ -38,7 +38,7 @@ mod fresh_reads;
 mod tests;
 
 pub use baseline::{has_start_errors, has_too_many_errors};
-pub use deadlines::{Progress, backlog_progress, decision_deadline};
+pub use deadlines::{Progress, backlog_progress};
 use deadlines::{has_waited_enough, is_overdue};
 use rashomon_core::Time;
 pub use rashomon_core::recovery::{
@@ -88,6 +88,7 @@ fn apply_rules(timeline: &Timeline) -> Judgement {
             Signal::Requests | Signal::Health(_) | Signal::Verify => {
                 vec![error_share::judge(timeline, series), streaks::judge(timeline, series)]
             }
+            Signal::Errors(_) => vec![error_share::judge(timeline, series)],
             Signal::FreshReads => vec![fresh_reads::judge(timeline, series)],
             _ => vec![streaks::judge(timeline, series)],
         };

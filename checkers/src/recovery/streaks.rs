@@ -84,9 +84,8 @@ fn needs_sample(timeline: &Timeline, signal: &Signal) -> bool {
     match signal {
         // A workload may send an operation rarely, or only at its start.
         Signal::Operation(_) | Signal::OperationAt(..) | Signal::Writes => {
-            !timeline.is_closed
-                && timeline.until
-                    < super::error_share::service_start(timeline) + timeline.limits.sampling_time
+            let start = super::error_share::service_start(timeline);
+            !timeline.is_closed && timeline.active(start, timeline.until) < timeline.limits.sampling_time
         }
         _ => true,
     }

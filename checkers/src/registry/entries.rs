@@ -65,7 +65,7 @@ fn bank(setup: &Setup<'_>) -> Box<dyn Checker> {
 
 /// A checker of one session guarantee, or of all.
 const fn session(name: &'static str, build: fn(&Setup<'_>) -> Box<dyn Checker>) -> CheckerEntry {
-    CheckerEntry { can_begin_with: |_| true, is_conclusive: true, ..CheckerEntry::new(name, build) }
+    CheckerEntry { can_begin_with: |_| true, ..CheckerEntry::new(name, build) }
 }
 
 fn only(guarantee: Guarantee, setup: &Setup<'_>) -> Box<dyn Checker> {
@@ -78,14 +78,13 @@ const fn model(
     aliases: &'static [&'static str],
     build: fn(&Setup<'_>) -> Box<dyn Checker>,
 ) -> CheckerEntry {
-    CheckerEntry {
-        aliases,
-        has_search: true,
-        is_by_key: true,
-        is_conclusive: true,
-        ..CheckerEntry::new(name, build)
-    }
+    CheckerEntry { aliases, has_search: true, is_by_key: true, ..CheckerEntry::new(name, build) }
 }
+
+const LOST_ELEMENT: &[&str] = &["lost-element"];
+/// What the final reads of replicas show if they have not converged.
+const UNSETTLED_SET: &[&str] = &["lost-element", "resurrected-element", "divergent-reads"];
+const UNSETTLED_COUNTER: &[&str] = &["wrong-sum", "divergent-reads"];
 
 /// All checkers. This is a static because a constant would make other crates compile all checkers again.
 pub(super) static CHECKERS: &[CheckerEntry] = &[
@@ -129,56 +128,60 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     model("linearizable-mutex", &["mutex"], |setup| mutex(Mutex::plain(), setup)).of("lock"),
     model("linearizable-fenced-mutex", &["lock"], |setup| mutex(Mutex::fenced(), setup)).of("lock"),
     model("linearizable-bank", &[], |setup| setup.linearizable(Bank::new(BANK))).of("bank"),
-    CheckerEntry {
-        is_conclusive: true,
-        ..CheckerEntry::new("process-crash-register", |_| Box::new(ProcessCrash::Single)).on(Data::Registers)
-    },
-    CheckerEntry {
-        is_conclusive: true,
-        ..CheckerEntry::new("process-crash-replicas", |_| Box::new(ProcessCrash::Replicated))
-            .on(Data::Registers)
-    },
-    CheckerEntry {
-        is_conclusive: true,
-        ..CheckerEntry::new("ephemeral-mutex", |_| Box::new(EphemeralMutex::Plain)).of("lock")
-    },
-    CheckerEntry {
-        is_conclusive: true,
-        ..CheckerEntry::new("ephemeral-fenced-mutex", |_| Box::new(EphemeralMutex::Fenced)).of("lock")
-    },
+    CheckerEntry::new("process-crash-register", |_| Box::new(ProcessCrash::Single)).on(Data::Registers),
+    CheckerEntry::new("process-crash-replicas", |_| Box::new(ProcessCrash::Replicated)).on(Data::Registers),
+    CheckerEntry::new("ephemeral-mutex", |_| Box::new(EphemeralMutex::Plain)).of("lock"),
+    CheckerEntry::new("ephemeral-fenced-mutex", |_| Box::new(EphemeralMutex::Fenced)).of("lock"),
     // Sets, queues and counters.
     CheckerEntry {
         aliases: &["set-full"],
         is_by_key: true,
-        ..CheckerEntry::new("set", |setup| Box::new(Set::with_lag(setup.lag))).of("set").on(Data::Sets)
+        ..CheckerEntry::new("set", |_| Box::new(Set::default()))
+            .of("set")
+            .on(Data::Sets)
+            .provisional(LOST_ELEMENT)
     },
-    CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only())).of("set").on(Data::Sets),
-    CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())),
+    CheckerEntry::new("g-set", |_| Box::new(EventualSet::grow_only()))
+        .provisional(UNSETTLED_SET)
+        .of("set")
+        .on(Data::Sets),
+    CheckerEntry::new("broadcast", |_| Box::new(EventualSet::broadcast())).provisional(UNSETTLED_SET),
     CheckerEntry {
         is_by_key: true,
-        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove())).of("set").on(Data::Sets)
+        ..CheckerEntry::new("or-set", |_| Box::new(EventualSet::observed_remove()))
+            .provisional(UNSETTLED_SET)
+            .of("set")
+            .on(Data::Sets)
     },
     CheckerEntry::new("unordered-queue", |_| Box::new(UnorderedQueue)).of("queue"),
-    CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default())).of("queue").on(Data::Queues),
-    CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks())).of("queue").on(Data::Queues),
+    CheckerEntry::new("total-queue", |_| Box::new(TotalQueue::default()))
+        .provisional(LOST_ELEMENT)
+        .of("queue")
+        .on(Data::Queues),
+    CheckerEntry::new("ack-queue", |_| Box::new(TotalQueue::with_acks()))
+        .provisional(LOST_ELEMENT)
+        .of("queue")
+        .on(Data::Queues),
     CheckerEntry::new("counter", |_| Box::new(counters::Counter)).of("counter"),
-    CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only())).of("counter"),
-    CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative())).of("counter"),
-    CheckerEntry { is_conclusive: true, ..CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)) },
-    CheckerEntry {
-        is_conclusive: true,
-        ..CheckerEntry::new("records", |setup| Box::new(Records { lag: setup.lag.cloned() }))
-            .of("record")
-            .on(Data::Registers)
-    },
+    CheckerEntry::new("g-counter", |_| Box::new(EventualCounter::grow_only()))
+        .provisional(UNSETTLED_COUNTER)
+        .of("counter"),
+    CheckerEntry::new("pn-counter", |_| Box::new(EventualCounter::positive_negative()))
+        .provisional(UNSETTLED_COUNTER)
+        .of("counter"),
+    CheckerEntry::new("unique-ids", |_| Box::new(UniqueIds)),
+    CheckerEntry::new("records", |setup| Box::new(Records { never_lags: setup.never_lags }))
+        .provisional(&["lost-record", "unfinished-job"])
+        .of("record")
+        .on(Data::Registers),
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
-    CheckerEntry {
-        is_by_key: true,
-        is_conclusive: true,
-        ..CheckerEntry::new("consensus", |_| Box::new(Consensus))
-    },
-    CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)),
+    CheckerEntry { is_by_key: true, ..CheckerEntry::new("consensus", |_| Box::new(Consensus)) },
+    CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)).provisional(&[
+        "wrong-owner",
+        "divergent-lookups",
+        "unknown-owner",
+    ]),
     CheckerEntry {
         is_by_key: true,
         ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)).of("lock")
@@ -186,14 +189,12 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     // Transactions.
     CheckerEntry {
         has_levels: true,
-        is_conclusive: true,
         accepts_stale_reads: true,
         ..CheckerEntry::new("list-append", |setup| isolated(Isolated::lists(), setup)).on(Data::Sets)
     },
     CheckerEntry {
         has_levels: true,
         can_begin_with: |value| !value.is_null(),
-        is_conclusive: true,
         accepts_stale_reads: true,
         ..CheckerEntry::new("rw-register", |setup| {
             isolated(Isolated::registers_beginning_with(setup.initial.clone()), setup)
@@ -203,21 +204,19 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry {
         can_begin_with: |value| Balances::parse(value).is_ok(),
         is_by_key: true,
-        is_conclusive: true,
         ..CheckerEntry::new("bank", bank).of("bank")
     },
     CheckerEntry {
         is_by_key: true,
-        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment)).of("bank")
+        ..CheckerEntry::new("atomic-commitment", |_| Box::new(AtomicCommitment))
+            .provisional(&["lost-commit", "reversed-decision"])
+            .of("bank")
     },
     CheckerEntry::new("long-fork", |_| Box::new(LongFork)),
     CheckerEntry::new("causal-reverse", |_| Box::new(CausalReverse)),
     CheckerEntry::new("adya", |_| Box::new(Adya)),
     // Sessions.
-    CheckerEntry {
-        is_conclusive: false,
-        ..session("sequential", |setup| Box::new(Sequential::of(setup.register())))
-    },
+    session("sequential", |setup| Box::new(Sequential::of(setup.register()))).provisional(&["garbage-read"]),
     CheckerEntry {
         accepts_stale_reads: true,
         ..session("session-guarantees", |setup| Box::new(SessionGuarantees::default().of(setup.register())))
@@ -229,8 +228,8 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     session("writes-follow-reads", |setup| only(Guarantee::WritesFollowReads, setup)),
     CheckerEntry::new("causal", |_| Box::new(Causal)),
     // Logs.
-    CheckerEntry::new("kafka", |_| Box::new(Kafka)).on(Data::Logs),
-    CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)),
+    CheckerEntry::new("kafka", |_| Box::new(Kafka)).provisional(&["lost-write"]).on(Data::Logs),
+    CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)).provisional(&["never-processed"]),
     CheckerEntry::new("watch", |_| Box::new(Watch)),
     CheckerEntry::new("files", |_| Box::new(Files)).of("file"),
     CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).of("file"),

@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 
 use rashomon_core::{Value, Verdict};
 
-use crate::collections::lag::Lag;
 use crate::consistency::Data;
 use crate::formats::Format;
 use crate::isolation::Level;
@@ -48,8 +47,9 @@ pub struct CheckerEntry {
     pub has_levels: bool,
     /// Whether it checks each key independently, so that a long history can be checked key by key.
     pub is_by_key: bool,
-    /// Whether a violation in a prefix of a history is final, so that a live run can stop early.
-    pub is_conclusive: bool,
+    /// The anomalies that more time or a later read could undo, such as a lost element. They count only after
+    /// the final reads. All other anomalies are certain in any prefix of a history, and end a live run.
+    pub provisional: &'static [&'static str],
     /// Whether it may accept final reads that lack acknowledged writes. A run then also checks durability.
     pub accepts_stale_reads: bool,
     /// The anomalies that it reports when the workload's closing phase has waited for its whole timeout.
@@ -62,6 +62,7 @@ pub struct CheckerEntry {
 
 /// What a checker must know of a history before it reads it.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub(crate) struct Setup<'a> {
     /// The name that the checker has in its verdicts.
     pub(crate) name: &'static str,
@@ -78,8 +79,8 @@ pub(crate) struct Setup<'a> {
     /// Whether the history comes from our `bank` workload, in which transfers have ids and all banks start
     /// with the same balances.
     pub(crate) has_transfer_ids: bool,
-    /// How far reads may lag, if the system has said so.
-    pub(crate) lag: Option<&'a Lag>,
+    /// Whether reads are known not to lag.
+    pub(crate) never_lags: bool,
 }
 
 impl Setup<'_> {
@@ -92,7 +93,7 @@ impl Setup<'_> {
         format: Format::Jsonl,
         nil_reads_anything: false,
         has_transfer_ids: true,
-        lag: None,
+        never_lags: false,
     };
 
     /// The checker of linearizability for a model.
@@ -118,7 +119,7 @@ impl CheckerEntry {
             has_search: false,
             has_levels: false,
             is_by_key: false,
-            is_conclusive: false,
+            provisional: &[],
             accepts_stale_reads: false,
             timeout_anomalies: &[],
             data: None,
@@ -136,6 +137,11 @@ impl CheckerEntry {
         CheckerEntry { data: Some(data), ..self }
     }
 
+    /// Sets the [provisional](Self::provisional) anomalies.
+    const fn provisional(self, provisional: &'static [&'static str]) -> CheckerEntry {
+        CheckerEntry { provisional, ..self }
+    }
+
     /// The documentation of the checker. An external checker has only a summary.
     pub fn description(&self) -> Description {
         match external(self.name) {
@@ -148,12 +154,12 @@ impl CheckerEntry {
 
     /// The checker for histories that our own workloads record. `isolation` defaults to the strongest level.
     pub fn checker(&self, isolation: Option<Level>) -> Box<dyn Checker> {
-        self.checker_with_lag(isolation, None)
+        self.checker_of_system(isolation, false)
     }
 
-    /// Like [`Self::checker`], for a system that may have said how far its reads lag.
-    pub fn checker_with_lag(&self, isolation: Option<Level>, lag: Option<&Lag>) -> Box<dyn Checker> {
-        (self.build)(&Setup { name: self.name, isolation, lag, ..Setup::RUN })
+    /// Like [`Self::checker`], for a system whose reads may be known not to lag.
+    pub fn checker_of_system(&self, isolation: Option<Level>, never_lags: bool) -> Box<dyn Checker> {
+        (self.build)(&Setup { name: self.name, isolation, never_lags, ..Setup::RUN })
     }
 
     /// Whether its objects can begin with this value.

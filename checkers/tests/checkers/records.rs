@@ -1,6 +1,5 @@
 //! Records with ids that the server makes.
 
-use rashomon_checkers::collections::lag::Lag;
 use rashomon_checkers::collections::records::Records;
 use rashomon_checkers::{Budget, Checker, notation};
 use rashomon_core::Validity;
@@ -67,7 +66,7 @@ fn a_record_has_vanished_only_if_it_was_found_and_the_system_went_on_without_it(
             [CREATE, &fetch(first), &fetch(MISSING), between, &fetch(MISSING), &fetch("7")].concat();
         let verdict = check(RECORDS, &history);
         assert_eq!(verdict.valid, Validity::Valid);
-        let without_lag = Records { lag: Some(Lag::default()) };
+        let without_lag = Records { never_lags: true };
         without_lag.check(&notation::history(&history), &Budget::unlimited()).valid == Validity::Unknown
     };
     assert!(has_vanished("7", &other));

@@ -19,6 +19,7 @@ mod requests;
 mod address;
 mod server;
 mod stream;
+mod timeout;
 mod tls;
 mod value_size;
 
@@ -39,5 +40,6 @@ pub use requests::ANY_FIELD;
 pub use server::{Endpoint, NewSocket};
 pub use shared_state::SharedState;
 pub use template::{Template, plain, split_command};
+pub use timeout::{TimeLeft, within};
 pub use tls::Tls;
 pub use value_size::{DamagedValue, ValueSize};

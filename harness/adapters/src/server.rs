@@ -13,6 +13,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout_at};
 
 use crate::address::Address;
+use crate::timeout::{TimeLeft, within};
 
 /// Maximum number of idle connections per node.
 const MAX_IDLE: usize = 64;
@@ -29,7 +30,12 @@ pub(crate) type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send
 /// The clients' way to send requests to one node.
 pub trait Endpoint: Debug + Send + Sync {
     /// Sends a request and waits for its reply.
-    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a>;
+    fn request<'a>(
+        &'a self,
+        socket: NewSocket<'a>,
+        request: &'a Body,
+        time_left: TimeLeft<'a>,
+    ) -> PendingAttempt<'a>;
 
     /// Closes idle connections now, and the others after their current request.
     fn close_connections(&self);
@@ -104,8 +110,13 @@ struct Idle<C> {
 }
 
 impl<P: Protocol> Endpoint for Server<P> {
-    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a> {
-        Box::pin(self.attempt(socket, request, until))
+    fn request<'a>(
+        &'a self,
+        socket: NewSocket<'a>,
+        request: &'a Body,
+        time_left: TimeLeft<'a>,
+    ) -> PendingAttempt<'a> {
+        Box::pin(self.attempt(socket, request, time_left))
     }
 
     fn close_connections(&self) {
@@ -122,33 +133,33 @@ impl<P: Protocol> Server<P> {
         Server { address: address.into(), protocol, idle }
     }
 
-    async fn attempt(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Attempt {
+    async fn attempt(&self, socket: NewSocket<'_>, request: &Body, time_left: TimeLeft<'_>) -> Attempt {
         let generation = self.idle().generation;
-        let idle = self.take_idle(until).await;
+        let idle = self.take_idle(time_left).await;
         let is_reused = idle.is_some();
         let connection = match idle {
-            Some(connection) => Ok(Ok(connection)),
-            None => timeout_at(until, self.connect(socket)).await,
+            Some(connection) => Some(Ok(connection)),
+            None => within(time_left, self.connect(socket)).await,
         };
         // Without a connection nothing was sent, whatever the reason.
-        let Ok(Ok(mut connection)) = connection else { return Attempt::Refused };
-        let result = timeout_at(until, self.protocol.exchange(&mut connection, request)).await;
+        let Some(Ok(mut connection)) = connection else { return Attempt::Refused };
+        let result = within(time_left, self.protocol.exchange(&mut connection, request)).await;
         match result {
-            Ok(Ok(_)) if is_reused => self.learn(KeepAlive::Supported, generation),
-            Ok(Err(_)) if is_reused && !connection.is_reusable() => {
+            Some(Ok(_)) if is_reused => self.learn(KeepAlive::Supported, generation),
+            Some(Err(_)) if is_reused && !connection.is_reusable() => {
                 self.learn(KeepAlive::Unsupported, generation);
             }
             _ => {}
         }
         let reason = match result {
-            Ok(Ok(attempt)) => {
+            Some(Ok(attempt)) => {
                 self.keep(connection, generation);
                 return attempt;
             }
-            Ok(Err(Attempt::Indeterminate(reason))) => reason,
-            Ok(Err(attempt)) => return attempt,
+            Some(Err(Attempt::Indeterminate(reason))) => reason,
+            Some(Err(attempt)) => return attempt,
             // The connection is closed, so a late reply is never mistaken for the next reply.
-            Err(_) => "timed out".to_owned(),
+            None => "timed out".to_owned(),
         };
         if connection.may_have_effect() {
             Attempt::Indeterminate(reason)
@@ -173,7 +184,7 @@ impl<P: Protocol> Server<P> {
         }
     }
 
-    async fn take_idle(&self, until: Instant) -> Option<P::Connection> {
+    async fn take_idle(&self, time_left: TimeLeft<'_>) -> Option<P::Connection> {
         loop {
             let (connection, replied) = self.idle().connections.pop()?;
             let keep_alive = self.idle().keep_alive;
@@ -183,7 +194,7 @@ impl<P: Protocol> Server<P> {
                 // Wait to see whether the server closes this connection. Opening another connection instead
                 // could hang, since a single-threaded server may still be reading from this one.
                 KeepAlive::Unknown => {
-                    let delay = CLOSE_DELAY.min(until.duration_since(Instant::now()) / 4);
+                    let delay = CLOSE_DELAY.min(time_left() / 4);
                     let stream = connection.stream();
                     let _ = timeout_at(replied + delay, stream.peek(&mut [0])).await;
                 }

@@ -21,6 +21,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::rpc::{Body, ErrorCode, Meaning, RpcError};
 use crate::{NodeId, Time, Value};
 
@@ -94,10 +96,17 @@ pub struct Reason {
 }
 
 /// What the failure of an op says about the health of the system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum ReasonKind {
-    /// There was no answer, or an answer that refuses service.
+    /// A node refused service: the connection, or the request with an error that promises no effect.
     Unavailable,
+    /// A node sent an error that leaves the outcome open, or the connection broke.
+    Indeterminate,
+    /// No answer came in time.
+    TimedOut,
+    /// The harness could not send the request, so the failure says nothing about the system.
+    Unsent,
     /// A node asked the client to send fewer requests.
     Throttled,
     /// A node aborted the request, and its error code does not say why.
@@ -106,6 +115,26 @@ pub enum ReasonKind {
     Declined,
     /// A node does not understand the request: it is malformed or not supported.
     Rejected,
+}
+
+impl ReasonKind {
+    /// The ways in which a system can fail to serve a request.
+    pub const ERRORS: [ReasonKind; 4] =
+        [ReasonKind::Unavailable, ReasonKind::Indeterminate, ReasonKind::TimedOut, ReasonKind::Aborted];
+
+    /// Says what has happened to several requests, as in "3 requests timed out".
+    pub fn describe(self) -> &'static str {
+        match self {
+            ReasonKind::Unavailable => "were refused",
+            ReasonKind::Indeterminate => "got an error with an unknown outcome",
+            ReasonKind::TimedOut => "timed out",
+            ReasonKind::Unsent => "were never sent",
+            ReasonKind::Throttled => "were throttled",
+            ReasonKind::Aborted => "were aborted",
+            ReasonKind::Declined => "were declined",
+            ReasonKind::Rejected => "were not understood",
+        }
+    }
 }
 
 impl From<String> for Reason {
@@ -143,6 +172,19 @@ impl Attempt {
     #[must_use]
     pub fn classified(self, kind: ReasonKind) -> Attempt {
         Attempt::Classified(kind, Box::new(self))
+    }
+
+    /// Marks an attempt that has used up its time without an answer.
+    #[must_use]
+    pub fn timed_out(self) -> Attempt {
+        match &self {
+            Attempt::Indeterminate(_)
+            | Attempt::Refused
+            | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. }) => {
+                self.classified(ReasonKind::TimedOut)
+            }
+            _ => self,
+        }
     }
 
     /// Converts a missing-key error into a successful read of `null`, if `request` reads a key. Checkers can
@@ -277,7 +319,10 @@ impl Attempts {
             Attempt::Classified(kind, inner) => (Some(kind), *inner),
             other => (None, other),
         };
-        self.kind = kind.or(self.kind);
+        // The deadline may cut a retry short. The earlier error is then the better description.
+        if kind != Some(ReasonKind::TimedOut) || self.count == 0 {
+            self.kind = kind.or(self.kind);
+        }
         self.count += 1;
         let node = self.trying.take().expect("an attempt is in progress");
         let may_go_on = match std::mem::replace(&mut self.fallback, Fallback::Always) {
@@ -356,7 +401,10 @@ impl Attempts {
     }
 
     fn give_up(&self) -> Outcome {
-        let kind = self.kind.unwrap_or(ReasonKind::Unavailable);
+        let kind = match (self.kind, &self.doubt) {
+            (None | Some(ReasonKind::Unavailable), Some(_)) => ReasonKind::Indeterminate,
+            (kind, _) => kind.unwrap_or(ReasonKind::Unavailable),
+        };
         let reason =
             |(node, attempt): &(NodeId, Attempt)| Reason { kind, text: format!("{node}: {attempt}") };
         match (&self.doubt, &self.refusal) {

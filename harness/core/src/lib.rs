@@ -14,6 +14,7 @@
 mod id;
 mod seed;
 mod time;
+mod stalls;
 
 mod clock;
 mod op;
@@ -105,6 +106,7 @@ pub use protocol::{Context, Effect, Node, Protocol, Ticket};
 pub use role::{Role, RoleInfo, Roles, Serves, Wipes};
 pub use scenario::{CustomScenario, Recovery, Scenario, ScenarioStep};
 pub use seed::{Rng, Seed};
+pub use stalls::{ActiveClock, Deadline, Stall, StallSource, Stalls};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::{closest_name, unknown, unknown_of};
 pub use system::{

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultId, NodeId, ReasonKind, Time};
+use crate::{FaultId, NodeId, ReasonKind, Stalls, Time};
 
 /// Consecutive equal results are stored as one sample if they end within this time, which keeps timelines
 /// small.
@@ -32,6 +32,9 @@ pub enum Signal {
     /// All requests of the workload together. Their share of errors must return to what it was before the
     /// first fault.
     Requests,
+    /// The same requests, of which only those with this kind of error count as failed. So errors of the
+    /// baseline excuse only errors of their own kind.
+    Errors(ReasonKind),
     /// The node passes its own health check.
     Health(NodeId),
     /// The reads at the end of the run succeed through this node.
@@ -53,7 +56,13 @@ pub enum Signal {
 impl Signal {
     /// Whether the samples are requests of the workload.
     pub fn is_of_requests(&self) -> bool {
-        matches!(self, Signal::Operation(_) | Signal::Writes | Signal::OperationAt(..) | Signal::Requests)
+        matches!(self, Signal::Operation(_) | Signal::Writes | Signal::OperationAt(..))
+            || self.is_of_all_requests()
+    }
+
+    /// Whether each request of the workload is a sample.
+    pub fn is_of_all_requests(&self) -> bool {
+        matches!(self, Signal::Requests | Signal::Errors(_))
     }
 
     /// Whether the samples show if acknowledged work is visible.
@@ -70,6 +79,7 @@ impl fmt::Display for Signal {
             Signal::Writes => f.write_str("writes"),
             Signal::OperationAt(name, node) => write!(f, "`{name}` at {node}"),
             Signal::Requests => f.write_str("requests"),
+            Signal::Errors(kind) => write!(f, "requests that {}", kind.describe()),
             Signal::Health(node) => write!(f, "health check of {node}"),
             Signal::FinalReads(node) => write!(f, "final reads through {node}"),
             Signal::Scenario => f.write_str("requests of the scenario"),
@@ -246,6 +256,9 @@ pub struct Timeline {
     pub is_closed: bool,
     /// The limits.
     pub limits: Limits,
+    /// The stalls since `from`. All limits count active time.
+    #[serde(default, skip_serializing_if = "Stalls::is_empty")]
+    pub stalls: Stalls,
     /// The signals that must work, in their order.
     pub series: Vec<Series>,
 }
@@ -261,8 +274,19 @@ impl Timeline {
             awaited: None,
             is_closed: false,
             limits,
+            stalls: Stalls::NONE,
             series: Vec::new(),
         }
+    }
+
+    /// Takes over those stalls of the run that concern this timeline.
+    pub fn set_stalls(&mut self, of_run: &Stalls) {
+        self.stalls = of_run.within(self.from..Time::MAX).collect();
+    }
+
+    /// The active time between two moments.
+    pub fn active(&self, from: Time, until: Time) -> Duration {
+        self.stalls.active(from..until)
     }
 
     /// Adds a signal that must work, unless the timeline has it already.

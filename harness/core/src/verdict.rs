@@ -64,7 +64,7 @@ pub enum Cause {
     Budget,
     /// The system failed, possibly because of a fault that it is not required to survive.
     Inconclusive,
-    /// The machine was too busy for a system to keep its deadlines.
+    /// The machine stalled, or was too slow for the system.
     Starved,
     /// The run was interrupted.
     Interrupted,

@@ -77,6 +77,16 @@ pub fn state(pid: i32) -> Option<char> {
     Entry::read(pid).map(|entry| entry.state)
 }
 
+/// The parent of a process, if that process exists.
+pub fn parent(pid: i32) -> Option<i32> {
+    Entry::read(pid).map(|entry| entry.parent)
+}
+
+/// The ids of all processes, in no particular order.
+pub fn processes() -> io::Result<impl Iterator<Item = i32>> {
+    Ok(std::fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()))
+}
+
 /// Whether each thread of a process has stopped or ended.
 pub fn is_stopped(pid: i32) -> bool {
     Entry::threads(pid).all(|(_, thread)| thread.is_stopped())

@@ -60,18 +60,28 @@ pub fn peak_memory(pid: i32) -> Option<u64> {
     Some(Status::from_file(format!("/proc/{pid}/status")).ok()?.vmhwm? * 1024)
 }
 
-/// The running time and the time spent waiting for a CPU, for each thread of a process. `name` selects only
-/// the threads with that name. Empty if the process has ended.
-pub fn thread_times(pid: i32, name: Option<&str>) -> Vec<(u32, [Duration; 2])> {
+/// What the scheduler has counted for a thread since its start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ThreadTimes {
+    /// The time on a CPU.
+    pub running: Duration,
+    /// The time spent waiting for a CPU. A wait is counted only when it ends.
+    pub waiting: Duration,
+    /// How often the thread has got a CPU.
+    pub slices: u64,
+}
+
+/// The times of each thread of a process, by thread id. Empty if the process has ended, or if the kernel has
+/// no scheduler statistics.
+pub fn thread_times(pid: i32) -> impl Iterator<Item = (i32, ThreadTimes)> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let times = |thread: std::fs::DirEntry| {
-        let read = |file| std::fs::read_to_string(thread.path().join(file)).ok();
-        if name.is_some_and(|name| read("comm").is_none_or(|own| own.trim_end() != name)) {
-            return None;
-        }
+    threads.filter_map(|thread| {
         let stat = Schedstat::from_file(thread.path().join("schedstat")).ok()?;
-        let times = [stat.sum_exec_runtime, stat.run_delay].map(Duration::from_nanos);
+        let times = ThreadTimes {
+            running: Duration::from_nanos(stat.sum_exec_runtime),
+            waiting: Duration::from_nanos(stat.run_delay),
+            slices: stat.pcount,
+        };
         Some((thread.file_name().to_str()?.parse().ok()?, times))
-    };
-    threads.filter_map(times).collect()
+    })
 }

@@ -47,6 +47,7 @@ mod pods;
 
 mod trace;
 mod clock;
+mod stalls;
 mod error;
 pub mod logging;
 
@@ -63,6 +64,6 @@ pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};
 pub use subprocess::Subprocess;
-pub use supervisor::{FILTER_THREAD, Traps, check_clocks, check_slow_disks, check_threads, holdable_calls};
+pub use supervisor::{Traps, check_clocks, check_slow_disks, check_threads, holdable_calls};
 pub use trace::Tracer;
 pub use world::{LiveWorld, Network};

@@ -39,7 +39,7 @@ use std::time::Duration;
 
 use random::RandomFaults;
 pub use random::{REACTION, up_to};
-use rashomon_core::{Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
+use rashomon_core::{ActiveClock, Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
 use rashomon_plan::{MaxDown, Nemesis, Pacing};
 
 use adaptive::AdaptiveNemesis;
@@ -92,6 +92,8 @@ pub struct FaultScheduler {
     strategy: Box<dyn Strategy>,
     /// How many nodes the faults may make unavailable at once.
     pub max_down: MaxDown,
+    /// The plan's times are active time, so a stall shortens neither a fault nor the wait after it.
+    clock: ActiveClock,
     /// The time from which the plan's times count. It is not zero, since a program may need seconds to start.
     start: Time,
     /// How far the plan was postponed. `start` includes this time.
@@ -129,7 +131,19 @@ impl FaultScheduler {
 
     fn with(strategy: Box<dyn Strategy>, nemesis: &Nemesis, rng: Rng) -> FaultScheduler {
         let max_down = nemesis.random().map_or(MaxDown::All, |random| random.max_down);
-        FaultScheduler { rng, strategy, max_down, start: Time::ZERO, postponed: Duration::ZERO }
+        FaultScheduler {
+            rng,
+            strategy,
+            max_down,
+            clock: ActiveClock::default(),
+            start: Time::ZERO,
+            postponed: Duration::ZERO,
+        }
+    }
+
+    /// Leaves the stalls of this clock out of the plan's times.
+    pub fn with_clock(self, clock: ActiveClock) -> FaultScheduler {
+        FaultScheduler { clock, ..self }
     }
 
     /// Counts the times of the plan from `now`.
@@ -139,13 +153,13 @@ impl FaultScheduler {
 
     /// Shifts the rest of the plan, and extends the run by as much.
     pub fn postpone(&mut self, time: Duration) {
-        self.start = self.start + time;
+        self.start = self.clock.deadline(self.start, time).time();
         self.postponed += time;
     }
 
-    /// The time since the start of the run.
+    /// The active time since the start of the plan.
     fn elapsed(&self, now: Time) -> Time {
-        Time::ZERO + now.since(self.start)
+        self.clock.active(self.start..now).into()
     }
 
     /// Handles something that has happened at `now`.
@@ -161,7 +175,7 @@ impl FaultScheduler {
 
     /// When the next command is due; `None` if it waits for a probe.
     pub fn next_due(&self) -> Option<Time> {
-        self.strategy.next_due().map(|due| self.start + due.since(Time::ZERO))
+        self.strategy.next_due().map(|due| self.clock.deadline(self.start, due.since(Time::ZERO)).time())
     }
 
     /// The commands that are due at `now`, in order.

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, Time, Value};
+use rashomon_core::{FaultId, Stalls, Time, Value};
 use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
 use crate::{Nemesis, PlanError, PlanFile, RecordedFault, is_first_start};
@@ -19,7 +19,7 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     let wrong = |reason: String| PlanError { origin: run.display().to_string(), line: None, reason };
     let folder = RunFolder::open(run).map_err(|error| wrong(error.to_string()))?;
     let (mut file, _) = crate::read(&folder.plan_file())?;
-    let schedule = folder
+    let mut schedule = folder
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
         .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
@@ -28,16 +28,19 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     }
     // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
     // took to start.
-    let totals = folder.verdict().ok().flatten().map(|verdict| verdict.totals);
+    let (totals, stalls) =
+        folder.verdict().ok().flatten().map(|verdict| (verdict.totals, verdict.stalls)).unzip();
+    let stalls = stalls.unwrap_or_default();
+    remove_stalls(&mut schedule.entries, &stalls);
     if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::adaptive)) {
         // The adaptive nemesis usually ends long before its time limit, so replay only as long as the run
         // took.
-        let tested = totals.tested.since(Time::ZERO).saturating_sub(waited(&schedule.entries, Time::MAX))
+        let tested = stalls.active(totals.tested_span()).saturating_sub(waited(&schedule.entries, Time::MAX))
             + Duration::from_secs(1);
         file.time_limit = file.time_limit.min(Some(tested));
     }
     let start = totals
-        .map(|totals| Duration::from_nanos(totals.start.0))
+        .map(|totals| stalls.active(Time::ZERO..totals.start))
         .filter(|start| !start.is_zero())
         .or_else(|| first_event(&folder.history_file()))
         .unwrap_or_default();
@@ -55,6 +58,14 @@ fn first_event(history: &Path) -> Option<Duration> {
     lines
         .find_map(|line| serde_json::from_str::<Value>(&line).ok()?["time"].as_u64())
         .map(Duration::from_nanos)
+}
+
+/// Converts the wall times of a schedule into active time, in which plans count.
+pub fn remove_stalls(entries: &mut [ScheduleEntry], stalls: &Stalls) {
+    for ScheduleEntry { time, waited, .. } in entries {
+        *waited = waited.map(|waited| stalls.active(*time - waited.since(Time::ZERO)..*time).into());
+        *time = stalls.to_active(*time);
+    }
 }
 
 /// The total time that faults have waited for their points before `until`.

@@ -37,6 +37,11 @@ impl TimeBudget {
         Some(self.length.saturating_sub(self.start.as_ref()?.elapsed()))
     }
 
+    /// The length of the whole budget. `None` without a deadline.
+    pub(crate) fn length(&self) -> Option<Duration> {
+        self.start.as_ref().map(|_| self.length)
+    }
+
     /// Whether work of this length ends before the deadline.
     pub(crate) fn fits(&self, work: Duration) -> bool {
         self.left().is_none_or(|left| work < left)

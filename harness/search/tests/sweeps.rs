@@ -1,12 +1,17 @@
 //! Simulations that take minutes without optimisation. `.ci/run sweeps` runs them in a release build.
 
 use std::sync::Once;
+use std::sync::atomic::AtomicBool;
 
-use rashomon_core::Validity;
+use rashomon_core::{History, Seed, Validity};
 use rashomon_plan::draw::plan_of;
 use rashomon_plan::registry::{self, Extensions};
 use rashomon_plan::{Faults, Plan, PlanFile, System, scenarios};
+use rashomon_run::progress::NoObserver;
+use rashomon_run::{SimulatedRun, Source, simulate};
 use rashomon_search::sweep::check;
+use rashomon_verdict::check::{Limits, ask};
+use rashomon_verdict::{Facts, provisional};
 
 fn register_systems() {
     static REGISTER: Once = Once::new();
@@ -45,6 +50,54 @@ fn short_runs_with_the_default_faults_are_valid() {
                 format!(r#"{{"version": 1, "system": "{name}", "time-limit": "{limit}", "seed": {seed}}}"#);
             let verdict = check(&plan(&text));
             assert_eq!(verdict.valid, Validity::Valid, "{text}: {}", verdict.summary);
+        }
+    }
+}
+
+/// Ctrl-C can end a run after any event, and a live run ends at its first firm anomaly.
+#[test]
+fn no_prefix_of_a_correct_history_has_a_firm_anomaly() {
+    const PREFIXES: usize = 40;
+    register_systems();
+    for system in correct_systems() {
+        let name = &system.name;
+        for (workload, seed) in
+            system.workloads.iter().flat_map(|workload| (0..4).map(move |seed| (workload, seed)))
+        {
+            let text = format!(
+                r#"{{"version": 1, "system": "{name}", "workload": "{workload}", "time-limit": "8s", "rate": 100}}"#
+            );
+            let plan = Plan { seed: Seed(seed), ..plan(&text) };
+            let SimulatedRun { verdict, history, .. } = simulate(
+                Source::Plan(&plan),
+                Limits::default(),
+                false,
+                &mut NoObserver,
+                &AtomicBool::new(false),
+            )
+            .unwrap();
+            let mut checkers: Vec<&str> = verdict.checkers.iter().map(|row| row.checker.as_str()).collect();
+            checkers.retain(|checker| rashomon_checkers::registry::is_builtin(checker));
+            let mut facts = Facts::default();
+            facts.rules.isolation = plan.isolation;
+            let ops = history.ops();
+            // The closing phase and the final reads are short, so try more moments at the end.
+            let moments = (0..ops.len())
+                .step_by(ops.len() / PREFIXES + 1)
+                .chain(ops.len().saturating_sub(PREFIXES)..ops.len());
+            for length in moments {
+                let prefix = History::new(ops[..length].to_vec()).unwrap();
+                for row in ask(&checkers, &[], &facts, &prefix, Limits::default())
+                    .into_iter()
+                    .map(provisional::firm_part)
+                {
+                    assert!(
+                        row.anomalies.is_empty(),
+                        "{name}, {workload}, seed {seed}, {length} events: {}",
+                        row.summary
+                    );
+                }
+            }
         }
     }
 }

@@ -9,7 +9,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use rashomon_checkers::collections::lag::Lag;
 use rashomon_checkers::durability::Durability;
 use rashomon_checkers::formats::{Format, HistorySource};
 use rashomon_checkers::registry::{ExternalChecker, find, is_builtin};
@@ -171,16 +170,14 @@ pub fn ask(
 pub(crate) fn checker(
     name: &str,
     own: &[ExternalChecker],
-    Facts { rules, record, .. }: &Facts,
+    Facts { rules, .. }: &Facts,
 ) -> Option<Box<dyn Checker>> {
     if let Some(checker) = own.iter().find(|checker| checker.name == name) {
         return Some((checker.make)());
     }
     // Without `settle`, only a single server is known not to lag.
-    let is_declared = if rules.settle.is_zero() { rules.has_one_server } else { rules.is_program };
-    let faults = record.faults.iter().map(|fault| fault.from..fault.until);
-    let lag = is_declared.then(|| Lag { settle: rules.settle, faults: faults.collect() });
-    Some(find(name)?.checker_with_lag(rules.isolation, lag.as_ref()))
+    let never_lags = rules.settle.is_zero() && rules.has_one_server;
+    Some(find(name)?.checker_of_system(rules.isolation, never_lags))
 }
 
 /// The result of a checker that this program does not have.
@@ -317,53 +314,9 @@ pub fn is_stuck(verdict: &Verdict) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{Cause, FaultKind, Phase, Time, Value};
+    use rashomon_core::Value;
 
     use super::*;
-    use crate::InjectedFault;
-    use crate::Record;
-
-    /// Checks a set with a `settle` of 5 s. The element 1 is added at the start. Each read is a time in
-    /// seconds and a result, and is final from second 100 on. Returns the cause of any doubt, and the
-    /// anomalies.
-    fn check_lagging_set(reads: &[(u64, &[u64])], record: Record) -> (Option<Cause>, String) {
-        let reads = reads.iter().map(|(second, result)| (*second, "read", Value::from(*result)));
-        let mut ops = Vec::new();
-        for (second, f, value) in [(0, "add", Value::from(1))].into_iter().chain(reads) {
-            for kind in ["invoke", "ok"] {
-                let value =
-                    if kind == "invoke" && second >= 100 { Phase::Final.into() } else { value.clone() };
-                let op = serde_json::json!({
-                    "index": ops.len(), "time": second * 1_000_000_000, "type": kind, "process": 0,
-                    "f": f, "key": "a", "value": value,
-                });
-                ops.push(serde_json::from_value(op).unwrap());
-            }
-        }
-        let history = History::new(ops).unwrap();
-        let mut facts = Facts { record, ..Facts::default() };
-        facts.rules.is_program = true;
-        facts.rules.settle = Duration::from_secs(5);
-        let verdicts = ask(&["set"], &[], &facts, &history, Limits::default());
-        assert_eq!(verdicts[0].valid == Validity::Unknown, verdicts[0].anomalies.is_empty());
-        let names: Vec<&str> = verdicts[0].anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        (verdicts[0].cause, names.join(", "))
-    }
-
-    #[test]
-    fn an_element_that_may_be_late_is_not_lost() {
-        let late = (Some(Cause::Inconclusive), String::new());
-        let lost = (None, "lost-element".to_owned());
-        let calm = || Record::new([].into());
-        assert_eq!(check_lagging_set(&[(60, &[])], calm()), late);
-        assert_eq!(check_lagging_set(&[(100, &[])], calm()), lost);
-        assert_eq!(check_lagging_set(&[(60, &[7])], calm()), (late.0, "phantom-element".to_owned()));
-
-        assert_eq!(check_lagging_set(&[(1, &[1]), (5, &[])], calm()), late);
-        assert_eq!(check_lagging_set(&[(1, &[1]), (7, &[])], calm()), lost);
-        let faults = vec![InjectedFault::new(FaultKind::Partition, Time::ZERO)];
-        assert_eq!(check_lagging_set(&[(1, &[1]), (7, &[])], Record { faults, ..calm() }), late);
-    }
 
     /// Checks durability in memory and from a file. Each line is `NODE TYPE VALUE` for a transaction, or
     /// `PROCESS TYPE VALUE read|write`. An invocation is added unless one is open. Final reads follow `end`.

@@ -14,7 +14,7 @@ use regex_lite::Regex;
 
 use crate::check::{self, Limits};
 use crate::known::{Evidence, Triage};
-use crate::{CheckedRun, Facts, MAX_MATCHED};
+use crate::{CheckedRun, Facts, MAX_MATCHED, provisional};
 
 /// Maximum length of a fatal line in a verdict, in characters.
 const MAX_LINE: usize = 1000;
@@ -142,6 +142,6 @@ impl Evidence for RunEvidence<'_> {
             check::ask(&[checker], &[], &self.run.facts, history, limits).remove(0)
         };
         *spent += begun.elapsed();
-        verdict
+        if self.run.facts.record.lacks_final_reads { provisional::firm_part(verdict) } else { verdict }
     }
 }

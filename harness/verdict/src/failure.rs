@@ -6,7 +6,7 @@ use std::time::Duration;
 use rashomon_core::recovery::Timeline;
 use rashomon_core::{Anomaly, Class, Map, Op};
 
-use crate::{Deadline, OtherCause};
+use crate::{DeadlineKind, OtherCause};
 
 /// The name of the check in the verdict that says whether the system has recovered.
 pub const RECOVERY_CHECK: &str = "recovery";
@@ -17,8 +17,8 @@ pub struct Failure {
     pub class: Class,
     /// The description and the evidence.
     pub anomaly: Anomaly,
-    /// The deadline that the system has missed, and for how long it was observed.
-    pub missed: Option<(Deadline, Duration)>,
+    /// The deadline that the system has missed, and for how much active time it was observed.
+    pub missed: Option<(DeadlineKind, Duration)>,
     /// The samples that show the missed deadline, if the check has taken any.
     pub samples: Option<Box<Timeline>>,
     /// Another failure that may have caused the missed deadline.
@@ -38,11 +38,11 @@ impl Failure {
 
     /// A liveness failure: the expected event did not occur within `waited`.
     pub fn liveness(name: &str, waited: Duration, text: &str) -> Failure {
-        Failure::late(name, Deadline::Timeout(waited), waited, text)
+        Failure::late(name, DeadlineKind::Timeout(waited), waited, text)
     }
 
     /// The system has missed a deadline during the last `period`.
-    pub fn late(name: &str, deadline: Deadline, period: Duration, text: &str) -> Failure {
+    pub fn late(name: &str, deadline: DeadlineKind, period: Duration, text: &str) -> Failure {
         Failure { missed: Some((deadline, period)), ..Failure::new(Class::Liveness, name, text) }
     }
 

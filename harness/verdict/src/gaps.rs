@@ -2,7 +2,7 @@
 //! is unknown.
 
 use rashomon_checkers::recovery::{Tally, has_too_many_errors};
-use rashomon_core::{Cause, FaultKind, NodeId, Problem, Validity, Verdict};
+use rashomon_core::{Cause, FaultKind, NodeId, Problem, Time, Validity, Verdict};
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, Note, NoteKind, Totals};
 
@@ -29,17 +29,21 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
         mark_idle_faults(record);
     }
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
-    // not make the run vacuous; the verdict lists those kinds as untested.
+    // not make the run vacuous; the verdict lists those kinds as untested. But stalls must not have used up
+    // the budget, since a calm machine might have found a violation in that time.
+    let is_out_of_time =
+        record.ended == Ended::Budget && !record.stalls.is_starved(Time::ZERO..record.totals.duration);
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
         // fix.
         if matches!(fault.kind, FaultKind::Custom(_)) && fault.injected > 0 {
             continue;
         }
-        fault.idle |= record.ended == Ended::Budget || guarantees.is_selection && fault.injected > 0;
+        fault.idle |= is_out_of_time || guarantees.is_selection && fault.injected > 0;
     }
     let faults = || record.coverage.values();
     let all_idle = !guarantees.may_avoid_faults
+        && !guarantees.is_control_run
         && faults().any(|fault| fault.idle)
         && faults().all(|fault| fault.took_effect == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
@@ -170,13 +174,19 @@ pub(super) fn shortcomings(
     let power_failed =
         coverage.iter().any(|fault| fault.kind == FaultKind::PowerOff && fault.took_effect > 0);
     let is_expected = |fault: &Coverage| fault.idle || fault.kind == FaultKind::SlowDisk && power_failed;
-    // A run that a violation ended early had no time for every fault.
+    // A run that has ended early had no time for every fault.
+    let is_early = ended == Ended::Violation || ended.is_aborted();
     let is_missing = |fault: &&Coverage| {
-        fault.took_effect == 0 && !is_expected(fault) && (ended != Ended::Violation || fault.injected > 0)
+        fault.took_effect == 0 && !is_expected(fault) && (!is_early || fault.injected > 0)
     };
     problems.extend(coverage.iter().filter(is_missing).map(Coverage::no_effect));
     match ended {
         Ended::Interrupted => problems.push(Problem::new(Cause::Interrupted, "interrupted before its end")),
+        Ended::Stalled => problems.push(Problem::new(
+            Cause::Starved,
+            "stalls of the machine used up the time for this run. Give the test more CPU time, or a longer \
+             --budget or --time-limit",
+        )),
         Ended::Failed => problems.push(Problem::new(Cause::Harness, "the harness failed before the end")),
         Ended::Violation if !checkers.iter().any(|verdict| verdict.valid == Validity::Invalid) => {
             problems.push(Problem::new(Cause::Harness, "a violation that ended the run was not confirmed"));

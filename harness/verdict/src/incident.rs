@@ -23,6 +23,13 @@ pub enum Incident {
     Overloaded { node: NodeId },
     /// A value was within its limit, but was measured on a starved machine.
     StarvedMeasurement { limit: String, found: String },
+    /// Stalls may have caused errors in the baseline, each time that it began. Those errors would excuse
+    /// later ones.
+    StalledBaseline,
+    /// The harness could not send a request.
+    Unsent { error: String },
+    /// Some faults of a replay did not meet the points at which they were recorded.
+    MissedPoints { count: usize, first: String },
     /// A node did not understand a request of the workload.
     Rejected { request: String, error: String },
     /// The closing phase of the workload reached its time limit.
@@ -73,8 +80,11 @@ impl Incident {
             Incident::HarnessFailed { .. }
             | Incident::NotHealed { .. }
             | Incident::LostControl { .. }
+            | Incident::Unsent { .. }
             | Incident::ShutdownFailed { .. } => Cause::Harness,
-            Incident::Overloaded { .. } | Incident::StarvedMeasurement { .. } => Cause::Starved,
+            Incident::Overloaded { .. } | Incident::StarvedMeasurement { .. } | Incident::StalledBaseline => {
+                Cause::Starved
+            }
             Incident::Rejected { .. } => Cause::Rejected,
             Incident::ClosingTimedOut
             | Incident::FinalReadsTimedOut { .. }
@@ -92,6 +102,7 @@ impl Incident {
             | Incident::TestsUnobserved
             | Incident::LoadUnanswered
             | Incident::NeverFired { .. }
+            | Incident::MissedPoints { .. }
             | Incident::ScenarioCutShort { .. }
             | Incident::ScenarioWithoutOperations
             | Incident::FailoverWithoutReads
@@ -115,6 +126,21 @@ impl fmt::Display for Incident {
             Incident::StarvedMeasurement { limit, found } => {
                 write!(f, "{found} was measured on a starved machine, so it does not pass `{limit}`")
             }
+            Incident::StalledBaseline => write!(
+                f,
+                "inconclusive: the system had errors before any fault, while the machine stalled. Give the \
+                 test more CPU time, or raise the timeouts in the program"
+            ),
+            Incident::Unsent { error } => write!(
+                f,
+                "the harness could not send a request: {error}. Lower the --concurrency, or raise the limits \
+                 on processes and open files"
+            ),
+            Incident::MissedPoints { count, first } => write!(
+                f,
+                "vacuous: {count} of the recorded faults missed their points, and were injected anyway. The \
+                 first waited for {first}. Another replay may meet them"
+            ),
             Incident::Rejected { request, error } => {
                 write!(f, "rejected: the workload's request {request:.200} was not understood by {error}")
             }

@@ -9,16 +9,19 @@
 //! - a *violation* in every other case.
 
 use rashomon_checkers::registry::{find, noun};
-use rashomon_core::{Anomaly, Cause, FaultKind, Problem, ToleranceRule, Validity, Verdict};
+use rashomon_core::{Anomaly, Cause, FaultKind, Problem, Time, ToleranceRule, Validity, Verdict};
 use rashomon_results::{
     Ended, Note, NoteKind, RunInfo, RunVerdict, Status, ToleratedFailure, Totals, counted, untested,
 };
 
 use crate::figures::with_figures;
 use crate::{
-    CONTROL_RUN, CheckResult, CheckedRun, Deadline, Facts, Guarantees, Late, MAX_KEPT, MAX_MATCHED,
-    Observation, Record, Rules, Symptom, check, gaps, recovery, rows, services, tolerance, tolerate, trials,
+    CONTROL_RUN, CheckResult, CheckedRun, DeadlineKind, Facts, Guarantees, Late, MAX_KEPT, MAX_MATCHED,
+    Observation, Record, Rules, Symptom, check, gaps, provisional, recovery, rows, services, starvation,
+    tolerance, tolerate, trials,
 };
+
+const REMOTE_NODES: &str = "stalls were measured only for the harness, and not on the machines of the nodes";
 
 /// The verdict on a run, with its findings and the results of its trials. `control_run` is the verdict on its
 /// repetition without the suspected causes of its failures, if there was one.
@@ -64,12 +67,14 @@ pub fn without_facts(info: RunInfo, reason: String) -> RunVerdict {
 
 /// Decides which failures are violations, and whether the run has tested enough.
 pub(crate) fn decide(
-    mut checkers: Vec<Verdict>,
+    checkers: Vec<Verdict>,
     mut record: Record,
     rules: &Rules,
     control_run: Option<&RunVerdict>,
 ) -> RunVerdict {
     let guarantees = rules.guarantees;
+    let mut checkers: Vec<Verdict> =
+        checkers.into_iter().map(|row| provisional::proven_part(row, &record)).collect();
     recovery::apply(&mut record);
     let mut problems: Vec<Problem> =
         record.incidents.iter().map(|(_, incident)| incident.problem()).collect();
@@ -85,8 +90,11 @@ pub(crate) fn decide(
     observe_stuck_work(&mut checkers, &mut record, guarantees);
     let mut tolerated_failures = Vec::new();
     for Observation { check, symptom, mut anomaly, count } in std::mem::take(&mut record.observations) {
-        let used = tolerate(&symptom, guarantees, record.totals.start, &record.faults)
-            .map(|used| ToleratedFailure { observed: anomaly.because.clone(), count, ..used });
+        let used = tolerate(&symptom, guarantees, &record).map(|used| ToleratedFailure {
+            observed: anomaly.because.clone(),
+            count,
+            ..used
+        });
         match used {
             Some(used) if used.tolerance.spec().allows => {
                 tolerated_failures.push(used);
@@ -96,7 +104,7 @@ pub(crate) fn decide(
                 let Some((finding, needed)) =
                     control_run.and_then(|control_run| settle(&used, &symptom, &anomaly, control_run))
                 else {
-                    problems.push(inconclusive(&used, &symptom, &anomaly));
+                    problems.push(inconclusive(&used, &symptom, &anomaly, guarantees, &record));
                     record
                         .checks
                         .retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
@@ -106,7 +114,7 @@ pub(crate) fn decide(
                 anomaly.because = format!("{}. {finding}", anomaly.because);
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
-            None => explain_violation(&symptom, &mut anomaly),
+            None => explain_violation(&symptom, &mut anomaly, rules, &record),
         }
         record.checks.retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
         record.add_anomaly(&check, symptom.class(), anomaly);
@@ -128,6 +136,7 @@ pub(crate) fn decide(
     }
     record.notes.extend(allowed_exits(&tolerated_failures));
     problems.extend(gaps::report(&mut record, rules));
+    record.notes.extend(stall_note(rules, &record));
     checkers.extend(rows::of_checks(record.checks, if rules.is_program { MAX_MATCHED } else { MAX_KEPT }));
     if checkers.iter().any(|row| row.valid == Validity::Invalid) {
         record.notes.retain(|note| note.kind != NoteKind::LittleTested);
@@ -136,6 +145,7 @@ pub(crate) fn decide(
     problems.extend(gaps::shortcomings(rules, &checkers, &coverage, &record.totals, record.ended));
     RunVerdict {
         tolerated_failures,
+        stalls: record.stalls,
         assertions: record.assertions,
         points: record.points,
         controls: record.controls,
@@ -150,26 +160,36 @@ pub(crate) fn decide(
 
 /// Adds to a violation why it is not tolerated, where a reader might expect a restart policy or an overloaded
 /// machine to explain it.
-fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
+fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly, rules: &Rules, record: &Record) {
     if let Symptom::Exit(exit) = symptom
         && exit.restarts
         && !tolerance::is_fatal(exit)
     {
         anomaly.because += " (no fault explains that, so `restart` does not cover it)";
     }
-    anomaly.evidence.extend(delay(symptom).map(|delay| format!("the machine was not starved: {delay}")));
+    if let Symptom::Late(late) = symptom {
+        anomaly.evidence.extend(starvation::remark(&record.stalls, late.from..late.until));
+        anomaly.evidence.extend(rules.has_remote_nodes.then(|| REMOTE_NODES.to_owned()));
+    }
+}
+
+/// Says how much longer the stalls have made the run.
+fn stall_note(rules: &Rules, record: &Record) -> Option<Note> {
+    let lost = starvation::remark(&record.stalls, Time::ZERO..record.totals.duration);
+    let parts: Vec<&str> =
+        lost.as_deref().into_iter().chain(rules.has_remote_nodes.then_some(REMOTE_NODES)).collect();
+    (!parts.is_empty()).then(|| Note::new(NoteKind::Stalls, parts.join("; ")))
 }
 
 /// Checkers of jobs also report missed deadlines. If such a miss may be tolerated, this replaces the
 /// checker's verdict with an observation, which is then treated like any other missed deadline.
 fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarantees: Guarantees) {
-    let Some([timeout, operation]) = &record.closing else { return };
+    let Some([timeout, operation]) = record.closing.clone() else { return };
     checkers.retain(|verdict| {
         let timeouts = find(&verdict.checker).map(|entry| entry.timeout_anomalies).unwrap_or_default();
         let has_waited = verdict.anomalies.iter().any(|anomaly| timeouts.contains(&anomaly.name.as_str()));
-        let symptom = Symptom::Late(if has_waited { timeout } else { operation }.clone());
-        let is_tolerated = check::is_stuck(verdict)
-            && tolerate(&symptom, guarantees, record.totals.start, &record.faults).is_some();
+        let symptom = Symptom::Late(if has_waited { &timeout } else { &operation }.clone());
+        let is_tolerated = check::is_stuck(verdict) && tolerate(&symptom, guarantees, record).is_some();
         if is_tolerated {
             let check = verdict.checker.clone();
             let anomaly = verdict.anomalies[0].clone();
@@ -192,10 +212,10 @@ fn settle(
     let fails_again = similar.clone().flat_map(|row| &row.anomalies).any(|other| other.name == anomaly.name);
     let passes = control_run.status <= Status::Known && similar.count() == 0;
     let hangs =
-        matches!(symptom, Symptom::Late(Late { deadline: Deadline::Start(_), may_refuse: false, .. }));
+        matches!(symptom, Symptom::Late(Late { deadline: DeadlineKind::Start(_), may_refuse: false, .. }));
     match used.fault {
         Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
-        None if fails_again => Some(("It also fails when the machine is not starved".to_owned(), None)),
+        None if fails_again => Some(("It also fails when the run is repeated".to_owned(), None)),
         // A system need not recover from a fault that has never ended.
         Some(_) if used.tolerance == ToleranceRule::FailedHeal => None,
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
@@ -207,21 +227,25 @@ fn settle(
     }
 }
 
-fn inconclusive(used: &ToleratedFailure, symptom: &Symptom, anomaly: &Anomaly) -> Problem {
-    let (cause, detail) = match used.fault {
-        Some(fault) => (Cause::Inconclusive, format!("{fault} at {}", used.from)),
-        None => (Cause::Starved, delay(symptom).unwrap_or_default()),
+fn inconclusive(
+    used: &ToleratedFailure,
+    symptom: &Symptom,
+    anomaly: &Anomaly,
+    guarantees: Guarantees,
+    record: &Record,
+) -> Problem {
+    let (cause, detail, advice) = if let Some(fault) = used.fault {
+        (Cause::Inconclusive, format!("{fault} at {}", used.from), "")
+    } else {
+        let detail = starvation::explanation(symptom, guarantees, record).unwrap_or_default();
+        (Cause::Starved, detail, ". Give the test more CPU time, or lower the --rate")
     };
     let reason = used.tolerance.spec().reason;
+    let Anomaly { name, because, .. } = anomaly;
     Problem::new(
         cause,
-        format!("inconclusive: {reason} ({detail}), which may explain {}: {}", anomaly.name, anomaly.because),
+        format!("inconclusive: {reason} ({detail}), which may explain {name}: {because}{advice}"),
     )
-}
-
-fn delay(symptom: &Symptom) -> Option<String> {
-    let Symptom::Late(late) = symptom else { return None };
-    Some(format!("{} ms of delay in {} ms", late.delay?.as_millis(), late.deadline.window().as_millis()))
 }
 
 /// Notes the folder of the control run, and reports the violation classes that only the control run showed.

@@ -16,12 +16,14 @@ mod observation;
 mod incident;
 
 pub mod check;
+pub mod provisional;
 mod threads;
 
 mod judge;
 pub mod recovery;
 mod rows;
 mod tolerance;
+mod starvation;
 mod figures;
 mod gaps;
 #[cfg(feature = "live")]
@@ -43,7 +45,7 @@ pub use check::{CheckedRun, Commands};
 pub use failure::{Failure, RECOVERY_CHECK};
 pub use incident::Incident;
 pub use judge::{judge, judge_history, without_facts};
-pub use observation::{Deadline, InjectedFault, Late, Observation, OtherCause, Symptom, Work};
+pub use observation::{DeadlineKind, InjectedFault, Late, Observation, OtherCause, Symptom, Work};
 pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, Record};
 pub use rows::INVARIANTS;
 pub use rules::{Guarantees, Rules};

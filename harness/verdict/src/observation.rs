@@ -47,17 +47,15 @@ impl Symptom {
     }
 }
 
-/// A missed deadline, with the state of the cluster and the machine.
+/// A missed deadline, with the state of the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Late {
     /// The deadline that was missed.
-    pub deadline: Deadline,
+    pub deadline: DeadlineKind,
     /// The span of time in which the system was observed.
     pub from: Time,
     /// The end of that span.
     pub until: Time,
-    /// The largest measured delay in any [window](Deadline::window) of that span. `None` in virtual time.
-    pub delay: Option<Duration>,
     /// The nodes that had damaged files.
     pub damaged: Vec<NodeId>,
     /// Whether one of those nodes was not stuck in its start. It may refuse to serve on purpose, and other
@@ -84,17 +82,10 @@ pub enum OtherCause {
     Command(String),
 }
 
-impl Late {
-    /// Whether the machine's delay is large enough to explain the missed deadline.
-    pub fn is_starved(&self) -> bool {
-        self.delay.is_some_and(|delay| !delay.is_zero() && delay >= self.deadline.margin())
-    }
-}
-
-/// The kind of deadline that a system has missed.
+/// The kind of deadline that a system has missed. Timeouts are in active time.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Deadline {
+pub enum DeadlineKind {
     /// The system made no progress for this long.
     Timeout(Duration),
     /// A restarted node neither got ready nor exited for this long.
@@ -110,26 +101,16 @@ pub enum Deadline {
     },
 }
 
-impl Deadline {
-    /// The length of time in which delays add up to a missed deadline.
-    pub fn window(self) -> Duration {
-        match self {
-            Deadline::Timeout(length)
-            | Deadline::Start(length)
-            | Deadline::Limit { measured: length, .. } => length,
-            Deadline::Operation => Duration::from_millis(500),
-        }
-    }
-
-    /// The smallest delay within one window that can explain the miss.
+impl DeadlineKind {
+    /// The smallest delay that can explain the miss.
     pub(super) fn margin(self) -> Duration {
         match self {
             // How much more time the system would have needed is unknown, so assume that a quarter could have
             // been enough.
-            Deadline::Timeout(length) | Deadline::Start(length) => length / 4,
+            DeadlineKind::Timeout(length) | DeadlineKind::Start(length) => length / 4,
             // This is about one heartbeat interval.
-            Deadline::Operation => Duration::from_millis(50),
-            Deadline::Limit { measured, limit } => measured.saturating_sub(limit),
+            DeadlineKind::Operation => Duration::from_millis(50),
+            DeadlineKind::Limit { measured, limit } => measured.saturating_sub(limit),
         }
     }
 }

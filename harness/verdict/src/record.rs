@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::recovery::Tally;
-use rashomon_core::{Anomaly, Assertion, Class, FaultKind, Kind, Link, NodeId, Op, Process, Time, Verdict};
+use rashomon_core::{
+    Anomaly, Assertion, Class, FaultKind, Kind, Link, NodeId, Op, Process, Stalls, Time, Verdict,
+};
 use rashomon_plan::Learned;
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
@@ -129,9 +131,17 @@ pub struct Record {
     pub recovery_checks: Vec<Time>,
     /// The times in which a program served no read, or no write.
     pub outages: Vec<std::ops::Range<Time>>,
-    /// The time span of the workload's closing phase and the machine's delays in it. The first entry applies
+    /// The time span of the workload's closing phase. The first entry applies
     /// if a checker reports a missed timeout, and the second if it reports a single late operation.
     pub closing: Option<[Late; 2]>,
+    /// The time from the last healing to the end of the final reads, if the system got a fixed `settle` time
+    /// to converge.
+    pub settling: Option<std::ops::Range<Time>>,
+    /// Whether the run has measured stalls. A simulation has none.
+    pub is_in_real_time: bool,
+    /// The time that the machine or the harness has taken from the system.
+    #[serde(skip_serializing_if = "Stalls::is_empty")]
+    pub stalls: Stalls,
     /// The operations from the end of the warm-up to the time limit. Failures that a recovery check covers
     /// are left out.
     pub operations: Work,
@@ -146,6 +156,8 @@ pub struct Record {
     pub messages: Option<u64>,
     /// Indices of the events of the final reads after settling; empty unless all of these reads succeeded.
     pub final_reads: std::ops::Range<u64>,
+    /// Whether the run was cut short before all final reads had succeeded.
+    pub lacks_final_reads: bool,
     /// Whether the final reads succeeded while every node ran.
     pub is_complete: bool,
     /// The observations of the adaptive nemesis.

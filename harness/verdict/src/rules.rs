@@ -42,6 +42,8 @@ pub struct Rules {
     /// Whether a fault or a scenario may end a process.
     pub(crate) may_restart: bool,
     pub(crate) has_one_server: bool,
+    /// Whether the nodes are pods, or run on other hosts.
+    pub(crate) has_remote_nodes: bool,
     pub(crate) has_clients: bool,
     pub(crate) has_custom_workload: bool,
     pub(crate) has_named_trials: bool,
@@ -99,6 +101,7 @@ impl Rules {
                     .iter()
                     .any(|kind| kind.ends_process() || kind.is_operational() && *kind != FaultKind::Preempt),
             has_one_server: plan.nodes == 1 || servers.map(|role| role.at_most).eq([1]),
+            has_remote_nodes: plan.is_exclusive(),
             has_clients: plan.has_clients(),
             has_custom_workload: plan.custom_workload().is_some(),
             has_named_trials: plan.has_named_trials(),
@@ -163,13 +166,17 @@ impl Rules {
 
 /// What a system promises, apart from its deadlines and its consistency model.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a property of the plan")]
 pub struct Guarantees {
     /// Whether the system is a black box. Its timers may then use the wall clock, and a fault may not affect
     /// it.
     pub is_black_box: bool,
     /// Whether a run is valid even if no fault finds anything to affect, as in some exercises of Maelstrom.
-    /// A control run sets this too: it only has to show that the system works without the suspected fault.
     pub may_avoid_faults: bool,
+    /// Whether the run repeats an inconclusive one. It only has to show whether the failure comes again, so
+    /// its faults need no effect either.
+    #[serde(default)]
+    pub is_control_run: bool,
     /// Whether `--only` has selected some trials. A kind of fault may then have no effect, because it hits
     /// only idle services.
     pub is_selection: bool,
@@ -185,6 +192,7 @@ impl Guarantees {
         Guarantees {
             is_black_box: plan.system.kind.is_black_box(),
             may_avoid_faults: matches!(plan.system.kind, rashomon_plan::SystemKind::Maelstrom),
+            is_control_run: false,
             is_selection: !plan.selected_trials().is_empty(),
             availability: None,
             recovery_time: Limits::new(plan.system.recovery.timeout)

@@ -8,8 +8,8 @@ use rashomon_core::FaultKind::{
 };
 use rashomon_core::Validity::{Invalid, Unknown, Valid};
 use rashomon_core::{
-    Class, FaultId, JobsDone, NodeId, ProcessExit as Exit, Time, ToleranceRule, ToleranceRule as E, Validity,
-    Verdict,
+    Class, FaultId, JobsDone, NodeId, ProcessExit as Exit, Stall, Time, ToleranceRule, ToleranceRule as E,
+    Validity, Verdict,
 };
 use rashomon_results::services::Observed;
 use rashomon_results::{Coverage, Ended, RunVerdict, Totals};
@@ -20,6 +20,7 @@ use crate::Failure;
 const PROGRAM: Guarantees = Guarantees {
     is_black_box: true,
     may_avoid_faults: false,
+    is_control_run: false,
     is_selection: false,
     availability: None,
     recovery_time: Duration::from_secs(30),
@@ -52,14 +53,13 @@ const LEFT: Exit = Exit { last_outside: Some(time(15)), ..EXIT };
 const REFUSED: Exit = Exit { has_damage: true, has_served: false, ..EXIT };
 
 /// No recovery in 30 s, which begin at `from`.
-fn timeout(from: u64, delay: u32) -> Late {
+fn timeout(from: u64) -> Late {
     Late {
         other_cause: None,
         samples: None,
-        deadline: Deadline::Timeout(SECOND * 30),
+        deadline: DeadlineKind::Timeout(SECOND * 30),
         from: time(from),
         until: time(from + 30),
-        delay: Some(SECOND * delay),
         damaged: Vec::new(),
         may_refuse: false,
     }
@@ -188,43 +188,118 @@ fn a_restart_policy_covers_only_the_first_start_and_the_effects_of_faults() {
     }
 }
 
+/// An outage of 6 s, which exceeds this limit.
+fn outage(limit: u32) -> Late {
+    Late { deadline: DeadlineKind::Limit { measured: SECOND * 6, limit: SECOND * limit }, ..timeout(20) }
+}
+
+/// A stall that takes this percentage of the time between two seconds.
+fn stall(from: u64, until: u64, percent: u32) -> Stall {
+    Stall::new(time(from)..time(until), time(until).since(time(from)) * percent / 100)
+}
+
+#[test]
+fn stalls_may_explain_a_failure_if_they_are_long_or_take_half_of_the_time() {
+    let late = Symptom::Late;
+    for (symptom, stall, valid) in [
+        (late(timeout(20)), stall(20, 50, 45), Invalid),
+        (late(timeout(20)), stall(20, 50, 55), Unknown),
+        (late(timeout(20)), stall(16, 18, 100), Unknown),
+        (late(timeout(20)), stall(10, 14, 100), Invalid),
+        (late(outage(1)), stall(30, 34, 100), Invalid),
+        (late(outage(5)), stall(30, 32, 50), Unknown),
+        (Symptom::Exit(EXIT), stall(2, 4, 100), Unknown),
+        (Symptom::Exit(EXIT), stall(2, 14, 90), Invalid),
+        (Symptom::Exit(EXIT), stall(14, 16, 90), Unknown),
+        (Symptom::Exit(Exit { started: time(10), ..EXIT }), stall(2, 4, 100), Invalid),
+        (Symptom::Exit(Exit { signal: Some(SIGSEGV), ..EXIT }), stall(12, 14, 100), Invalid),
+    ] {
+        let run = Record { stalls: vec![stall].into(), ..record(&[Kill], Some(symptom.clone())) };
+        assert_eq!(verdict(run, None).valid, valid, "{symptom:?}, {stall:?}");
+    }
+}
+
+#[test]
+fn a_control_run_has_no_excuse_if_its_baseline_has_passed_on_the_same_busy_machine() {
+    let control = Guarantees { is_control_run: true, ..PROGRAM };
+    for (guarantees, busy_from, incident, valid) in [
+        (PROGRAM, 0, None, Unknown),
+        (control, 0, None, Invalid),
+        (control, 8, None, Unknown),
+        (control, 0, Some((time(4), Incident::StalledBaseline)), Unknown),
+    ] {
+        let mut run = record(&[Kill], Some(Symptom::Late(timeout(20))));
+        run.totals.start = time(5);
+        run.baseline.total = 100;
+        run.stalls.add(stall(busy_from, 50, 90));
+        run.incidents.extend(incident);
+        assert_eq!(decide(vec![Verdict::valid("set", "")], run, guarantees, None).valid, valid);
+    }
+}
+
+#[test]
+fn a_reference_system_that_never_served_in_real_time_has_not_failed_to_recover() {
+    for (is_in_real_time, first_ok, valid) in [(true, 9, Invalid), (true, 11, Unknown), (false, 11, Invalid)]
+    {
+        let mut run = Record { is_in_real_time, ..record(&[Kill], Some(Symptom::Late(timeout(20)))) };
+        run.totals.first_ok = Some(time(first_ok));
+        assert_eq!(decide(vec![Verdict::valid("set", "")], run, Guarantees::default(), None).valid, valid);
+    }
+}
+
+#[test]
+fn a_provisional_anomaly_needs_final_reads_and_time_to_settle() {
+    let names = |anomalies: &[&str], run: Record| {
+        let anomalies = anomalies.iter().map(|name| Failure::new(Class::Safety, name, "").anomaly).collect();
+        let row = decide(vec![Verdict::invalid("set", "", anomalies)], run, PROGRAM, None).checkers.remove(0);
+        assert_eq!(row.valid == Unknown, row.anomalies.is_empty());
+        row.anomalies.into_iter().map(|anomaly| anomaly.name).collect::<Vec<_>>().join(", ")
+    };
+    let complete = || record(&[], None);
+    let cut_short = || Record { lacks_final_reads: true, ..complete() };
+    let settled = |percent| Record {
+        settling: Some(time(20)..time(30)),
+        stalls: vec![stall(20, 30, percent)].into(),
+        ..complete()
+    };
+    assert_eq!(names(&["lost-element"], complete()), "lost-element");
+    assert_eq!(names(&["lost-element"], cut_short()), "");
+    assert_eq!(names(&["lost-element", "duplicate-element"], cut_short()), "duplicate-element");
+    assert_eq!(names(&["lost-element"], settled(40)), "lost-element");
+    assert_eq!(names(&["lost-element"], settled(60)), "");
+    assert_eq!(names(&["duplicate-element"], settled(60)), "duplicate-element");
+}
+
 #[test]
 fn missed_deadlines() {
-    let outage = |limit, delay| Late {
-        deadline: Deadline::Limit { measured: SECOND * 6, limit: SECOND * limit },
-        ..timeout(20, delay)
-    };
     let damaged = |late| Late { damaged: vec![NodeId(1)], ..late };
     for (kind, late, valid, tolerance) in [
-        (Kill, timeout(20, 0), Invalid, None),
-        (Kill, timeout(20, 7), Invalid, None),
-        (Kill, timeout(20, 8), Unknown, Some(E::Starvation)),
-        (Kill, outage(1, 4), Invalid, None),
-        (Kill, outage(5, 1), Unknown, Some(E::Starvation)),
-        (FullDisk, timeout(20, 0), Invalid, None),
-        (Clock, timeout(20, 0), Unknown, Some(E::ClockSetBack)),
-        (Clock, timeout(115, 0), Invalid, None),
-        (Clock, outage(1, 0), Invalid, None),
-        (BitFlip, timeout(20, 0), Invalid, None),
-        (BitFlip, damaged(timeout(20, 0)), Unknown, Some(E::DamagedFile)),
-        (BitFlip, damaged(outage(1, 0)), Invalid, None),
+        (Kill, timeout(20), Invalid, None),
+        (FullDisk, timeout(20), Invalid, None),
+        (Clock, timeout(20), Unknown, Some(E::ClockSetBack)),
+        (Clock, timeout(115), Invalid, None),
+        (Clock, outage(1), Invalid, None),
+        (BitFlip, timeout(20), Invalid, None),
+        (BitFlip, damaged(timeout(20)), Unknown, Some(E::DamagedFile)),
+        (BitFlip, damaged(outage(1)), Invalid, None),
     ] {
         assert_row(kind, &Symptom::Late(late), valid, tolerance);
     }
-    let reference = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
+    let reference = record(&[Clock], Some(Symptom::Late(timeout(20))));
     assert_eq!(decide(Vec::new(), reference, Guarantees::default(), None).valid, Invalid);
-    let mut unread = record(&[Clock], Some(Symptom::Late(timeout(20, 0))));
+    let mut unread = record(&[Clock], Some(Symptom::Late(timeout(20))));
     unread.faults[0].took_effect = false;
     assert_eq!(verdict(unread, None).valid, Invalid);
 }
 
 #[test]
 fn control_runs() {
-    let late = |kind, delay| {
-        record(&[kind], Some(Symptom::Late(Late { damaged: vec![NodeId(1)], ..timeout(20, delay) })))
+    let late = |kind, percent| Record {
+        stalls: vec![stall(20, 50, percent)].into(),
+        ..record(&[kind], Some(Symptom::Late(Late { damaged: vec![NodeId(1)], ..timeout(20) })))
     };
     let [passes, fails, starves] =
-        [record(&[], None), late(Kill, 0), late(Kill, 20)].map(|run| verdict(run, None));
+        [record(&[], None), late(Kill, 0), late(Kill, 70)].map(|run| verdict(run, None));
     let loses = decide(vec![lost_write()], record(&[], None), PROGRAM, None);
     let proves_nothing = verdict(Record::default(), None);
     for (run, control_run, valid, text) in [
@@ -234,9 +309,9 @@ fn control_runs() {
         (late(Clock, 0), &starves, Unknown, "set back"),
         (late(BitFlip, 0), &fails, Invalid, "also fails without `bit-flip`"),
         (late(BitFlip, 0), &passes, Unknown, "may refuse"),
-        (late(Kill, 20), &fails, Invalid, "not starved"),
-        (late(Clock, 20), &passes, Unknown, "was starved"),
-        (late(Kill, 20), &loses, Invalid, "lost, found by control-run"),
+        (late(Kill, 70), &fails, Invalid, "also fails when the run is repeated"),
+        (late(Clock, 70), &passes, Unknown, "too busy"),
+        (late(Kill, 70), &loses, Invalid, "lost, found by control-run"),
     ] {
         let verdict = verdict(run, Some(control_run));
         assert!(verdict.valid == valid && format!("{verdict:?}").contains(text), "{text}: {verdict:#?}");

@@ -6,7 +6,7 @@ use libc::{SIGFPE, SIGILL, SIGSEGV, SIGTERM};
 use rashomon_core::{JobsDone, ProcessExit, Time, ToleranceRule};
 use rashomon_results::ToleratedFailure;
 
-use super::{Deadline, Guarantees, InjectedFault, Late, Symptom};
+use super::{DeadlineKind, Guarantees, InjectedFault, Late, Record, Symptom, starvation};
 
 /// Signals that always show a bug in the program.
 const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
@@ -20,14 +20,8 @@ const LATE_START: Duration = Duration::from_secs(10);
 
 /// Finds the rule that tolerates a failure. If there is none, the failure is a violation.
 ///
-/// The result depends only on faults that began before the failure, so it can be computed during the run.
-/// `start` is when the workload began, and zero until then.
-pub fn tolerate(
-    symptom: &Symptom,
-    guarantees: Guarantees,
-    start: Time,
-    faults: &[InjectedFault],
-) -> Option<ToleratedFailure> {
+/// The result depends only on what came before the failure, so it can be computed during the run.
+pub fn tolerate(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<ToleratedFailure> {
     let without_fault = |tolerance, nodes, from, until| ToleratedFailure {
         tolerance,
         fault: None,
@@ -38,21 +32,22 @@ pub fn tolerate(
         observed: String::new(),
         count: 0,
     };
-    let general = match symptom {
+    let (restart, from) = match symptom {
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
             let is_covered =
-                exit.is_planned() || exit.restarts && has_outside_cause(exit, guarantees, start, faults);
-            is_covered
-                .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at))
+                exit.is_planned() || exit.restarts && has_outside_cause(exit, guarantees, record);
+            let restart = is_covered
+                .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at));
+            (restart, exit.at)
         }
-        Symptom::Late(late) => late
-            .is_starved()
-            .then(|| without_fault(ToleranceRule::Starvation, Vec::new(), late.from, late.until)),
+        Symptom::Late(late) => (None, late.from),
     };
-    let of_faults = faults.iter().rev().flat_map(|fault| {
+    let starvation = starvation::explanation(symptom, guarantees, record)
+        .map(|_| without_fault(ToleranceRule::Starvation, Vec::new(), from, symptom.time()));
+    let of_faults = record.faults.iter().rev().flat_map(|fault| {
         fault.kind.spec().tolerances.iter().filter_map(move |tolerance| {
-            let until = covered_until(*tolerance, fault, faults, symptom, guarantees)?;
+            let until = covered_until(*tolerance, fault, record, symptom, guarantees)?;
             Some(ToleratedFailure {
                 fault: Some(fault.kind),
                 id: Some(fault.id),
@@ -60,7 +55,7 @@ pub fn tolerate(
             })
         })
     });
-    general.into_iter().chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
+    restart.into_iter().chain(starvation).chain(of_faults).min_by_key(|used| !used.tolerance.spec().allows)
 }
 
 /// Whether the process ended by a signal that is never tolerated.
@@ -72,18 +67,16 @@ pub(super) fn is_fatal(exit: &ProcessExit) -> bool {
 ///
 /// A fault at any node can break a connection that the process uses only much later. So what matters is
 /// whether the process started before the fault's effects were over, and not when it exited.
-fn has_outside_cause(
-    exit: &ProcessExit,
-    guarantees: Guarantees,
-    start: Time,
-    faults: &[InjectedFault],
-) -> bool {
-    let is_first_start = start == Time::ZERO || exit.at <= start + LATE_START;
+fn has_outside_cause(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> bool {
+    let Record { faults, stalls, .. } = record;
+    // This is zero until the workload begins.
+    let start = record.totals.start;
+    let is_first_start = start == Time::ZERO || stalls.active(start..exit.at) <= LATE_START;
     let may_have_reached = |fault: &InjectedFault| {
         // Crashes of the first start explain nothing once the system serves.
         let is_over = fault.until < start && start <= exit.at;
         let aftermath = guarantees.recovery_time + fault.sets_back;
-        !is_over && fault.from <= exit.at && exit.started.since(fault.until) <= aftermath
+        !is_over && fault.from <= exit.at && stalls.active(fault.until..exit.started) <= aftermath
     };
     is_first_start && !exit.has_served && exit.jobs != JobsDone::Yes || faults.iter().any(may_have_reached)
 }
@@ -92,7 +85,7 @@ fn has_outside_cause(
 fn covered_until(
     tolerance: ToleranceRule,
     fault: &InjectedFault,
-    faults: &[InjectedFault],
+    Record { faults, stalls, .. }: &Record,
     symptom: &Symptom,
     guarantees: Guarantees,
 ) -> Option<Time> {
@@ -100,7 +93,7 @@ fn covered_until(
         Symptom::Exit(exit) => (exit.at, Some(exit).filter(|exit| fault.nodes.contains(&exit.node)), None),
         // A limit such as `--max-outage` is a promise about behaviour under faults, so no fault is a reason
         // to tolerate a miss.
-        Symptom::Late(Late { deadline: Deadline::Limit { .. }, .. }) => return None,
+        Symptom::Late(Late { deadline: DeadlineKind::Limit { .. }, .. }) => return None,
         Symptom::Late(late) => (late.until, None, Some(late)),
     };
     let covers = match tolerance {
@@ -109,18 +102,19 @@ fn covered_until(
             id == fault.id && exit?.signal.is_none_or(|signal| signal == sent || signal == SIGTERM)
         }
         ToleranceRule::LeftCluster => {
-            at <= exit?.last_outside? + SHUTDOWN && exit?.signal.is_none_or(|signal| signal == SIGTERM)
+            stalls.active(exit?.last_outside?..at) <= SHUTDOWN
+                && exit?.signal.is_none_or(|signal| signal == SIGTERM)
         }
         ToleranceRule::ChildKilled => {
             let is_last = !faults.iter().any(|other| fault.from < other.from && other.from <= at);
             let limit = if is_last { SUPERVISION } else { SHUTDOWN };
-            !exit?.is_outside_policy && exit?.started <= fault.from && at <= fault.from + limit
+            !exit?.is_outside_policy && exit?.started <= fault.from && stalls.active(fault.from..at) <= limit
         }
         ToleranceRule::InterruptedStart => {
             fault.is_at_message() && exit?.started <= fault.from && exit?.ready_for.is_zero()
         }
-        ToleranceRule::FullDisk => exit?.started <= fault.until && at <= fault.until + SHUTDOWN,
-        ToleranceRule::FailedSync => exit?.has_failed_sync && at <= fault.until + SHUTDOWN,
+        ToleranceRule::FullDisk => exit?.started <= fault.until && stalls.active(fault.until..at) <= SHUTDOWN,
+        ToleranceRule::FailedSync => exit?.has_failed_sync && stalls.active(fault.until..at) <= SHUTDOWN,
         ToleranceRule::RefusedDamagedFile => {
             exit?.has_damage && !exit?.has_served && exit?.ready_for <= SHUTDOWN
         }

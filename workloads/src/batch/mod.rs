@@ -187,7 +187,7 @@ impl Generator<Invocation> for Batch {
         let (thread, job) = (context.thread(), &mut self.open[position]);
         (job.thread, job.due) = (Some(thread), context.now + POLL);
         if let Some(Closing { timeout, deadline, .. }) = &mut self.closing
-            && context.now >= *deadline.get_or_insert(context.now + *timeout)
+            && context.active_now() >= *deadline.get_or_insert(context.active_now() + *timeout)
         {
             job.phase = Phase::Overdue;
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
-use rashomon_core::{Kind, Op, Time, Value};
+use rashomon_core::{Kind, Op, Stalls, Time, Value};
 use serde_json::json;
 
 use super::round::{Round, Usage};
@@ -38,6 +38,8 @@ pub(super) struct Closing {
     timeout: Duration,
     step: Step,
     deadline: Option<Time>,
+    /// The stalls up to the latest request. The deadline is in active time.
+    stalls: Stalls,
     /// Whether this round began, or had to retry, after the deadline.
     is_overdue: bool,
     /// The number of the next operation.
@@ -114,7 +116,8 @@ impl Closing {
         if self.due.take_if(|due| *due <= context.now).is_none() {
             return Next::Wait(self.due);
         }
-        self.deadline.get_or_insert(context.now + self.timeout);
+        self.stalls.clone_from(context.stalls);
+        self.deadline.get_or_insert(context.active_now() + self.timeout);
         let mut invocation = knowledge.invocation(self.queue[0]);
         invocation.value["closing"] = json!({"step": step, "number": self.number, "ends_round": self.queue.len() == 1, "overdue": self.is_overdue});
         self.number += 1;
@@ -145,7 +148,7 @@ impl Closing {
             let (distance, closest) =
                 (round.distance(number), self.closest.entry(number).or_insert(u64::MAX));
             if distance < *closest {
-                (*closest, self.deadline) = (distance, Some(op.time + self.timeout));
+                (*closest, self.deadline) = (distance, Some(self.stalls.to_active(op.time) + self.timeout));
             }
         }
         match self.step {
@@ -169,6 +172,7 @@ impl Closing {
         if self.is_overdue {
             self.step = Step::Done;
         }
-        (self.due, self.is_overdue) = (Some(now + PAUSE), Some(now) > self.deadline);
+        self.due = Some(now + PAUSE);
+        self.is_overdue = Some(self.stalls.to_active(now)) > self.deadline;
     }
 }

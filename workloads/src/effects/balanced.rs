@@ -131,7 +131,8 @@ impl Balanced {
         while open == 0 && self.script.front() == Some(&None) {
             self.script.pop_front();
         }
-        if self.script.is_empty() || context.now >= *self.deadline.get_or_insert(context.now + self.budget) {
+        let now = context.active_now();
+        if self.script.is_empty() || now >= *self.deadline.get_or_insert(now + self.budget) {
             return Next::Done;
         }
         match self.script.pop_front_if(|next| next.is_some() && open < AT_ONCE).flatten() {

@@ -80,12 +80,12 @@ impl Sagas {
         cluster: &mut Cluster,
         context: &mut GeneratorContext<'_>,
     ) -> Next<Invocation> {
-        let deadline = *self.deadline.get_or_insert(context.now + self.timeout);
+        let deadline = *self.deadline.get_or_insert(context.active_now() + self.timeout);
         let next = match self.pending.front().copied() {
             Some((_, due)) if due > context.now => return Next::Wait(Some(due)),
             Some((id, _)) => {
                 self.pending.pop_front();
-                let value = if context.now < deadline {
+                let value = if context.active_now() < deadline {
                     json!({"id": id})
                 } else {
                     json!({"id": id, "overdue": true})

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Anomaly, History, Kind, Map, Phase, Validity, Value, Verdict};
+use rashomon_core::{Anomaly, History, Kind, Map, Phase, Value, Verdict};
 
-use super::lag::Lag;
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, Visibility, anomaly, by_key, completed, wrong};
 use crate::describe::node;
@@ -35,29 +34,13 @@ use eventual::FinalReads;
 /// when no read began after an element was known.
 #[derive(Clone, Debug, Default)]
 pub struct Set {
-    lag: Option<Lag>,
     linearizable: bool,
 }
 
 impl Set {
     /// A checker that also reports stale elements.
     pub fn linearizable() -> Set {
-        Set { linearizable: true, lag: None }
-    }
-
-    /// A checker for a system whose reads may lag. A missing element may then be on its way through a queue,
-    /// or to a replica. It is lost only if a read that was invoked with [`Phase::Final`] lacks it, or if it
-    /// was visible and has been gone for longer than `lag` allows. Otherwise the verdict is *unknown*.
-    pub fn with_lag(lag: Option<&Lag>) -> Set {
-        Set { linearizable: false, lag: lag.filter(|lag| !lag.settle.is_zero()).cloned() }
-    }
-
-    /// Whether an element that the last read lacks may still appear.
-    fn may_be_late(&self, element: &Element<'_>) -> bool {
-        let Visibility { last_shown, last_missing, .. } = element.visibility;
-        let (Some(lag), Some(missing)) = (&self.lag, last_missing) else { return false };
-        missing.invoke.phase() != Phase::Final
-            && last_shown.is_none_or(|shown| !lag.is_due(shown.invoke.time, missing.invoke.time))
+        Set { linearizable: true }
     }
 }
 
@@ -75,11 +58,7 @@ impl Decide for Set {
         let mut anomalies = Anomalies::within(budget);
         for element in &elements {
             for (state, name) in ANOMALIES {
-                let is_allowed = match state {
-                    State::Stale => !self.linearizable,
-                    State::Lost => self.may_be_late(element),
-                    _ => false,
-                };
+                let is_allowed = state == State::Stale && !self.linearizable;
                 if element.is(state) && !is_allowed {
                     anomalies.add(name, || element.anomaly(state, name));
                 }
@@ -93,20 +72,7 @@ impl Decide for Set {
             _ => Ok(""),
         };
         let order = ANOMALIES.map(|(_, name)| name);
-        let mut verdict = anomalies.conclude(self.name(), &order, &facts, tested, &counts);
-        if let Some(first) = with(State::Lost).next()
-            && with(State::Lost).all(|element| self.may_be_late(element))
-        {
-            let because = first.anomaly(State::Lost, "lost-element").because;
-            let doubt = Undecided::inconclusive(&format!(
-                "{because}. No final read shows whether it is lost or late"
-            ));
-            if verdict.valid != Validity::Invalid {
-                return Err(doubt);
-            }
-            verdict.cause = doubt.cause;
-            verdict.unknown.push(doubt.text);
-        }
+        let verdict = anomalies.conclude(self.name(), &order, &facts, tested, &counts);
         let examples = State::ALL[1..].iter().map(|state| {
             let values = with(*state).map(|element| &element.value);
             (state.name().to_owned(), values.take(MAX_EXAMPLES).cloned().collect())

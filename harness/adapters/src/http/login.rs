@@ -15,7 +15,7 @@ use hyper::{HeaderMap, Request, StatusCode};
 use rashomon_core::Value;
 use rashomon_core::client::{Attempt, ReasonKind};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::Http;
 use super::config::HttpRequest;
@@ -23,6 +23,7 @@ use super::cookies::{Cookies, set_cookie_lines};
 use super::reply::HttpReply;
 use crate::secrets::hide_token;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
+use crate::timeout::{TimeLeft, within};
 
 /// The name of the login request in a system file.
 pub(super) const LOGIN: &str = "login";
@@ -196,14 +197,19 @@ pub(super) struct LoginEndpoint {
 }
 
 impl LoginEndpoint {
-    async fn log_in(&self, socket: NewSocket<'_>, request: &Body, until: Instant) -> Result<(), Attempt> {
-        let _turn = timeout_at(until, self.turn.lock()).await.map_err(|_| "timed out".to_owned())?;
+    async fn log_in(
+        &self,
+        socket: NewSocket<'_>,
+        request: &Body,
+        time_left: TimeLeft<'_>,
+    ) -> Result<(), Attempt> {
+        let _turn = within(time_left, self.turn.lock()).await.ok_or_else(|| "timed out".to_owned())?;
         if self.session.credentials().is_usable() {
             return Ok(());
         }
         let mut login = request.clone();
         login.insert("type".to_owned(), LOGIN.into());
-        match self.server.request(socket, &login, until).await {
+        match self.server.request(socket, &login, time_left).await {
             Attempt::Reply(_) => Ok(()),
             other => Err(other),
         }
@@ -211,10 +217,15 @@ impl LoginEndpoint {
 }
 
 impl Endpoint for LoginEndpoint {
-    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a> {
+    fn request<'a>(
+        &'a self,
+        socket: NewSocket<'a>,
+        request: &'a Body,
+        time_left: TimeLeft<'a>,
+    ) -> PendingAttempt<'a> {
         Box::pin(async move {
-            match self.log_in(socket, request, until).await {
-                Ok(()) => self.server.request(socket, request, until).await,
+            match self.log_in(socket, request, time_left).await {
+                Ok(()) => self.server.request(socket, request, time_left).await,
                 Err(Attempt::Refused) => Attempt::Refused,
                 // The request itself was not sent, so it has definitely failed.
                 Err(reason) => {

@@ -14,7 +14,6 @@ use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::Http;
 use super::cookies::{Cookies, set_cookie_lines};
@@ -22,6 +21,7 @@ use super::reply::HttpReply;
 use crate::address::Address;
 use crate::reply::success;
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server};
+use crate::timeout::TimeLeft;
 
 /// The field that carries a [`Redirect`] from a reply to the next request.
 const REDIRECT: &str = "redirect";
@@ -230,9 +230,14 @@ impl PageEndpoint {
 }
 
 impl Endpoint for PageEndpoint {
-    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a> {
+    fn request<'a>(
+        &'a self,
+        socket: NewSocket<'a>,
+        request: &'a Body,
+        time_left: TimeLeft<'a>,
+    ) -> PendingAttempt<'a> {
         Box::pin(async move {
-            let mut attempt = self.server.request(socket, request, until).await;
+            let mut attempt = self.server.request(socket, request, time_left).await;
             while let Attempt::Reply(reply) = &attempt
                 && let Some(next) = Redirect::of(reply)
             {
@@ -242,9 +247,9 @@ impl Endpoint for PageEndpoint {
                 let mut request = request.clone();
                 request.insert(REDIRECT.to_owned(), reply[REDIRECT].clone());
                 attempt = if next.address == self.http.address {
-                    self.server.request(socket, &request, until).await
+                    self.server.request(socket, &request, time_left).await
                 } else {
-                    Server::new(next.address, self.http.clone()).request(socket, &request, until).await
+                    Server::new(next.address, self.http.clone()).request(socket, &request, time_left).await
                 };
                 if matches!(attempt, Attempt::Refused) {
                     return format!("redirected to {}, which accepts no connection", next.host).into();

@@ -13,7 +13,6 @@ use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use serde_json::json;
-use tokio::time::{Instant, timeout_at};
 
 use super::{
     CREATE, Credentials, Frame, GET_DATA, NO_NODE, NODE_EXISTS, PERSISTENT, Reader, Reply, SET_DATA, SYNC,
@@ -21,6 +20,7 @@ use super::{
 };
 use crate::reply::{success, without_text};
 use crate::server::{Endpoint, NewSocket, PendingAttempt, Server, has_nothing_to_read};
+use crate::timeout::{TimeLeft, within};
 
 /// The requested session timeout in milliseconds. It is short, so that sessions expire during faults.
 const TIMEOUT: i32 = 2000;
@@ -58,17 +58,22 @@ pub(super) struct Node {
 }
 
 impl Endpoint for Node {
-    fn request<'a>(&'a self, socket: NewSocket<'a>, request: &'a Body, until: Instant) -> PendingAttempt<'a> {
+    fn request<'a>(
+        &'a self,
+        socket: NewSocket<'a>,
+        request: &'a Body,
+        time_left: TimeLeft<'a>,
+    ) -> PendingAttempt<'a> {
         if request.contains_key("key") {
-            return self.registers.request(socket, request, until);
+            return self.registers.request(socket, request, time_left);
         }
         Box::pin(async move {
             let request = Value::Object(request.clone());
             let mut may_have_effect = false;
-            let reason = match timeout_at(until, self.attempt(socket, &request, &mut may_have_effect)).await {
-                Ok(Ok(attempt)) => return attempt,
-                Ok(Err(reason)) => reason,
-                Err(_) => "timed out".to_owned(),
+            let reason = match within(time_left, self.attempt(socket, &request, &mut may_have_effect)).await {
+                Some(Ok(attempt)) => return attempt,
+                Some(Err(reason)) => reason,
+                None => "timed out".to_owned(),
             };
             if may_have_effect {
                 Attempt::Indeterminate(reason)

@@ -32,7 +32,7 @@ pub enum ToleranceRule {
     ClockSetBack,
     /// A custom fault may still be active, since its `heal` has failed.
     FailedHeal,
-    /// Other work on the machine delayed the system.
+    /// The machine was too busy or too slow for the timers of the system.
     Starvation,
 }
 
@@ -122,9 +122,9 @@ impl ToleranceRule {
             },
             ToleranceRule::Starvation => ToleranceSpec {
                 allows: false,
-                covers: "a missed deadline or limit, if the measured delay is large enough to explain it",
-                span: "while the system was late",
-                reason: "the machine was starved",
+                covers: "an exit, or a missed deadline or limit",
+                span: "see [Time and verdicts](time.md#when-stalls-may-explain-a-failure)",
+                reason: "the machine was too busy or too slow",
             },
         }
     }

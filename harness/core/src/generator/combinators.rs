@@ -12,6 +12,7 @@ use crate::{Op, Time};
 pub struct Stagger<G, A> {
     inner: G,
     mean: Duration,
+    /// In active time, so that a system gets fewer requests while it gets less of the machine.
     due: Option<Time>,
     catches_up: bool,
     is_hurried: bool,
@@ -57,17 +58,18 @@ impl<G, A> Stagger<G, A> {
 
 impl<A, G: Generator<A>> Generator<A> for Stagger<G, A> {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<A> {
-        let due = *self.due.get_or_insert(context.now);
-        let is_hurried = std::mem::take(&mut self.is_hurried) && due <= context.now + 2 * self.mean;
-        if context.now < due && !is_hurried {
-            return Next::Wait(Some(due));
+        let now = context.active_now();
+        let due = *self.due.get_or_insert(now);
+        let is_hurried = std::mem::take(&mut self.is_hurried) && due <= now + 2 * self.mean;
+        if now < due && !is_hurried && !self.mean.is_zero() {
+            return Next::Wait(Some(context.stalls.to_wall(due)));
         }
         let next = self.inner.next(context);
         if matches!(next, Next::Do(..)) {
             // The interval is uniform between zero and twice the mean. It begins when this action was due, so
             // that a late poll does not lower the rate. By default, a long delay is not followed by a burst.
             let interval = context.rng.random_range(0..=2 * self.mean.as_nanos() as u64);
-            let earliest = if self.catches_up { due } else { context.now - 10 * self.mean };
+            let earliest = if self.catches_up { due } else { now - 10 * self.mean };
             self.due = Some((due + Duration::from_nanos(interval)).max(earliest));
         } else if self.catches_up
             && (matches!(next, Next::Wait(Some(_))) || context.free.len() == context.threads)

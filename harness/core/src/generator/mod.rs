@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::{NodeId, Op, Rng, Time};
+use crate::{NodeId, Op, Rng, Stalls, Time};
 
 pub use combinators::Stagger;
 pub use keys::{KeySizes, Keys};
@@ -32,8 +32,10 @@ pub enum Next<A> {
 
 /// The inputs from which a generator chooses the next action.
 pub struct GeneratorContext<'a> {
-    /// The current time.
+    /// The current wall time.
     pub now: Time,
+    /// The stalls of the machine so far.
+    pub stalls: &'a Stalls,
     /// The free threads in ascending order; never empty.
     pub free: &'a [usize],
     /// The number of threads that belong to the generator.
@@ -43,6 +45,11 @@ pub struct GeneratorContext<'a> {
 }
 
 impl GeneratorContext<'_> {
+    /// The current time without stalls, for deadlines.
+    pub fn active_now(&self) -> Time {
+        self.stalls.to_active(self.now)
+    }
+
     /// One of the free threads, at random.
     pub fn thread(&mut self) -> usize {
         use rand::seq::IndexedRandom;

@@ -7,7 +7,13 @@ const MS: u64 = 1_000_000;
 
 fn next_at<A>(generator: &mut impl Generator<A>, now: u64, free: &[usize]) -> Next<A> {
     let mut rng = Seed(now).rng();
-    generator.next(&mut GeneratorContext { now: Time(now * MS), free, threads: 4, rng: &mut rng })
+    generator.next(&mut GeneratorContext {
+        now: Time(now * MS),
+        stalls: &crate::Stalls::NONE,
+        free,
+        threads: 4,
+        rng: &mut rng,
+    })
 }
 
 struct Endless;
@@ -36,7 +42,13 @@ fn a_delay_is_not_followed_by_a_burst() {
     next_at(&mut generator, 0, ALL);
     let mut rng = Seed(1).rng();
     let mut at_once = || {
-        let mut context = GeneratorContext { now: Time(5000 * MS), free: ALL, threads: 4, rng: &mut rng };
+        let mut context = GeneratorContext {
+            now: Time(5000 * MS),
+            stalls: &crate::Stalls::NONE,
+            free: ALL,
+            threads: 4,
+            rng: &mut rng,
+        };
         matches!(generator.next(&mut context), Next::Do(..))
     };
     let burst = (0..1000).take_while(|_| at_once()).count();

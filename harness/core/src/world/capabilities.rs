@@ -68,9 +68,6 @@ pub trait Supervision {
     /// Describes a type of request that has never succeeded, and that the program keeps rejecting as wrong.
     /// Such a request points to a mistake in the system file.
     fn constant_rejection(&self) -> Option<String>;
-
-    /// The process ids of the nodes that run on this machine.
-    fn process_ids(&self) -> Vec<i32>;
 }
 
 /// Provides the evidence that explains why a node has failed.

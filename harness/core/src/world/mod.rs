@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::client::{Fallback, Outcome, Policy};
 use crate::rpc::Body;
-use crate::{AnyProbe, Disruption, FaultId, Impact, NodeId, Point, ProcessExit, Reason, Time};
+use crate::{ActiveClock, AnyProbe, Disruption, FaultId, Impact, NodeId, Point, ProcessExit, Reason, Time};
 pub use capabilities::{
     Background, Breakpoints, Connections, Diagnostics, Inspection, Instrumentation, Supervision, UserTests,
 };
@@ -261,13 +261,18 @@ pub trait World {
     /// The nodes, in order.
     fn nodes(&self) -> &[NodeId];
 
-    /// The time since the start of the run.
+    /// The wall time since the start of the run.
     fn now(&self) -> Time;
+
+    /// The clock for deadlines, which stops while the machine stalls. The default never does.
+    fn active_clock(&self) -> ActiveClock {
+        ActiveClock::default()
+    }
 
     /// Starts a call, which ends with an [`Event::Completion`]. A process has at most one open call.
     fn call(&mut self, call: Call);
 
-    /// Maximum duration of a call.
+    /// Maximum active time of a call.
     fn call_limit(&self) -> Duration {
         Policy::default().deadline
     }

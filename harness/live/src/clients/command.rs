@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, mem};
 
-use rashomon_adapters::SharedState;
 use rashomon_adapters::json_lines::{self, Input};
+use rashomon_adapters::{SharedState, TimeLeft, within};
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_linux::tree;
@@ -16,23 +16,25 @@ use rashomon_system_file::describe;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 use tokio::net::unix::pipe::{Receiver, Sender};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 
+use super::unsent;
 use crate::clock::Clock;
 use crate::command::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
 use crate::process::machine::Machine;
 use crate::process::output::PipeReader;
 use crate::process::{piped, pipes};
+use crate::stalls::Stopwatch;
 use crate::subprocess::Subprocess;
 use crate::supervisor::PipedProgram;
 
-/// Maximum number of client processes per node whose reply is overdue. At the limit, requests wait instead of
-/// starting a new process.
+/// Maximum number of client processes per node whose reply is overdue. Beyond that, the oldest is killed. No
+/// request waits for such a process, since that would look like an outage of the node.
 const MAX_LATE: usize = 4;
 /// How long a process may take to start, or to send an overdue reply, before it is killed.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The polling interval while a request waits for a client process to start or to become free.
+/// The polling interval while a request waits for a client process to start.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long the last output of a process that has ended may take to arrive.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
@@ -68,8 +70,9 @@ pub(crate) struct CommandClient {
 #[derive(Debug, Default)]
 struct Processes {
     idle: Vec<Process>,
-    /// Processes that did not reply in time, each with its request's id and deadline.
-    late: Vec<(u64, Instant, Process)>,
+    /// Processes that did not reply in time, the oldest first. Each has its request's id, and the time since its
+    /// deadline.
+    late: Vec<(u64, Stopwatch, Process)>,
     /// The last lines of standard error of the latest process that failed.
     last_lines: Vec<String>,
 }
@@ -103,48 +106,56 @@ impl CommandClient {
         CommandClient { command, program: String::new(), machine, log, clock, processes: Mutex::default() }
     }
 
-    /// Passes a request to a process and waits for its reply. `until` is extended by the time that a new
-    /// process needs to start.
-    pub(super) async fn request(&self, request: &Body, until: &mut Instant) -> Attempt {
-        let mut process = match self.take(*until).await {
+    /// Passes a request to a process and waits for its reply. Also returns the time that a new process needed
+    /// to start, by which the timeout was extended.
+    pub(super) async fn request(&self, request: &Body, time_left: TimeLeft<'_>) -> (Attempt, Duration) {
+        let allowed = time_left();
+        let mut process = match self.take_idle().map_or_else(|| self.spawn(), Ok) {
             Ok(process) => process,
             Err(error) => {
-                let text = format!("no client program can take the request: {error}");
-                return Attempt::Error(RpcError::new(ErrorCode::NodeNotFound, text));
+                return (unsent(&format!("no client program could start: {error}")), Duration::ZERO);
             }
         };
-        let sent = timeout_at(*until, json_lines::send(&mut process.stdin, request)).await;
+        let sent = within(time_left, json_lines::send(&mut process.stdin, request)).await;
         if let Err(reason) =
-            sent.map_or_else(|_| Err("timed out".to_owned()), |sent| sent.map_err(|error| error.to_string()))
+            sent.map_or_else(|| Err("timed out".to_owned()), |sent| sent.map_err(|error| error.to_string()))
         {
-            return self.end(process, &reason);
+            return (self.end(process, &reason), Duration::ZERO);
         }
-        if let Some(spawned) = process.spawned.take() {
-            // A process has started when it reads its first request.
-            while process.is_starting() {
-                if matches!(process.child.try_wait(), Ok(Some(_))) && process.is_starting() {
-                    // The process exited without reading the request, so the request had no effect. A retry
-                    // is pointless, because a new process would exit in the same way.
-                    let text = self.end(process, "the client did not start").to_string();
-                    return Attempt::Error(RpcError::new(ErrorCode::Abort, text));
-                }
-                if spawned.elapsed() >= TIMEOUT {
-                    return self.end(process, "the client did not start in time");
-                }
-                sleep(PAUSE).await;
+        let Some(spawned) = process.spawned.take() else {
+            return (self.await_reply(process, request, time_left).await, Duration::ZERO);
+        };
+        // A process has started when it reads its first request.
+        while process.is_starting() {
+            if matches!(process.child.try_wait(), Ok(Some(_))) && process.is_starting() {
+                // The process exited without reading the request, so the request had no effect. A retry is
+                // pointless, because a new process would exit in the same way.
+                let text = self.end(process, "the client did not start").to_string();
+                return (Attempt::Error(RpcError::new(ErrorCode::Abort, text)), Duration::ZERO);
             }
-            *until += spawned.elapsed();
+            if spawned.elapsed() >= TIMEOUT {
+                return (self.end(process, "the client did not start in time"), Duration::ZERO);
+            }
+            sleep(PAUSE).await;
         }
+        let start_time = spawned.elapsed();
+        let time_left = &|| (start_time + allowed).saturating_sub(spawned.elapsed());
+        (self.await_reply(process, request, time_left).await, start_time)
+    }
+
+    async fn await_reply(&self, mut process: Process, request: &Body, time_left: TimeLeft<'_>) -> Attempt {
         let msg_id = json_lines::number(request);
-        match timeout_at(*until, json_lines::receive(&mut process.stdout, &mut process.input, msg_id)).await {
-            Ok(Ok(attempt)) => {
+        match within(time_left, json_lines::receive(&mut process.stdout, &mut process.input, msg_id)).await {
+            Some(Ok(attempt)) => {
                 self.processes().idle.push(process);
                 attempt.or_missing_key(request)
             }
-            Ok(Err(reason)) => self.end(process, &reason.to_string()),
-            Err(_) => {
+            Some(Err(reason)) => self.end(process, &reason.to_string()),
+            None => {
                 // Keep the process: it may be waiting for a paused node.
-                self.processes().late.push((msg_id, *until, process));
+                let late = &mut self.processes().late;
+                late.push((msg_id, Stopwatch::start(), process));
+                late.drain(..late.len().saturating_sub(MAX_LATE));
                 Attempt::Indeterminate("timed out".to_owned())
             }
         }
@@ -182,22 +193,6 @@ impl CommandClient {
         self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes an idle process or starts a new process.
-    async fn take(&self, until: Instant) -> io::Result<Process> {
-        loop {
-            if let Some(process) = self.take_idle() {
-                return Ok(process);
-            }
-            if self.processes().late.len() < MAX_LATE {
-                return self.spawn();
-            }
-            if Instant::now() >= until {
-                return Err(io::Error::other("all are busy with earlier requests"));
-            }
-            sleep(PAUSE).await;
-        }
-    }
-
     fn take_idle(&self) -> Option<Process> {
         let mut processes = self.processes();
         let Processes { idle, late, .. } = &mut *processes;
@@ -213,7 +208,7 @@ impl CommandClient {
     }
 
     fn spawn(&self) -> io::Result<Process> {
-        let spawned = Some(Instant::now());
+        let spawned = Some(Stopwatch::start());
         let mut command = piped(&self.command[0]);
         command.args(&self.command[1..]).env(PROGRAM_VARIABLE, &self.program);
         let mut child = self.machine.spawn(command, || {})?.child;
@@ -234,7 +229,7 @@ impl CommandClient {
 struct Process {
     child: Child,
     /// The spawn time; `None` after the first request.
-    spawned: Option<Instant>,
+    spawned: Option<Stopwatch>,
     stdin: Sender,
     stdout: Receiver,
     input: Input,

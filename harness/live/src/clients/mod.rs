@@ -21,18 +21,20 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Waker};
+use std::time::Duration;
 
 use rashomon_adapters::{
-    Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, Template, json_lines, secrets,
+    Adapter, ClientProtocol, Endpoint, HTTP_HOST, HTTP_PORT, SharedState, Template, TimeLeft, json_lines,
+    secrets,
 };
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
-use rashomon_core::{Call, ClientConnection, NodeId, Reason, Time};
+use rashomon_core::{ActiveClock, Call, ClientConnection, NodeId, Reason, ReasonKind, Time};
 use rashomon_system_file::NodeContext;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep;
 
 use crate::Tracer;
 use crate::clock::Clock;
@@ -110,30 +112,37 @@ impl AnyServer {
         Ok(AnyServer::Tcp(endpoints, values.collect()))
     }
 
-    /// Makes one attempt. `until` is extended by the time that a client program needs to start.
+    /// Makes one attempt. Also returns the time that a client program needed to start, which does not count
+    /// towards the timeout.
     async fn request(
         &self,
         connector: &Connector,
         request: &Body,
         connection: ClientConnection,
-        until: &mut Instant,
-    ) -> Attempt {
-        match self {
+        time_left: TimeLeft<'_>,
+    ) -> (Attempt, Duration) {
+        let error = OnceLock::new();
+        let socket = &|| connector.socket().inspect_err(|new| drop(error.set(format!("no socket: {new}"))));
+        let attempt = match self {
             AnyServer::Tcp(servers, values) => {
                 let server = match connection {
                     ClientConnection::Pooled => servers.first(),
                     ClientConnection::Reserved => servers.last(),
                     ClientConnection::New => servers.last().inspect(|server| server.close_connections()),
                 };
-                let Some(server) = server else { return Attempt::Refused };
+                let Some(server) = server else { return (Attempt::Refused, Duration::ZERO) };
                 let filled =
                     (!values.is_empty()).then(|| values.clone().into_iter().chain(request.clone()).collect());
-                server.request(&|| connector.socket(), filled.as_ref().unwrap_or(request), *until).await
+                server.request(socket, filled.as_ref().unwrap_or(request), time_left).await
             }
             AnyServer::Stdio(server) => {
-                server.request(&|| connector.socket(), request, *until).await.or_missing_key(request)
+                server.request(socket, request, time_left).await.or_missing_key(request)
             }
-            AnyServer::Command(client) => client.request(request, until).await,
+            AnyServer::Command(client) => return client.request(request, time_left).await,
+        };
+        match error.get() {
+            Some(error) if attempt == Attempt::Refused => (unsent(error), Duration::ZERO),
+            _ => (attempt, Duration::ZERO),
         }
     }
 
@@ -145,6 +154,11 @@ impl AnyServer {
             AnyServer::Command(_) => {}
         }
     }
+}
+
+/// An attempt that has never left the harness.
+fn unsent(reason: &str) -> Attempt {
+    Attempt::Error(RpcError::new(ErrorCode::NodeNotFound, reason)).classified(ReasonKind::Unsent)
 }
 
 /// Runs the calls of all clients.
@@ -161,8 +175,7 @@ pub(crate) struct ClientPool {
 struct Shared {
     diversion: Diversion,
     clock: Clock,
-    /// The instant at which the run's clock was zero.
-    start: Instant,
+    active_clock: ActiveClock,
     servers: BTreeMap<NodeId, Mutex<Arc<AnyServer>>>,
     connector: Connector,
     presence: Arc<BTreeMap<NodeId, Presence>>,
@@ -182,12 +195,11 @@ impl ClientPool {
         presence: Arc<BTreeMap<NodeId, Presence>>,
         notices: Notices,
     ) -> ClientPool {
-        let start = Instant::now() - clock.now().since(Time::ZERO);
         let requests = AtomicU64::new(0);
         let shared = Shared {
             diversion: Diversion::default(),
             clock,
-            start,
+            active_clock: ActiveClock::default(),
             servers: servers.into_iter().map(|(node, server)| (node, Mutex::new(Arc::new(server)))).collect(),
             connector,
             presence,
@@ -204,6 +216,12 @@ impl ClientPool {
         self
     }
 
+    /// Lets the timeouts of all calls count the active time of this clock.
+    pub(crate) fn with_clock(mut self, clock: ActiveClock) -> ClientPool {
+        Arc::get_mut(&mut self.shared).expect("no call is open").active_clock = clock;
+        self
+    }
+
     /// Changes how a node is reached. Open attempts keep their connections.
     pub(crate) fn replace_server(&self, node: NodeId, server: AnyServer) {
         *self.shared.servers[&node].lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(server);
@@ -215,7 +233,7 @@ impl ClientPool {
         body.insert("session".to_owned(), process.into());
         body.insert("sequence".to_owned(), sequence.into());
         let attempts =
-            Attempts::new(self.policy, nodes, read_only, self.shared.clock.now()).with_fallback(fallback);
+            Attempts::new(self.policy, nodes, read_only, self.shared.active_now()).with_fallback(fallback);
         let mut task = Box::pin(Arc::clone(&self.shared).run(process, attempts, body, connection));
         let _context = self.runtime.enter();
         if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
@@ -254,6 +272,12 @@ impl Shared {
         Arc::clone(&self.servers[&node].lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// The time for [`Attempts`], which leaves out stalls.
+    fn active_now(&self) -> Time {
+        let now = self.clock.now();
+        self.active_clock.stalls().to_active(now)
+    }
+
     /// Runs a call to its end.
     async fn run(
         self: Arc<Self>,
@@ -262,45 +286,45 @@ impl Shared {
         mut body: Body,
         connection: ClientConnection,
     ) {
-        let instant = |time: Time| self.start + time.since(Time::ZERO);
         let mut is_extended = false;
         let mut is_first = true;
         let mut hidden_error = None;
         let mut outcome = loop {
-            match attempts.step(self.clock.now()) {
+            match attempts.step(self.active_now()) {
                 Step::Try(node, until) => {
                     let msg_id = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
                     body.insert("msg_id".to_owned(), msg_id.into());
                     let presence = &self.presence[&node];
                     presence.request_begins();
-                    let mut end = instant(until);
+                    let time_left = &|| until.since(self.active_now());
                     let traced = TracedAttempt { tracer: &self.tracer, process, node, attempt: msg_id };
                     traced.request(self.clock.now(), &body);
-                    let attempt =
-                        self.server(node).request(&self.connector, &body, connection, &mut end).await;
+                    let (attempt, start_time) =
+                        self.server(node).request(&self.connector, &body, connection, time_left).await;
                     traced.answer(self.clock.now(), &attempt);
                     presence.record(&attempt);
                     let is_unsent = matches!(
                         attempt,
                         Attempt::Refused | Attempt::Error(RpcError { code: ErrorCode::NodeNotFound, .. })
                     );
-                    if !is_first && is_unsent && Instant::now() >= instant(attempts.deadline()) {
+                    if !is_first && is_unsent && self.active_now() >= attempts.deadline() {
                         // The deadline expired before this attempt was sent. Report the error of the previous
                         // attempt instead, which names the real cause, such as a wrong password.
                         presence.request_ends();
                         break attempts.conclude();
                     }
                     is_first = false;
-                    attempts.ended(attempt);
+                    let is_late = self.active_now() >= until + start_time;
+                    attempts.ended(if is_late { attempt.timed_out() } else { attempt });
                     // Extend the deadline only once, so that the operation ends even if a client keeps
                     // crashing.
-                    if end > instant(until) && !is_extended {
+                    if !start_time.is_zero() && !is_extended {
                         is_extended = true;
-                        attempts.extend(end - instant(until));
+                        attempts.extend(start_time);
                     }
                     presence.request_ends();
                 }
-                Step::Pause(until) => sleep_until(instant(until)).await,
+                Step::Pause(until) => sleep(until.since(self.active_now())).await,
                 Step::Finish(outcome) => {
                     hidden_error = attempts.hidden_error();
                     break outcome;

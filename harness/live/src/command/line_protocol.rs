@@ -3,13 +3,14 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::process::{ChildStdin, ChildStdout, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_system_file::describe;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::ioctl_fionbio;
 
 use super::task::{Task, TaskError, TaskProcess};
+use crate::stalls::Stopwatch;
 
 const MAX_ANSWER: usize = 16 << 20;
 /// How often the timeout and the output limit are checked while the command does not answer.
@@ -44,7 +45,7 @@ impl LineProtocol {
     }
 
     fn exchange(&mut self, mut unsent: &[u8]) -> Result<String, String> {
-        let start = Instant::now();
+        let start = Stopwatch::start();
         let mut answer = Vec::new();
         let mut chunk = [0; 4096];
         loop {

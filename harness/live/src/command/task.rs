@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rashomon_adapters::{beginning, secrets, split_command};
 use rashomon_core::{TestFailure, excerpt};
@@ -23,6 +23,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::line::{CommandLine, PROGRAM_VARIABLE};
 use crate::logging::OrLog;
+use crate::stalls::Stopwatch;
 use crate::subprocess::Subprocess;
 use crate::supervisor::PipedProgram;
 
@@ -124,7 +125,7 @@ impl Task {
 
     /// Retries the command until it succeeds or `timeout` expires.
     pub(crate) fn repeat(&self, timeout: Duration, cancelled: &AtomicBool) -> Result<String, TaskError> {
-        let start = Instant::now();
+        let start = Stopwatch::start();
         let mut earlier = None;
         loop {
             let result = self.run(timeout.saturating_sub(start.elapsed()), cancelled);
@@ -140,7 +141,7 @@ impl Task {
     }
 
     fn run_here(&self, timeout: Duration, cancelled: &AtomicBool) -> io::Result<String> {
-        let start = Instant::now();
+        let start = Stopwatch::start();
         let stdout = Capture::new()?;
         let mut process = self.spawn(Stdio::null(), stdout.0.try_clone()?.into())?;
         let end = loop {
@@ -169,10 +170,10 @@ impl Task {
         timeout: Duration,
         cancelled: &AtomicBool,
     ) -> io::Result<Result<String, TestFailure>> {
-        let start = Instant::now();
+        let start = Stopwatch::start();
         let output = Capture::new()?;
         let mut process = self.spawn_with(Stdio::null(), output.0.try_clone()?.into(), output)?;
-        let mut interrupted: Option<(Instant, String)> = None;
+        let mut interrupted: Option<(Stopwatch, String)> = None;
         let (status, ending) = loop {
             let is_late = start.elapsed() >= timeout;
             match (process.child.try_wait()?, &interrupted) {
@@ -187,7 +188,7 @@ impl Task {
                     } else {
                         "was interrupted".to_owned()
                     };
-                    interrupted = Some((Instant::now(), ending));
+                    interrupted = Some((Stopwatch::start(), ending));
                 }
                 _ => process.await_exit(CHECK_INTERVAL)?,
             }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::client::{Attempt, Attempts, Outcome, Policy, Step};
 use rashomon_core::rpc::{Body, parse_reply};
-use rashomon_core::{Call, NodeId, Time};
+use rashomon_core::{ActiveClock, Call, NodeId, Time};
 
 use super::message::{self, Message};
 
@@ -26,17 +26,26 @@ struct OpenCall {
 pub(super) struct OpenCalls {
     policy: Policy,
     open: BTreeMap<u64, OpenCall>,
+    /// In the active time of `clock`.
     deadlines: BTreeSet<(Time, u64)>,
+    clock: ActiveClock,
     last_msg_id: u64,
     /// The highest number of a client process so far, plus one. It shows which client names exist.
     processes: u64,
 }
 
 impl OpenCalls {
-    pub(super) fn new(timeout: std::time::Duration) -> OpenCalls {
+    pub(super) fn new(timeout: std::time::Duration, clock: ActiveClock) -> OpenCalls {
         // One attempt may take the whole time of the call.
         let policy = Policy { deadline: timeout, attempt: timeout, sessions: false, ..Policy::default() };
-        OpenCalls { policy, open: BTreeMap::new(), deadlines: BTreeSet::new(), last_msg_id: 0, processes: 0 }
+        OpenCalls {
+            policy,
+            open: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            clock,
+            last_msg_id: 0,
+            processes: 0,
+        }
     }
 
     /// Allocates a request id, which the reply echoes.
@@ -48,6 +57,7 @@ impl OpenCalls {
     /// Begins a call. Returns the target node and the message.
     pub(super) fn begin(&mut self, call: Call, now: Time) -> (NodeId, Vec<u8>) {
         let Call { process, nodes, read_only, mut body, .. } = call;
+        let now = self.clock.stalls().to_active(now);
         let mut attempts = Attempts::new(self.policy, vec![nodes[0]], read_only, now);
         let Step::Try(node, deadline) = attempts.step(now) else {
             unreachable!("a call begins with an attempt")
@@ -64,7 +74,7 @@ impl OpenCalls {
 
     /// When the next call times out.
     pub(super) fn next_due(&self) -> Option<Time> {
-        self.deadlines.first().map(|(at, _)| *at)
+        self.deadlines.first().map(|(at, _)| self.clock.stalls().to_wall(*at))
     }
 
     /// The number of the client process with a name such as `c1`; `None` if no such client has existed.
@@ -103,6 +113,7 @@ impl OpenCalls {
 
     /// The processes whose calls have timed out.
     pub(super) fn late(&self, now: Time) -> Vec<u64> {
+        let now = self.clock.stalls().to_active(now);
         let late = self.deadlines.iter().take_while(|(at, _)| *at <= now);
         late.map(|(_, process)| *process).collect()
     }

@@ -42,7 +42,7 @@ impl FaultActions for MaelstromWorld {
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let ready_by = self.clock.now() + self.config.ready_timeout;
+        let ready_by = self.ready_deadline();
         if !self.members[&node].lifecycle.is_paused() {
             return Ok(());
         }
@@ -94,9 +94,9 @@ impl MaelstromWorld {
         if !self.network.switch.is_clear() {
             return not_healed("a rule is still active on some links".to_owned());
         }
-        let until = self.clock.now() + self.config.ready_timeout;
-        while self.members.values().any(Member::is_initialising) && self.clock.now() < until {
-            self.pump(until);
+        let deadline = self.ready_deadline();
+        while self.members.values().any(Member::is_initialising) && !deadline.has_passed(self.clock.now()) {
+            self.pump(deadline.time());
         }
         match self.members.iter().find_map(|(node, member)| Some((node, member.problem()?))) {
             Some((node, problem)) => not_healed(format!("{node}: {problem}")),

@@ -52,6 +52,11 @@ pub(super) struct Process {
 }
 
 impl Process {
+    /// The id of the process that supervises the program.
+    pub(super) fn supervisor(&self) -> i32 {
+        self.host.id().cast_signed()
+    }
+
     /// Starts the program of a node in its folder `data`. Its standard error goes to `stderr.log` next to
     /// that folder.
     pub(super) fn start(

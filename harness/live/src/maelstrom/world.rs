@@ -10,8 +10,8 @@ use mio::Interest;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    Call, Diagnostics, Disruption, EndCause, Event, FaultId, FaultRecord, Impact, Link, NodeId, Time,
-    TraceEvent, Value, World, WorldError,
+    ActiveClock, Call, Deadline, Diagnostics, Disruption, EndCause, Event, FaultId, FaultRecord, Impact,
+    Link, NodeId, Time, TraceEvent, Value, World, WorldError,
 };
 use rashomon_system_file::describe;
 use serde_json::json;
@@ -30,6 +30,7 @@ use crate::process::control::NodeCounters;
 use crate::process::lifecycle::{Lifecycle, ProcessState};
 use crate::process::log_watch::LogWatch;
 use crate::process::notice::beginning;
+use crate::stalls::StallMonitor;
 use crate::world::{Network, doing};
 
 /// How many invalid lines of one node are reported.
@@ -44,6 +45,7 @@ const CHUNKS: u32 = 16;
 pub struct MaelstromWorld {
     pub(super) config: MaelstromConfig,
     pub(super) clock: Clock,
+    stalls: StallMonitor,
     poller: Poller,
     pub(super) members: BTreeMap<NodeId, Member>,
     pub(super) network: Messages,
@@ -93,7 +95,7 @@ impl Member {
 
     /// The startup deadline, if the node is starting.
     fn ready_by(&self) -> Option<Time> {
-        self.lifecycle.is_starting().then(|| self.lifecycle.deadline())
+        self.lifecycle.is_starting().then(|| self.lifecycle.deadline().time())
     }
 
     pub(super) fn process(&mut self) -> Option<&mut Process> {
@@ -136,6 +138,7 @@ impl MaelstromWorld {
         for node in &config.nodes {
             members.insert(*node, Member::new(config.dir.join("nodes").join(node.to_string()))?);
         }
+        let stalls = StallMonitor::start(clock).map_err(doing("measuring stalls"))?;
         let mut world = MaelstromWorld {
             clock,
             poller: Poller::new().map_err(doing("preparing to wait for programs"))?,
@@ -143,7 +146,8 @@ impl MaelstromWorld {
             network: Messages::new(config.seed, config.latency, config.tracer.clone()),
             services: Services::new(config.seed.split("services")),
             service_messages: 0,
-            clients: OpenCalls::new(config.timeout),
+            clients: OpenCalls::new(config.timeout, stalls.clock()),
+            stalls,
             events: VecDeque::new(),
             faults: FaultRecord::default(),
             config,
@@ -155,14 +159,20 @@ impl MaelstromWorld {
         Ok(world)
     }
 
+    /// The deadline of a node that starts or resumes now.
+    pub(super) fn ready_deadline(&self) -> Deadline {
+        self.active_clock().deadline(self.clock.now(), self.config.ready_timeout)
+    }
+
     /// Starts a node's process and sends it `init`.
     pub(super) fn launch(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let ready_by = self.clock.now() + self.config.ready_timeout;
+        let ready_by = self.ready_deadline();
         let member = self.members.get_mut(&node).expect("every node has a state");
         let incarnation = member.starts as u32 + 1;
         self.config.tracer.record(TraceEvent::Boot { at: self.clock.now(), node, incarnation });
         let process = Process::start(&self.config, node, &member.dir, member.watch.clone(), self.clock)
             .map_err(doing(format!("starting {node}")))?;
+        self.stalls.add_child(process.supervisor());
         self.watch(node, &process).map_err(doing(format!("watching {node}")))?;
         let msg_id = self.clients.next_msg_id();
         let member = self.member(node);
@@ -231,7 +241,7 @@ impl MaelstromWorld {
             self.arrives(delivery, now);
         }
         for process in self.clients.late(now) {
-            self.end_call(process, Attempt::Indeterminate("timed out".to_owned()));
+            self.end_call(process, Attempt::Indeterminate("timed out".to_owned()).timed_out());
         }
         self.end_late_starters(now);
         self.flush_all();
@@ -505,6 +515,10 @@ impl World for MaelstromWorld {
 
     fn now(&self) -> Time {
         self.clock.now()
+    }
+
+    fn active_clock(&self) -> ActiveClock {
+        self.stalls.clock()
     }
 
     fn call(&mut self, call: Call) {

@@ -16,7 +16,7 @@
 //! The state is the harness's own record. A process that dies stays `Running` until its world notices that
 //! and calls `end`. So any other transition is a bug of the harness and panics. A program cannot cause it.
 
-use rashomon_core::Time;
+use rashomon_core::{Deadline, Time};
 
 /// Whether a node has a process, and if not, why not. `P` is the world's handle of a process.
 #[derive(Debug)]
@@ -41,24 +41,29 @@ pub(crate) struct Lifecycle<P> {
     is_paused: bool,
     /// The time by which the node must be ready. It outlasts the process, so that a program which keeps
     /// exiting and restarting can be held to its first deadline.
-    deadline: Time,
+    deadline: Deadline,
 }
 
 impl<P> Lifecycle<P> {
     /// A node that was never started.
     pub(crate) fn new() -> Self {
-        Lifecycle { state: ProcessState::Killed, is_ready: false, is_paused: false, deadline: Time::MAX }
+        Lifecycle {
+            state: ProcessState::Killed,
+            is_ready: false,
+            is_paused: false,
+            deadline: Deadline::NEVER,
+        }
     }
 
     /// Records a new process, which must be ready by `deadline`.
-    pub(crate) fn start(&mut self, process: P, deadline: Time) {
+    pub(crate) fn start(&mut self, process: P, deadline: Deadline) {
         assert!(self.can_start(), "only a node that was killed or has exited can start");
         self.state = ProcessState::Running(process);
         self.deadline = deadline;
     }
 
     /// Records that the node runs on another host, and must be ready by `deadline`.
-    pub(crate) fn attach_external(&mut self, deadline: Time) {
+    pub(crate) fn attach_external(&mut self, deadline: Deadline) {
         assert!(self.is_killed(), "only a node that is not started can be external");
         self.state = ProcessState::External;
         self.deadline = deadline;
@@ -77,7 +82,7 @@ impl<P> Lifecycle<P> {
     }
 
     /// Records the end of a pause. A paused node cannot get ready, so it now has at least until `deadline`.
-    pub(crate) fn resume(&mut self, deadline: Time) {
+    pub(crate) fn resume(&mut self, deadline: Deadline) {
         assert!(self.is_paused, "only a paused process can be resumed");
         self.is_paused = false;
         self.extend_deadline(deadline);
@@ -124,17 +129,19 @@ impl<P> Lifecycle<P> {
     }
 
     /// The time by which the node must be ready.
-    pub(crate) fn deadline(&self) -> Time {
-        self.deadline
+    pub(crate) fn deadline(&self) -> &Deadline {
+        &self.deadline
     }
 
-    pub(crate) fn set_deadline(&mut self, deadline: Time) {
+    pub(crate) fn set_deadline(&mut self, deadline: Deadline) {
         self.deadline = deadline;
     }
 
     /// Moves the deadline to this time, unless it is later already.
-    pub(crate) fn extend_deadline(&mut self, deadline: Time) {
-        self.deadline = self.deadline.max(deadline);
+    pub(crate) fn extend_deadline(&mut self, deadline: Deadline) {
+        if deadline.time() > self.deadline.time() {
+            self.deadline = deadline;
+        }
     }
 
     pub(crate) fn state(&self) -> &ProcessState<P> {
@@ -209,9 +216,13 @@ impl<P> Lifecycle<P> {
 mod tests {
     use super::*;
 
+    fn at(time: u64) -> Deadline {
+        rashomon_core::ActiveClock::default().deadline(Time(time), std::time::Duration::ZERO)
+    }
+
     fn started() -> Lifecycle<&'static str> {
         let mut node = Lifecycle::new();
-        node.start("first", Time(10));
+        node.start("first", at(10));
         node
     }
 
@@ -222,7 +233,7 @@ mod tests {
         node.pause();
         assert_eq!(node.end(ProcessState::Killed), Some("first"));
         assert_eq!(node.problem(), Some("is not running"));
-        node.start("second", Time(20));
+        node.start("second", at(20));
         assert!(node.is_starting());
         assert_eq!(node.shut_down(), Some("second"));
         assert_eq!(node.shut_down(), None);
@@ -234,9 +245,9 @@ mod tests {
         for (offered, expected) in [(5, 10), (30, 30)] {
             node.pause();
             assert!(!node.is_starting());
-            node.resume(Time(offered));
+            node.resume(at(offered));
             assert!(node.is_starting());
-            assert_eq!(node.deadline(), Time(expected));
+            assert_eq!(node.deadline().time(), Time(expected));
         }
     }
 
@@ -264,7 +275,7 @@ mod tests {
     #[test]
     fn an_external_node_can_miss_its_deadline() {
         let mut node = Lifecycle::<()>::new();
-        node.attach_external(Time(10));
+        node.attach_external(at(10));
         assert!(node.is_starting());
         assert_eq!(node.end(ProcessState::Crashed("was not ready".to_owned())), None);
         assert!(node.is_down());
@@ -273,7 +284,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "can start")]
     fn a_node_cannot_have_two_processes() {
-        started().start("second", Time(20));
+        started().start("second", at(20));
     }
 
     #[test]

@@ -29,9 +29,6 @@ const WAITS: u32 = 1 | 4;
 /// The modes of `fallocate` that ext4 has and FUSE lacks.
 const MOVES_DATA: u32 = (libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE) as u32;
 
-/// The name of the thread that answers trapped calls.
-pub const FILTER_THREAD: &str = "filter";
-
 /// The groups of system calls that must be intercepted for the faults of a run.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Traps {
@@ -158,7 +155,7 @@ impl Filter {
         }
         let (sender, receiver) = sync_channel::<Observer>(1);
         let shared = Arc::clone(&self.0);
-        Builder::new().name(FILTER_THREAD.to_owned()).spawn(move || {
+        Builder::new().name("filter".to_owned()).spawn(move || {
             if let Ok(observer) = receiver.recv() {
                 Delays { observer, shared, seed, waiting: BTreeMap::new(), notify }.run();
             }

@@ -65,7 +65,7 @@ use ready::Ready;
 use stdio::Bridge;
 
 pub use faults::{check_clocks, check_slow_disks};
-pub use filter::{FILTER_THREAD, Traps};
+pub use filter::Traps;
 pub(crate) use preempt::Preemption;
 pub use preempt::{check_threads, holdable_calls};
 

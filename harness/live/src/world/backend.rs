@@ -2,9 +2,8 @@
 //! difference from the rest of the world.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use rashomon_core::{Link, NodeId, TraceEvent, WorldError};
+use rashomon_core::{Deadline, Link, NodeId, TraceEvent, WorldError};
 use rashomon_system_file::{BackendCapabilities, Launch, NodeContext, Role};
 
 use super::node::NodeState;
@@ -49,8 +48,8 @@ pub(super) struct StartContext<'a> {
     role: Option<&'a Role>,
     /// The program for the node's supervisor, if it has one.
     supervised: Option<SupervisedProgram>,
-    /// How long the node may take to get ready.
-    timeout: Duration,
+    /// When the node must be ready.
+    deadline: Deadline,
     /// The number of the last order to any node.
     last_order: u64,
 }
@@ -77,6 +76,7 @@ impl LiveWorld {
         let program = self.states[&node].program.clone();
         let role =
             |program| NodeContext { program, addresses: &self.ips, run: &self.config.dir, node }.role();
+        let timeout = if incarnation == 1 { self.start_timeout(node) } else { self.restart_timeout };
         let context = StartContext {
             config: &self.config,
             nodes: &self.nodes,
@@ -85,7 +85,7 @@ impl LiveWorld {
             notices: &self.notices_sender,
             role: program.as_deref().map(role),
             supervised,
-            timeout: if incarnation == 1 { self.start_timeout(node) } else { self.restart_timeout },
+            deadline: self.deadline(timeout),
             last_order: self.next_order - 1,
         };
         // A reference node reports its start itself, when it opens its sockets.
@@ -93,6 +93,7 @@ impl LiveWorld {
             self.config.tracer.record(TraceEvent::Boot { at: self.clock.now(), node, incarnation });
         }
         backend.start(self.states.get_mut(&node).expect("every node has a state"), context)?;
+        self.pids().into_values().chain(self.disk_servers()).for_each(|pid| self.stalls.add_child(pid));
         // The checks of a supervised node start when its supervisor has prepared its folder.
         if !backend.capabilities().supervised {
             self.start_checks(node);
@@ -118,7 +119,7 @@ impl NodeBackend for LocalProcess {
 
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
         let StartContext {
-            config, nodes, addresses, clock, notices, supervised, timeout, last_order, ..
+            config, nodes, addresses, clock, notices, supervised, deadline, last_order, ..
         } = context;
         let node = state.node;
         let now = clock.now();
@@ -173,7 +174,7 @@ impl NodeBackend for LocalProcess {
         };
         let process = NodeProcess::launch(&state.machine, &launch, notices.clone())
             .map_err(doing(format!("spawning {node}")))?;
-        state.lifecycle.start(process, now + timeout);
+        state.lifecycle.start(process, deadline);
         state.startup.begin(now);
         Ok(())
     }
@@ -202,7 +203,7 @@ impl NodeBackend for Remote {
     fn start(&self, state: &mut NodeState, context: StartContext<'_>) -> Result<(), WorldError> {
         let role = context.role.expect("only programs have hosts");
         let now = context.clock.now();
-        state.lifecycle.attach_external(now + context.timeout);
+        state.lifecycle.attach_external(context.deadline);
         state.startup.next_incarnation();
         state.startup.begin(now);
         if role.ready.is_none() && role.launch.pods().is_none() {

@@ -5,7 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_core::{Background, Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError};
+use rashomon_core::{
+    ActiveClock, Background, Call, Disruption, Event, FaultId, Impact, NodeId, Time, World, WorldError,
+};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -18,6 +20,7 @@ impl Background for LiveWorld {
         Box::new(StandIn {
             nodes: self.nodes.clone(),
             clock: self.clock,
+            active_clock: self.active_clock(),
             clients: self.clients.clone(),
             runtime: Arc::clone(&self.runtime),
         })
@@ -51,6 +54,7 @@ impl Background for LiveWorld {
 struct StandIn {
     nodes: Vec<NodeId>,
     clock: Clock,
+    active_clock: ActiveClock,
     clients: ClientPool,
     runtime: Arc<Runtime>,
 }
@@ -64,6 +68,10 @@ impl World for StandIn {
 
     fn now(&self) -> Time {
         self.clock.now()
+    }
+
+    fn active_clock(&self) -> ActiveClock {
+        self.active_clock.clone()
     }
 
     fn call(&mut self, call: Call) {

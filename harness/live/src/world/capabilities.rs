@@ -83,10 +83,6 @@ impl Supervision for LiveWorld {
     fn constant_rejection(&self) -> Option<String> {
         self.client_state.constant_rejection()
     }
-
-    fn process_ids(&self) -> Vec<i32> {
-        self.pids().into_values().collect()
-    }
 }
 
 impl Diagnostics for LiveWorld {

@@ -277,10 +277,10 @@ impl LiveWorld {
         self.log_command(node, if joins { "join" } else { "leave" }, &result);
         if joins && result.is_ok() {
             let now = self.clock.now();
-            let timeout = self.restart_timeout;
+            let deadline = self.deadline(self.restart_timeout);
             let state = self.state_mut(node);
             state.membership.join(now);
-            state.lifecycle.set_deadline(now + timeout);
+            state.lifecycle.set_deadline(deadline);
             // The final reads report a node that stays down.
             self.start_unless_down(node).or_log("starting a node after `join`");
         }

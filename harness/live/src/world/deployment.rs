@@ -23,6 +23,7 @@ use crate::logging::OrLog;
 use crate::process::control::Report;
 use crate::process::notice::{Notice, OutputLine};
 use crate::process::output::LogFile;
+use crate::stalls::Stopwatch;
 use crate::supervisor::SupervisedProgram;
 use crate::supervisor::ready::{Ready, check_url, host_of, open_ports};
 
@@ -209,7 +210,7 @@ impl LiveWorld {
         }
         let health = health_condition(context).and_then(|condition| self.check(context, &condition));
         let needs_port = context.is_awaited();
-        let start = Instant::now();
+        let start = Stopwatch::start();
         let healthy_since = OnceCell::new();
         Some(Box::new(move |cancelled| {
             // Check the port before the health. In the other order, the temporary server could pass the
@@ -221,7 +222,7 @@ impl LiveWorld {
                 None => {}
             }
             let listens = has_port || !needs_port;
-            let is_ready = listens || healthy_since.get_or_init(Instant::now).elapsed() > PORT_TIMEOUT;
+            let is_ready = listens || healthy_since.get_or_init(Stopwatch::start).elapsed() > PORT_TIMEOUT;
             if is_ready { Ok(()) } else { Err("it listens on no TCP port".into()) }
         }))
     }
@@ -419,7 +420,7 @@ pub(super) fn log(path: &Path, clock: Clock, what: &str, result: &JobResult) {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_core::{RunId, Seed, Time};
+    use rashomon_core::{RunId, Seed};
 
     use super::*;
     use crate::Config;
@@ -434,7 +435,7 @@ mod tests {
         world.state_mut(node).startup.next_incarnation();
         world.handle_notice(Notice::Leads(node, 2, true));
         assert_eq!(world.leader, None);
-        world.state_mut(node).lifecycle.attach_external(Time::MAX);
+        world.state_mut(node).lifecycle.attach_external(rashomon_core::Deadline::NEVER);
         for (incarnation, leader) in [(1, None), (2, Some(node))] {
             world.handle_notice(Notice::Leads(node, incarnation, true));
             assert_eq!(world.leader, leader);

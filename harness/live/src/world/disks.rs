@@ -59,7 +59,7 @@ impl LiveWorld {
     }
 
     /// The ids of the processes that serve the disks.
-    pub fn disk_servers(&self) -> Vec<i32> {
+    pub(super) fn disk_servers(&self) -> Vec<i32> {
         // A server that has ended is reported at the end of the run.
         let own = self.states.values().filter_map(|state| state.storage.control());
         let shared = self.shared_disk.iter().flat_map(|disk| &disk.control);

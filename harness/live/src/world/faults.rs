@@ -126,7 +126,7 @@ impl FaultActions for LiveWorld {
     }
 
     fn resume_process(&mut self, node: NodeId) -> Result<(), WorldError> {
-        let ready_by = self.clock.now() + self.restart_timeout;
+        let ready_by = self.deadline(self.restart_timeout);
         if !self.states[&node].lifecycle.is_paused() {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{NodeId, Time, WorldError};
+use rashomon_core::{Deadline, NodeId, Time, World, WorldError};
 use rashomon_system_file::NodeContext;
 
 use super::deployment::health_condition;
@@ -88,18 +88,19 @@ impl LiveWorld {
                     continue;
                 }
                 let now = self.clock.now();
-                let is_idle = now.since(progress.latest) >= expectation.idle_timeout();
+                let is_idle = self.active_since(progress.latest) >= expectation.idle_timeout();
                 // A worker may stay busy forever without opening a port. So only a node that others depend on
                 // gets a timeout that is extended while it makes progress.
                 let deadline = if context.is_awaited() && expectation == PortExpectation::Likely {
                     unblocked = now;
                     self.start_deadline(node, began, &progress)
                 } else if context.role().has_default_timeout {
-                    unblocked + self.start_timeout(node).min(expectation.idle_timeout() * MAX_EXTENSION)
+                    let longest = expectation.idle_timeout() * MAX_EXTENSION;
+                    self.active_clock().deadline(unblocked, self.start_timeout(node).min(longest))
                 } else {
-                    unblocked + self.start_timeout(node)
+                    self.active_clock().deadline(unblocked, self.start_timeout(node))
                 };
-                if !is_idle && now < deadline {
+                if !is_idle && !deadline.has_passed(now) {
                     awaited.push(node);
                 } else if !is_idle || expectation == PortExpectation::Likely {
                     tracing::warn!("{node} does not listen, and the run goes on");
@@ -151,7 +152,7 @@ impl LiveWorld {
     fn observe_start(&mut self, progress: &mut Progress, awaited: &[NodeId]) {
         let observed =
             self.states.values().filter(|state| state.is_starting() || awaited.contains(&state.node));
-        progress.observe(self.clock.now(), observed);
+        progress.observe(self.clock.now(), &self.active_clock(), observed);
         for node in self.nodes.clone() {
             let state = &self.states[&node];
             if state.is_starting() {
@@ -163,12 +164,16 @@ impl LiveWorld {
 
     /// The deadline for the first start of a node. If the system file sets no `timeout`, the default timeout
     /// counts from the latest progress.
-    pub(super) fn start_deadline(&self, node: NodeId, began: Time, progress: &Progress) -> Time {
+    pub(super) fn start_deadline(&self, node: NodeId, began: Time, progress: &Progress) -> Deadline {
         let timeout = self.start_timeout(node);
+        let clock = self.active_clock();
         if self.context(node).is_some_and(|context| context.role().has_default_timeout) {
-            (progress.latest.max(began) + timeout).min(began + timeout * MAX_EXTENSION)
+            clock.deadline(
+                began,
+                (clock.active(began..progress.latest) + timeout).min(timeout * MAX_EXTENSION),
+            )
         } else {
-            began + timeout
+            clock.deadline(began, timeout)
         }
     }
 
@@ -176,7 +181,7 @@ impl LiveWorld {
     pub(super) fn describe_start_timeout(&self, node: NodeId, began: Time) -> String {
         let timeout = self.start_timeout(node);
         let Some(context) = self.context(node) else { return format!("{timeout:?}") };
-        let extension = self.clock.now().since(began + timeout).as_secs();
+        let extension = self.active_since(began).saturating_sub(timeout).as_secs();
         if extension > 0 && context.role().has_default_timeout {
             format!("{timeout:?} (the role's `timeout`), plus {extension}s for its progress")
         } else {

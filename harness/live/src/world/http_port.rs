@@ -70,16 +70,17 @@ impl LiveWorld {
             }
             let now = self.clock.now();
             if let Some(port) = best_port(&ports, &replies) {
-                let waited = now.since(*first_reply.get_or_insert(now));
+                let waited = self.active_since(*first_reply.get_or_insert(now));
                 let is_first_choice = port == ports[0] && is_served(&replies, port);
-                let is_starting = !open.contains(&ports[0]) && now.since(progress.latest) < GRACE_PERIOD;
+                let is_starting =
+                    !open.contains(&ports[0]) && self.active_since(progress.latest) < GRACE_PERIOD;
                 if is_first_choice
                     || waited >= GRACE_PERIOD && !is_starting
                     || waited >= self.start_timeout(node)
                 {
                     return Ok(port);
                 }
-            } else if now >= self.start_deadline(node, began, &progress) {
+            } else if self.start_deadline(node, began, &progress).has_passed(now) {
                 let limit = self.describe_start_timeout(node, began);
                 return Err(self.no_http_port(node, &limit, &ports, &replies));
             }

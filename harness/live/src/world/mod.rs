@@ -37,9 +37,9 @@ use std::time::Duration;
 use rashomon_adapters::SharedState;
 use rashomon_core::switch::LinkCounts;
 use rashomon_core::{
-    Breakpoints, Call, Connections, Diagnostics, Disruption, Event, FabricKind, FaultId, FaultKind,
-    FaultRecord, Impact, Instrumentation, Link, MembershipChange, NodeId, Rng, Supervision, Time, UserTests,
-    World, WorldError,
+    ActiveClock, Breakpoints, Call, Connections, Deadline, Diagnostics, Disruption, Event, FabricKind,
+    FaultId, FaultKind, FaultRecord, Impact, Instrumentation, Link, MembershipChange, NodeId, Rng,
+    Supervision, Time, UserTests, World, WorldError,
 };
 use rashomon_system_file::{MAX_NODES, NodeAddresses, NodeContext};
 use tokio::runtime::{Builder, Runtime};
@@ -59,6 +59,7 @@ use crate::process::control::NodeCounters;
 use crate::process::log_watch::LogFindings;
 use crate::process::machine::Machine;
 use crate::process::notice::{Notice, Notices};
+use crate::stalls::StallMonitor;
 use node::NodeState;
 use redactor::Redactor;
 
@@ -84,6 +85,7 @@ pub struct LiveWorld {
     config: Config,
     nodes: Vec<NodeId>,
     clock: Clock,
+    stalls: StallMonitor,
     /// Chooses the data that power failures destroy.
     power_failures: Rng,
     losses: Vec<disks::PendingLoss>,
@@ -194,6 +196,9 @@ impl LiveWorld {
         world.create_shared().map_err(doing("preparing the shared folder"))?;
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
+        } else {
+            // The disk of a program is not measured. The program could block it, and so stop its own deadlines.
+            world.stalls.watch_disk(&world.config.dir).map_err(doing("measuring the disk"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
         world.watch_pods()?;
@@ -217,6 +222,7 @@ impl LiveWorld {
     fn prepare(mut config: Config) -> Result<LiveWorld, WorldError> {
         let clock = config.tracer.clock();
         config.dir = std::path::absolute(&config.dir).map_err(doing("finding the run's folder"))?;
+        let stalls = StallMonitor::start(clock).map_err(doing("measuring stalls"))?;
         let nodes = NodeId::first(config.nodes);
         let machine = |endpoint: NodeId| {
             let machine = fabric::machine(config.fabric, endpoint.to_string());
@@ -224,12 +230,11 @@ impl LiveWorld {
         };
         let machines = nodes.iter().map(|node| Ok((*node, machine(*node)?)));
         let machines: BTreeMap<_, _> = machines.collect::<Result<_, WorldError>>()?;
-        let clients = Arc::new(machine(NodeId::CLIENTS)?);
-        let presence: Arc<BTreeMap<NodeId, Presence>> =
-            Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
+        let clients_machine = Arc::new(machine(NodeId::CLIENTS)?);
+        let presence = Arc::new(nodes.iter().map(|node| (*node, Presence::default())).collect());
         let (notices_sender, notices) = channel(MAX_NOTICES);
         let settings = fabric::Settings::new(&config, clock, Arc::clone(&presence), notices_sender.clone());
-        let fabric = fabric::connect(config.fabric, &machines, &clients, settings);
+        let fabric = fabric::connect(config.fabric, &machines, &clients_machine, settings);
         let fabric = fabric.map_err(doing(format!("starting the {} network", config.fabric)))?;
         let ips = fabric.addresses().ips(&nodes);
         let mut states = BTreeMap::new();
@@ -248,9 +253,8 @@ impl LiveWorld {
             let server = match context.filter(|context| context.role().clients) {
                 None => Ok(AnyServer::reference(fabric.addresses().client_address(node))),
                 Some(context) => {
-                    let executable = &config.executable;
-                    let environment =
-                        ClientEnvironment { machine: &clients, executable, dir: &dir, shared, clock };
+                    let (machine, executable) = (&clients_machine, &config.executable);
+                    let environment = ClientEnvironment { machine, executable, dir: &dir, shared, clock };
                     AnyServer::of_program(context, environment)
                 }
             };
@@ -259,7 +263,6 @@ impl LiveWorld {
         }
         let runtime = Builder::new_current_thread().enable_io().enable_time().build();
         let runtime = runtime.map_err(doing("preparing the clients"))?;
-        let clients_machine = clients;
         let clients = ClientPool::new(
             runtime.handle(),
             config.policy,
@@ -269,7 +272,8 @@ impl LiveWorld {
             Arc::clone(&presence),
             notices_sender.clone(),
         )
-        .with_tracer(config.tracer.clone());
+        .with_tracer(config.tracer.clone())
+        .with_clock(stalls.clock());
         Ok(LiveWorld {
             power_failures: config.seed.split("power-off").rng(),
             losses: Vec::new(),
@@ -306,6 +310,7 @@ impl LiveWorld {
             config,
             nodes,
             clock,
+            stalls,
             notices,
             notices_sender,
             runtime: Arc::new(runtime),
@@ -314,6 +319,16 @@ impl LiveWorld {
             fabric,
             states,
         })
+    }
+
+    /// A deadline after this much active time from now.
+    fn deadline(&self, length: Duration) -> Deadline {
+        self.active_clock().deadline(self.clock.now(), length)
+    }
+
+    /// The active time since `start`.
+    fn active_since(&self, start: Time) -> Duration {
+        self.active_clock().active(start..self.clock.now())
     }
 
     /// The process id of each node that has a process.
@@ -447,6 +462,10 @@ impl World for LiveWorld {
         self.clock.now()
     }
 
+    fn active_clock(&self) -> ActiveClock {
+        self.stalls.clock()
+    }
+
     fn call(&mut self, call: Call) {
         // A program changes its members through commands of the system file, and not through a request.
         if self.config.program.is_some()
@@ -499,8 +518,8 @@ impl World for LiveWorld {
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
         let impact =
             self.change_faults(|world| world.end_partition(id).and_then(|()| FaultRecord::heal(world, id)));
-        let ready_by = self.clock.now() + self.restart_timeout;
-        self.states.values_mut().for_each(|state| state.lifecycle.set_deadline(ready_by));
+        let ready_by = self.deadline(self.restart_timeout);
+        self.states.values_mut().for_each(|state| state.lifecycle.set_deadline(ready_by.clone()));
         impact
     }
 

@@ -186,11 +186,12 @@ impl LiveWorld {
         let container = self.context(node).and_then(NodeContext::container);
         let grace = container.and_then(|container| container.options.stop_grace_period).unwrap_or(GRACE);
         let has_other_fault = self.faults.active().any(|(id, _)| !self.is_in_progress(id));
+        let clock = self.stalls.clock();
         let Some(stopping) = &mut self.state_mut(node).stopping else { return };
         stopping.was_disturbed |= has_other_fault;
         let Stopping { fault, signal, timeout: promised, sent, was_disturbed } = *stopping;
         let timeout = promised.unwrap_or(grace);
-        if now < sent + timeout {
+        if !clock.deadline(sent, timeout).has_passed(now) {
             return;
         }
         if was_disturbed {

@@ -70,7 +70,7 @@ impl LiveWorld {
         self.states
             .values()
             .filter(|state| state.is_starting() && !self.faults.is_disruptive())
-            .map(|state| state.lifecycle.deadline())
+            .map(|state| state.lifecycle.deadline().time())
             .min()
     }
 
@@ -81,7 +81,7 @@ impl LiveWorld {
         if first > now {
             return;
         }
-        let late = |state: &&NodeState| state.is_starting() && state.lifecycle.deadline() <= now;
+        let late = |state: &&NodeState| state.is_starting() && state.lifecycle.deadline().has_passed(now);
         let late: Vec<NodeId> = self.states.values().filter(late).map(|state| state.node).collect();
         for node in late {
             let startup = &self.states[&node].startup;
@@ -120,7 +120,7 @@ impl LiveWorld {
             self.states.values().find(|state| state.lifecycle.restart_at().is_some_and(|at| at <= now))
         {
             let node = state.node;
-            let ready_by = state.lifecycle.deadline();
+            let ready_by = state.lifecycle.deadline().clone();
             if self.faults.keeps_dead(node)
                 || self
                     .launch(node)
@@ -190,6 +190,7 @@ impl LiveWorld {
         let is_restored = has_refused && self.state_mut(node).repair_files();
         let restarts = self.restarts_after(node, status);
         let timeout = self.restart_timeout;
+        let deadline = self.deadline(timeout);
         let has_faults = self.faults.is_disruptive();
         // A program that exits when it loses a dependency usually expects to be restarted, so the report
         // suggests a `restart` policy.
@@ -200,7 +201,7 @@ impl LiveWorld {
         });
         let state = self.state_mut(node);
         if state.lifecycle.is_ready() || is_restored || state.stopping.is_some() {
-            state.lifecycle.set_deadline(now + timeout);
+            state.lifecycle.set_deadline(deadline);
         }
         state.storage.set_beyond_repair(has_refused && !is_restored && !exit.has_served);
         let (next, when) = if state.membership.has_left() {
@@ -212,7 +213,7 @@ impl LiveWorld {
         } else if !restarts || state.storage.is_beyond_repair() {
             let is_restarting = !state.lifecycle.is_ready() && state.startup.incarnation() > 1;
             (None, alone.as_deref().unwrap_or(if is_restarting { " while it restarted" } else { "" }))
-        } else if has_faults || now + timeout / 4 < state.lifecycle.deadline() {
+        } else if has_faults || timeout / 4 < state.lifecycle.deadline().left(now) {
             exit.restarts = true;
             (Some(ProcessState::Exited(now + RESTART_DELAY)), "")
         } else {
@@ -437,14 +438,14 @@ impl LiveWorld {
     /// Waits until the processes of these nodes have carried out their orders. Returns the nodes that timed
     /// out.
     pub(super) fn await_orders(&mut self, nodes: &[NodeId], timeout: Duration) -> Vec<NodeId> {
-        let until = self.clock.now() + timeout;
+        let deadline = self.deadline(timeout);
         loop {
             let waits = |state: &NodeState| state.lifecycle.is_running() && state.orders.are_pending();
             let open: Vec<NodeId> = nodes.iter().copied().filter(|node| waits(&self.states[node])).collect();
-            if open.is_empty() || self.clock.now() >= until {
+            if open.is_empty() || deadline.has_passed(self.clock.now()) {
                 return open;
             }
-            self.pump(until);
+            self.pump(deadline.time());
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rashomon_core::{NodeId, Time};
+use rashomon_core::{ActiveClock, NodeId, Time};
 use rashomon_linux::tree;
 use rashomon_linux::usage::{cpu_time, written_bytes};
 use regex_lite::Regex;
@@ -46,8 +46,13 @@ impl Progress {
     }
 
     /// Takes a sample of these nodes, if one is due.
-    pub(super) fn observe<'a>(&mut self, now: Time, nodes: impl Iterator<Item = &'a NodeState>) {
-        let elapsed = now.since(self.sampled);
+    pub(super) fn observe<'a>(
+        &mut self,
+        now: Time,
+        clock: &ActiveClock,
+        nodes: impl Iterator<Item = &'a NodeState>,
+    ) {
+        let elapsed = clock.active(self.sampled..now);
         if elapsed < SAMPLE_INTERVAL {
             return;
         }

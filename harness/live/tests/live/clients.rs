@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use rashomon_core::client::Outcome;
-use rashomon_core::{Background, Call, Disruption, Event, FaultId, NodeId, World};
+use rashomon_core::{Background, Call, Disruption, Event, FaultId, NodeId, Reason, ReasonKind, World};
 use serde_json::{Value, json};
 
 use crate::support::TestCluster;
@@ -111,7 +111,8 @@ fn outcomes_follow_the_rules() {
     let unknown = cluster.call(1, &json!({"type": "grow"}));
     assert!(matches!(&unknown, Outcome::Fail(reason) if reason.text.contains("(10)")), "{unknown:?}");
     let ignored = cluster.call(1, &json!({"type": "ignore"}));
-    assert_eq!(ignored, Outcome::Info("n1: timed out".into()));
+    let text = "n1: timed out".to_owned();
+    assert_eq!(ignored, Outcome::Info(Reason { kind: ReasonKind::TimedOut, text }));
 }
 
 fn many_clients_are_served_at_a_time() {

@@ -2,21 +2,18 @@
 //! machine, a control run repeats the same trials without that suspected cause, to reach a verdict.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{Disruption, Fault, Target, Time, ToleranceRule};
 use rashomon_plan::{Nemesis, Plan};
-use rashomon_results::{Ended, Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
+use rashomon_results::{Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
 
 use super::Settings;
 use crate::progress::{Event, NoObserver, Observer, Phase};
 
-/// The factor by which a control run lengthens the recovery timeout, if the machine was overloaded.
-const MORE_TIME: u32 = 3;
 /// The time without a fault before the first trial that is repeated.
 const LEAD_TIME: Duration = Duration::from_secs(1);
 
@@ -30,17 +27,19 @@ pub(super) fn plan(
     trials: &[TrialSpan],
     folder: &RunFolder,
 ) -> Result<Option<Plan>, StoreError> {
-    if verdict.status != Status::Unknown || matches!(verdict.ended, Ended::Interrupted | Ended::Failed) {
+    if verdict.status != Status::Unknown || verdict.ended.is_aborted() {
         return Ok(None);
     }
     let causes = || verdict.tolerated_failures.iter().filter(|used| !used.tolerance.spec().allows);
     let Some(earliest) = causes().map(|used| used.from).min() else { return Ok(None) };
     let Some(mut schedule) = folder.schedule()? else { return Ok(None) };
-    let mut span = verdict.totals.start..verdict.totals.start + verdict.totals.tested.since(Time::ZERO);
+    let mut span = verdict.totals.tested_span();
     if let Some(first) = trials.iter().rfind(|trial| trial.from <= earliest && !trial.is_quiet) {
         schedule.entries.retain(|entry| entry.time >= first.from);
-        span.start = span.start.max(first.from - LEAD_TIME);
+        span.start = span.start.max(verdict.stalls.to_wall(verdict.stalls.to_active(first.from) - LEAD_TIME));
     }
+    rashomon_plan::replay::remove_stalls(&mut schedule.entries, &verdict.stalls);
+    let span = verdict.stalls.to_active(span.start)..verdict.stalls.to_active(span.end);
     let suspects: Vec<ToleranceRule> = causes().map(|used| used.tolerance).collect();
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
@@ -91,10 +90,6 @@ fn without(
     schedule: &[ScheduleEntry],
 ) -> Plan {
     let mut plan = original.clone();
-    if suspects.contains(&ToleranceRule::Starvation) {
-        Arc::make_mut(&mut plan.system).recovery.timeout =
-            plan.system.recovery.timeout.saturating_mul(MORE_TIME);
-    }
     let tested = span.end.since(span.start);
     let mut faults = rashomon_plan::replay::recorded_since(schedule, span.start.since(Time::ZERO));
     faults.retain_mut(|recorded| {
@@ -119,7 +114,7 @@ fn without(
 mod tests {
     use rashomon_core::{FaultId, FaultKind, NodeId};
     use rashomon_plan::{Faults, parse};
-    use rashomon_results::{ScheduleEvent, ToleratedFailure, Totals};
+    use rashomon_results::{Ended, ScheduleEvent, ToleratedFailure, Totals};
 
     use super::*;
     use crate::TimeBudget;

@@ -6,10 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
-use rashomon_checkers::registry::find;
+use rashomon_checkers::registry::is_builtin;
 use rashomon_core::{History, Op, Process, Time, Validity};
-use rashomon_verdict::Facts;
 use rashomon_verdict::check::{self, Limits};
+use rashomon_verdict::{Facts, provisional};
 
 use crate::Host;
 use crate::progress::{Event, Observer};
@@ -43,7 +43,7 @@ enum Checking {
 }
 
 impl<'a> Follower<'a> {
-    /// Forwards every event to `observer`, and runs the checkers that support incomplete histories.
+    /// Forwards every event to `observer`, and looks for the [firm](provisional) anomalies of the checkers.
     pub(crate) fn new(
         observer: &'a mut dyn Observer,
         checkers: &[&'static str],
@@ -113,7 +113,7 @@ struct PrefixCheck {
 impl PrefixCheck {
     fn new(received: Receiver<Op>, checkers: &[&'static str], isolation: Option<Level>) -> PrefixCheck {
         let mut checkers = checkers.to_vec();
-        checkers.retain(|name| find(name).is_some_and(|entry| entry.is_conclusive));
+        checkers.retain(|name| is_builtin(name));
         let mut facts = Facts::default();
         facts.rules.isolation = isolation;
         PrefixCheck { received, window: Window::default(), checkers, facts }
@@ -132,7 +132,11 @@ impl PrefixCheck {
         let history = History::excerpt(self.window.ops.clone()).ok()?;
         let limits = Limits { time: LONGEST, ..Limits::default() };
         let verdicts = check::ask(&self.checkers, &[], &self.facts, &history, limits);
-        verdicts.into_iter().find(|verdict| verdict.valid == Validity::Invalid).map(|verdict| verdict.summary)
+        verdicts
+            .into_iter()
+            .map(provisional::firm_part)
+            .find(|verdict| verdict.valid == Validity::Invalid)
+            .map(|verdict| verdict.summary)
     }
 
     /// Checks again and again, until the events show a violation or no more can come.

@@ -15,10 +15,6 @@ impl RunWorld for LiveWorld {
         LiveWorld::unconfirmed_starts(self)
     }
 
-    fn disk_servers(&self) -> Vec<i32> {
-        LiveWorld::disk_servers(self)
-    }
-
     fn check(&self) -> Result<(), WorldError> {
         self.check_disks().and_then(|()| self.check_jobs())
     }

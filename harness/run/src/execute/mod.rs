@@ -19,8 +19,6 @@ mod maelstrom;
 mod notes;
 mod settings;
 mod simulated;
-#[cfg(feature = "live")]
-pub(crate) mod starvation;
 mod watchdog;
 mod world;
 
@@ -262,7 +260,7 @@ impl Subject {
     fn rules(&self, plan: &Plan, settings: &Settings) -> Rules {
         let mut rules = Rules::of(plan, self.checkers, &self.invariants);
         rules.guarantees.availability = self.availability;
-        rules.guarantees.may_avoid_faults |= settings.is_control_run;
+        rules.guarantees.is_control_run = settings.is_control_run;
         #[cfg(feature = "live")]
         rules.known.extend_from_slice(settings.known(plan));
         rules
@@ -347,16 +345,11 @@ fn perform(
         Roles::assign(&plan.system.roles, world.nodes()).expect("a plan has enough nodes for every role");
     sink.state = StateRecorder::of(&plan, world.nodes());
     let mut clients = source.workload(clients);
-    #[cfg(feature = "live")]
-    let monitor = world.is_real().then(|| starvation::start_monitor(&plan, folder, world.as_ref()));
-    #[cfg(not(feature = "live"))]
-    let monitor = None;
     let mut stand_in = world.background().ok().map(|world| world.stand_in());
     let options = Options {
         invariants,
         replaying: source.replaying(),
         is_by_hand: shell.is_some(),
-        monitor,
         stand_in: stand_in.as_mut().map(|world| world.as_mut() as _),
         recorded_faults: world.take_recorded_faults(),
         budget: settings.budget.clone(),
@@ -396,7 +389,9 @@ fn perform(
     rules.add_custom_faults(&record);
     record.untested = untested_faults(&plan, &mut record, world.as_mut());
     record.notes.extend(notes::unconfirmed_starts(&plan, world.unconfirmed_starts()));
-    record.notes.extend(notes::missed_points(&plan, &record));
+    record
+        .incidents
+        .extend(notes::missed_points(&plan, &record).map(|missed| (record.totals.duration, missed)));
     record.connections = world.connections().map(Connections::opened).unwrap_or_default();
     world.take_node_logs().iter().try_for_each(|(node, entries)| folder.write_node_log(*node, entries))?;
 
@@ -504,9 +499,11 @@ fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, S
 
 /// The plan that injects the faults of a finished run at their times, and lasts as long.
 fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
-    let entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
-    let faults = rashomon_plan::replay::recorded_since(&entries, record.totals.start.since(Time::ZERO));
-    let time_limit = Duration::from_secs(record.totals.tested.since(Time::ZERO).as_secs() + 1);
+    let Record { stalls, totals, .. } = record;
+    let mut entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
+    rashomon_plan::replay::remove_stalls(&mut entries, stalls);
+    let faults = rashomon_plan::replay::recorded_since(&entries, stalls.active(Time::ZERO..totals.start));
+    let time_limit = Duration::from_secs(stalls.active(totals.tested_span()).as_secs() + 1);
     Ok(Plan { nemesis: Nemesis::Recorded(faults), time_limit, ..plan })
 }
 

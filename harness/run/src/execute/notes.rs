@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_core::{DataOutside, FaultKind, NodeId, Point, Time};
 use rashomon_plan::{Nemesis, Plan};
 use rashomon_results::{Ended, Note, NoteKind, RunInfo, SeededBug, UntestedFault};
-use rashomon_verdict::Record;
+use rashomon_verdict::{Incident, Record};
 
 use super::RunWorld;
 
@@ -66,19 +66,14 @@ pub(super) fn unconfirmed_starts(plan: &Plan, nodes: &[NodeId]) -> Option<Note> 
     (!nodes.is_empty()).then(|| Note::new(NoteKind::Scope, text))
 }
 
-/// A note that names the points which recorded faults have waited for and missed. Such a run may be valid
-/// although the recorded run was not.
-pub(super) fn missed_points(plan: &Plan, record: &Record) -> Option<Note> {
+/// Reports the points which recorded faults have waited for and missed. Such a run has not repeated the
+/// recorded one, so it must not be valid.
+pub(super) fn missed_points(plan: &Plan, record: &Record) -> Option<Incident> {
     let Nemesis::Recorded(recorded) = &plan.nemesis else { return None };
     let has_missed = |id| record.faults.iter().any(|fault| fault.id == id && fault.point.is_none());
     let missed = recorded.iter().enumerate().filter(|(position, fault)| has_missed(fault.id_at(*position)));
     let points: Vec<&Point> = missed.filter_map(|(_, fault)| fault.point.as_ref()).collect();
-    let text = format!(
-        "{} of the recorded faults missed their points, and were injected anyway. The first waited for {}",
-        points.len(),
-        points.first()?
-    );
-    Some(Note::new(NoteKind::NotReached, text))
+    Some(Incident::MissedPoints { count: points.len(), first: points.first()?.to_string() })
 }
 
 /// Adds descriptions of the plan's seeded bugs to `info`, and the path of the system's documentation page if

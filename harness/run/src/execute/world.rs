@@ -24,16 +24,6 @@ pub trait RunWorld: World {
         BTreeMap::new()
     }
 
-    /// Whether the world runs in real time, so that a busy machine slows its nodes down.
-    fn is_real(&self) -> bool {
-        true
-    }
-
-    /// The ids of the processes that serve the disks of programs.
-    fn disk_servers(&self) -> Vec<i32> {
-        Vec::new()
-    }
-
     /// The nodes that may not have completed their first start when the run began.
     fn unconfirmed_starts(&self) -> &[NodeId] {
         &[]
@@ -70,10 +60,6 @@ impl std::fmt::Debug for dyn RunWorld {
 impl RunWorld for SimWorld {
     fn take_node_logs(&mut self) -> BTreeMap<NodeId, Vec<(Time, String)>> {
         SimWorld::take_node_logs(self)
-    }
-
-    fn is_real(&self) -> bool {
-        false
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {

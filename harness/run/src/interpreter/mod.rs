@@ -46,7 +46,6 @@ use engine::interface::{Meanwhile, Watcher, until};
 pub(crate) use engine::{Interpreter, Options};
 pub use measure::STEADY_MARGIN;
 use record::failure::{Halt, Step};
-pub(crate) use record::reporter::Monitor;
 use record::reporter::Report;
 pub use record::state::StateRecorder;
 pub use record::{Files, Sink};

@@ -20,6 +20,8 @@ const PREPARATION: u32 = 6;
 const SHUTDOWN: Duration = Duration::from_secs(1);
 /// The time for the checkers and the report, as a share of the run.
 const CHECKING: f64 = 0.03;
+/// Without a budget, stalls may make a run this much longer.
+const MAX_STALLS: Duration = Duration::from_mins(30);
 
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
@@ -74,6 +76,11 @@ impl Pacing {
 
     pub(super) fn is_over_budget(&self) -> bool {
         !self.budget.for_estimates().fits(Duration::ZERO)
+    }
+
+    /// By how much stalls may lengthen a run with this time limit, before it ends without a verdict.
+    pub(super) fn time_for_stalls(&self, time_limit: Duration) -> Duration {
+        self.budget.length().unwrap_or(MAX_STALLS).max(time_limit)
     }
 
     /// Whether the final checks still fit into the budget.

@@ -29,7 +29,11 @@ fn the_elements_of_a_backlog_that_is_too_long_are_not_lost() {
     let verdict = outcome.verdict();
     assert!(verdict.problems.iter().any(|problem| problem.text.contains("lower the --rate")), "{outcome}");
     let mut undecided = verdict.checkers.iter().filter(|checker| checker.valid == Validity::Unknown);
-    assert!(undecided.any(|checker| checker.summary.contains("lost or late")), "{}", outcome.screen());
+    assert!(
+        undecided.any(|checker| checker.summary.contains("before its final reads")),
+        "{}",
+        outcome.screen()
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
+use crate::disturbance::Disturbance;
 use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
 use crate::system_file::roles;
@@ -16,7 +17,7 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
     (select(designs(flaw)), select(&[10, 5, 3, 20][..])).prop_flat_map(move |((layout, workload), rate)| {
         let load = (0..1000_u64, 2..10_u32);
         let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
-        (traits(rate), faults(layout, flaw), load, command).prop_map(
+        (traits(rate).boxed(), faults(layout, flaw).boxed(), load, command).prop_map(
             move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {
                 program: Program { layout, workload, traits, flaw },
                 plan: format!("seed = {seed}\nrate = {rate}\nconcurrency = {clients}\n{faults}"),
@@ -26,6 +27,23 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
             },
         )
     })
+}
+
+/// Such a scenario with a disturbance.
+pub(crate) fn disturbed_scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
+    // Most commands take less than a minute, and the first seconds have the most phases.
+    let moment = || prop_oneof![0..10_000_u64, 0..60_000_u64, 0..150_000_u64].prop_map(millis);
+    let disturbance = prop_oneof![
+        3 => (moment(), 1500..60_000_u64).prop_map(|(at, length)| Disturbance::Freeze { at, length: millis(length) }),
+        4 => (prop_oneof![Just(Duration::ZERO), moment()], prop_oneof![2..60_u64, Just(900)], 3..12_u32)
+            .prop_map(|(at, length, factor)| Disturbance::Busy { at, length: seconds(length), factor }),
+        1 => (100..5000_u64).prop_map(|delay| Disturbance::SlowFaults(millis(delay))),
+        3 => moment().prop_map(|at| Disturbance::Interrupt { at }),
+        1 => (1..20_u64).prop_map(|length| Disturbance::ShortBudget(seconds(length))),
+    ];
+    // Boxed, since the strategies are too large for the stack of a debug build.
+    (scenario(flaw).boxed(), disturbance.boxed())
+        .prop_map(|(scenario, disturbance)| Scenario { disturbance: Some(disturbance), ..scenario })
 }
 
 /// The layouts and workloads in which a flaw can happen.
@@ -77,6 +95,8 @@ prop_compose! {
         jobs_per_worker in sometimes(2 * rate..8 * rate),
         breaker in delay(100..7000),
         exits_without_database in sometimes(Just(true)),
+        lease in delay(2000..10_000),
+        has_short_timeouts in sometimes(Just(true)),
         restart_policy in sometimes(Just(true)),
         health_checks in sometimes(Just(true)),
         own_tests in sometimes(Just(true)),
@@ -85,8 +105,8 @@ prop_compose! {
         let jobs_per_worker = jobs_per_worker * (1 + slow_start.as_secs());
         Traits {
             slow_start, cold_start, latency, service_time, error_percent, unanswered_request, refuses_cleanly,
-            lag, job_time, jobs_per_worker, breaker, exits_without_database, restart_policy, health_checks,
-            own_tests,
+            lag, job_time, jobs_per_worker, breaker, exits_without_database, lease, has_short_timeouts,
+            restart_policy, health_checks, own_tests,
         }
     }
 }

@@ -4,11 +4,14 @@
 //! *flaw*. Its system file, its plan, the interpreter, the nemesis and the judge are the real ones. Only the
 //! processes and the clock are simulated.
 //!
+//! A *disturbance*, such as a busy machine or Ctrl-C, may make a verdict unknown, but never wrong.
+//!
 //! The model knows whether its flaw has happened, so it is the oracle. It shares no logic with the judge.
 
 #![cfg(feature = "live")]
 
 mod program;
+mod disturbance;
 mod system_file;
 mod oracle;
 mod cluster;
@@ -23,6 +26,7 @@ mod rules;
 mod health;
 mod backlog;
 mod trials;
+mod time;
 mod regressions;
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]

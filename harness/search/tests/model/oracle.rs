@@ -29,10 +29,10 @@ pub(crate) enum Truth {
 pub(crate) enum Visibility {
     /// Nothing in the test is sure to show the damage.
     Never,
-    /// At the end of a trial or of the run. Only then does the harness run `verify` and repeat stale reads.
-    /// Between timed faults, it misses such damage if the next fault repairs it.
+    /// At the end of a trial or of the run. The damage shows only in some answers, which may come after the
+    /// check between two timed faults.
     InChecks,
-    /// Requests or health checks show the damage all the time.
+    /// Requests, health checks or `verify` show the damage whenever they run.
     Always,
 }
 

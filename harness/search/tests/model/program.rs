@@ -90,6 +90,10 @@ pub(crate) struct Traits {
     pub(crate) breaker: Duration,
     /// A process exits when a call to the database fails, and is restarted.
     pub(crate) exits_without_database: bool,
+    /// An `api` exits if the machine has stood still for longer than its lease.
+    pub(crate) lease: Duration,
+    /// Calls to the database time out after a freeze, and some of them while the machine is busy.
+    pub(crate) has_short_timeouts: bool,
     /// The system file has a restart policy, even if no other trait needs one.
     pub(crate) restart_policy: bool,
     /// Each node has a health check, which includes its connection to the database.

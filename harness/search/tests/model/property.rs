@@ -22,6 +22,8 @@ use crate::scenario::Scenario;
 
 pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCaseError> {
     let is_right = match outcome.oracle.truth {
+        Truth::Correct if scenario.disturbance.is_some() => outcome.status != Status::Invalid,
+        Truth::Evident if scenario.disturbance.is_some() => outcome.status != Status::Valid,
         Truth::Correct => {
             outcome.status == Status::Valid
                 || is_vacuous(outcome)
@@ -95,7 +97,11 @@ fn lacks_control_run(outcome: &Outcome) -> bool {
 
 /// Checks scenarios with this flaw, until it was evident in `count` of them. Without a flaw, `count` must be
 /// valid. So the test fails if it rarely reaches its subject.
-fn check_scenarios(flaw: Option<Flaw>, count: u32) {
+fn check_scenarios<S: Strategy<Value = Scenario>>(
+    draw: fn(Option<Flaw>) -> S,
+    flaw: Option<Flaw>,
+    count: u32,
+) {
     let mut config = ProptestConfig {
         cases: cases(count),
         max_global_rejects: cases(count) * 20,
@@ -109,7 +115,7 @@ fn check_scenarios(flaw: Option<Flaw>, count: u32) {
     }
     let passed = Cell::new(0);
     let has_failed = Cell::new(false);
-    let result = TestRunner::new(config).run(&draw::scenario(flaw), |scenario| {
+    let result = TestRunner::new(config).run(&draw(flaw), |scenario| {
         let outcome = scenario.run();
         check(&scenario, &outcome).inspect_err(|_| has_failed.set(true))?;
         passed.set(passed.get() + u32::from(!has_failed.get()));
@@ -120,16 +126,29 @@ fn check_scenarios(flaw: Option<Flaw>, count: u32) {
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{flaw:?}, after {} scenarios: {error}", passed.get()));
+    println!("{flaw:?}: {} scenarios", passed.get());
 }
 
 #[test]
 fn a_correct_program_is_valid() {
-    check_scenarios(None, 30);
+    check_scenarios(draw::scenario, None, 30);
 }
 
 #[test]
 fn a_lasting_flaw_that_a_client_could_see_is_invalid() {
     for flaw in Flaw::ALL {
-        check_scenarios(Some(flaw), 4);
+        check_scenarios(draw::scenario, Some(flaw), 4);
+    }
+}
+
+#[test]
+fn no_disturbance_makes_a_correct_program_invalid() {
+    check_scenarios(draw::disturbed_scenario, None, 30);
+}
+
+#[test]
+fn no_disturbance_makes_an_evident_flaw_valid() {
+    for flaw in Flaw::ALL {
+        check_scenarios(draw::disturbed_scenario, Some(flaw), 4);
     }
 }

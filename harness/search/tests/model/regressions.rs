@@ -57,3 +57,19 @@ fn errors_of_the_start_do_not_hide_a_stuck_replica() {
         Scenario::new(program, &format!("seed = {seed}\n{script}")).run().assert_invalid("no-progress");
     }
 }
+
+#[test]
+fn reads_of_the_backlog_do_not_overload_a_slow_program() {
+    let traits = Traits {
+        cold_start: seconds(8),
+        latency: millis(129),
+        service_time: millis(233),
+        error_percent: 1,
+        jobs_per_worker: 12,
+        ..Traits::default()
+    };
+    let program = Program { layout: Layout::Queue, workload: Workload::Records, traits, flaw: None };
+    let plan =
+        "seed = 511\nrate = 3\nconcurrency = 5\nnemesis = { kinds = ['kill', 'clock'], adaptive = true }";
+    Scenario::new(program, plan).run().assert_valid();
+}

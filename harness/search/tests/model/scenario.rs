@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rashomon_core::{DiskKind, FabricKind, Time};
@@ -13,6 +13,7 @@ use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings,
 use rashomon_search::sweep::{Exploration, PlanRunner};
 
 use crate::cluster::interceptor::Interceptor;
+use crate::disturbance::Disturbance;
 use crate::outcome::Outcome;
 use crate::program::Program;
 use crate::system_file;
@@ -32,6 +33,7 @@ pub(crate) struct Scenario {
     /// With a budget, the command is `explore`, and runs the plan with one seed after another.
     pub(crate) budget: Option<Duration>,
     pub(crate) keep_going: bool,
+    pub(crate) disturbance: Option<Disturbance>,
 }
 
 impl Scenario {
@@ -43,20 +45,24 @@ impl Scenario {
         // Results are synced, which takes no time in memory.
         let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let plan = self.assemble(folder.path());
-        let model = Arc::new(ModelHost::new(self.program, self.interceptor));
+        let model = Arc::new(ModelHost::new(self.program, self.interceptor, self.disturbance));
+        let budget = match self.disturbance {
+            Some(Disturbance::ShortBudget(length)) => Some(length),
+            _ => self.budget,
+        };
         let host = Host::Virtual(model.clone());
         let settings = Settings {
             out: folder.path().to_owned(),
             no_trace: true,
             use_known: true,
-            keep_going: self.keep_going && self.budget.is_none(),
-            budget: self.budget.map(|length| TimeBudget::start_on(&host, length)).unwrap_or_default(),
+            keep_going: self.keep_going && budget.is_none(),
+            budget: budget.map(|length| TimeBudget::start_on(&host, length)).unwrap_or_default(),
             host,
             ..Settings::default()
         };
-        let runner = Runner { model: &model, settings, interrupted: AtomicBool::new(false) };
+        let runner = Runner { model: &model, settings };
         let mut runs = Vec::new();
-        let (status, summary) = if self.budget.is_some() {
+        let (status, summary) = if budget.is_some() {
             let search = Exploration {
                 runner: &runner,
                 budget: runner.settings.budget.clone(),
@@ -64,7 +70,7 @@ impl Scenario {
                 capacity: None,
                 keep_going: self.keep_going,
                 experience: Experience::default(),
-                interrupted: &runner.interrupted,
+                interrupted: &model.machine.interrupted,
             };
             let plans =
                 (plan.seed.0..).map(|seed| Ok(Plan { seed: rashomon_core::Seed(seed), ..plan.clone() }));
@@ -111,13 +117,12 @@ impl Scenario {
 struct Runner<'a> {
     model: &'a ModelHost,
     settings: Settings,
-    interrupted: AtomicBool,
 }
 
 impl Runner<'_> {
     fn test(&self, plan: &Plan, search: Option<SearchRun>) -> Result<FinishedRun, RunError> {
         let settings = Settings { search, ..self.settings.clone() };
-        rashomon_run::live(plan, &settings, &mut OracleObserver(self.model), &self.interrupted)
+        rashomon_run::live(plan, &settings, &mut OracleObserver(self.model), &self.model.machine.interrupted)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Describes a failed recovery.
 
-use rashomon_checkers::recovery::{Outage, Signal, Tally, Timeline};
+use rashomon_checkers::recovery::{Outage, Signal, Timeline};
 use rashomon_core::Class;
 use rashomon_results::{VERIFY_FAILED, counted};
 
@@ -39,7 +39,14 @@ pub(super) fn symptom(
     Outage { signal, since, results }: &Outage,
     backlog: BacklogFacts,
 ) -> String {
-    let seconds = format!("{:.0} s", timeline.until.since(*since).as_secs_f64());
+    let seconds = format!("{:.0} s", timeline.active(*since, timeline.until).as_secs_f64());
+    let baseline = timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
+    let compared = |what: &str| {
+        format!(
+            "{} of {} {what} in {seconds}, and {} of {} in the baseline",
+            results.errors, results.total, baseline.errors, baseline.total
+        )
+    };
     match signal {
         Signal::Ready(node) => format!("{node} was not ready for {seconds}"),
         Signal::Backlog => {
@@ -57,19 +64,12 @@ pub(super) fn symptom(
             "for {seconds} (`settle` plus `recovery-timeout`), {} of {} reads lacked a write that the same node had shown before",
             results.errors, results.total
         ),
-        _ if results.errors < results.total => {
-            let what = match signal {
-                Signal::Verify => "runs of `verify`".to_owned(),
-                Signal::Health(node) => format!("health checks of {node}"),
-                _ => "requests".to_owned(),
-            };
-            let Tally { total, errors } =
-                timeline.series(signal).map(|series| series.baseline).unwrap_or_default();
-            format!(
-                "{} of {} {what} failed in {seconds}, and {errors} of {total} in the baseline",
-                results.errors, results.total
-            )
-        }
+        Signal::Errors(kind) => compared(&format!("requests {}", kind.describe())),
+        _ if results.errors < results.total => match signal {
+            Signal::Verify => compared("runs of `verify` failed"),
+            Signal::Health(node) => compared(&format!("health checks of {node} failed")),
+            _ => compared("requests failed"),
+        },
         Signal::Health(node) => format!("{node} failed its own health check for {seconds}"),
         Signal::Verify => format!("`verify` kept failing for {seconds} (`recovery-timeout`)"),
         Signal::Operation(name) => format!("no `{name}` succeeded for {seconds}"),

@@ -39,7 +39,7 @@ pub struct RecoveryFacts {
 /// The state of a run when a timeline ended.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Circumstances {
-    /// The state of the cluster and the machine during the outage, or else since the faults were healed.
+    /// The state of the cluster during the outage, or else since the faults were healed.
     pub late: Late,
     /// A fault that was still active, but lets the system serve, such as a wrong clock.
     pub mild_fault: Option<String>,
@@ -113,7 +113,8 @@ impl RecoveryFacts {
             return Outcome::Consequence;
         }
         // On a starved machine, missing work may just be late, so it counts as a missed deadline.
-        if is_work_missing(timeline, &outage, doubt, *backlog) && !late.is_starved() {
+        let has_stalled = timeline.stalls.may_explain(late.from..late.until);
+        if is_work_missing(timeline, &outage, doubt, *backlog) && !has_stalled {
             return Outcome::MissingWork(
                 backlog.is_unrecorded.then_some(Incident::LastWritesMissing { writes }),
             );
@@ -124,7 +125,8 @@ impl RecoveryFacts {
         match (doubt, &outage.signal) {
             (Some(Doubt::RateLimit), _) => Outcome::Inconclusive(Incident::RateLimited { symptom }),
             (Some(Doubt::Undecided), Signal::Backlog) => {
-                let seconds = timeline.until.since(timeline.awaited.unwrap_or(outage.since)).as_secs();
+                let seconds =
+                    timeline.active(timeline.awaited.unwrap_or(outage.since), timeline.until).as_secs();
                 Outcome::Inconclusive(Incident::BacklogTimedOut { writes, seconds })
             }
             (Some(Doubt::Undecided), _) => Outcome::Inconclusive(Incident::TooFewSamples { symptom }),
@@ -148,7 +150,8 @@ fn is_work_missing(
         && match doubt {
             None => !backlog.has_latest_writes,
             Some(_) => {
-                backlog_progress(timeline.limits, backlog.progress, timeline.until) == Progress::Stopped
+                backlog_progress(timeline.limits, timeline.active(backlog.progress, timeline.until))
+                    == Progress::Stopped
             }
         }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_checkers::recovery::{Limits, SampleResult, Tally};
 
 use super::*;
-use crate::Deadline;
+use crate::DeadlineKind;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -19,10 +19,9 @@ fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances
         timeline.add(signal, start..end, result);
     }
     let late = Late {
-        deadline: Deadline::Timeout(TIMEOUT),
+        deadline: DeadlineKind::Timeout(TIMEOUT),
         from: Time::ZERO,
         until: timeline.until,
-        delay: None,
         damaged: Vec::new(),
         may_refuse: false,
         other_cause: None,
@@ -67,7 +66,9 @@ fn missing_work_is_left_to_the_final_reads_unless_the_system_is_stuck_or_starved
     assert!(matches!(backlog(|_| {}), Outcome::MissingWork(None)));
     assert!(matches!(backlog(|run| run.backlog.is_unrecorded = true), Outcome::MissingWork(Some(_))));
     assert!(matches!(backlog(|run| run.backlog.has_latest_writes = true), Outcome::Missed(_)));
-    assert!(matches!(backlog(|run| run.late.delay = Some(TIMEOUT)), Outcome::Missed(_)));
+    let mut stalled = recovery(&Signal::Backlog, SampleResult::Error, |_| {});
+    stalled.timeline.stalls.add(rashomon_core::Stall::total(Time::ZERO..Duration::from_secs(2).into()));
+    assert!(matches!(stalled.outcome(), Outcome::Missed(_)));
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub(crate) fn timeline(parts: &Parts<'_>, operations: &Operations, shown: &Shown
                     }
                     @let noun = parts.noun();
                     label { "Show " select data-keys=(noun) { option value="" { "all " (noun) "s" } } }
-                    (legend())
+                    (legend(parts))
                 }
                 div.board {
                     div.scroll {
@@ -81,11 +81,12 @@ fn completeness(shown: &Shown, parts: &Parts<'_>) -> Markup {
     }
 }
 
-fn legend() -> Markup {
+fn legend(parts: &Parts<'_>) -> Markup {
     html! {
         ul.legend {
             li.ok { "ok" } li.fail { "fail" } li.info { "info" } li.impossible { "impossible" }
             li.link { "network fault" } li.process { "process fault" } li.disk { "disk fault" } li.clock { "clock fault" }
+            @if parts.verdict.is_some_and(|verdict| !verdict.stalls.is_empty()) { li.stall { "stall of the machine" } }
         }
     }
 }

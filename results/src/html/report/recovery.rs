@@ -54,6 +54,7 @@ fn chart(
                 svg aria-hidden="true" { rect.fault x=(percent(left)) width=(percent((right - left).max(0.005))) height="100%" {} }
                 span { "at " (describe::instant(fault.from)) }
             }
+            (stalls(timeline))
             @for series in rows.iter().take(MAX_ROWS) {
                 span.missed[series.signal == outage.signal] { (label(&series.signal)) }
                 (bars(timeline, series))
@@ -67,6 +68,23 @@ fn chart(
             span { "timeout " (describe::span(timeline.limits.timeout)) }
         }
         @if rows.len() > MAX_ROWS { p.details { (rows.len() - MAX_ROWS) " more signals are in recovery.jsonl." } }
+    }
+}
+
+/// A row whose bars show the share of the time that stalls have taken.
+fn stalls(timeline: &Timeline) -> Markup {
+    let span = timeline.from..timeline.until;
+    html! {
+        @if !timeline.stalls.is_empty() {
+            b { "stalls of the machine" }
+            svg aria-hidden="true" {
+                @for stall in timeline.stalls.within(span.clone()) {
+                    @let left = position(timeline, stall.from);
+                    rect.stall x=(percent(left)) width=(percent(position(timeline, stall.until) - left)) height=(percent(stall.share())) {}
+                }
+            }
+            span { (describe::span(timeline.stalls.lost(span))) " lost" }
+        }
     }
 }
 
@@ -87,7 +105,7 @@ fn bars(timeline: &Timeline, series: &Series) -> Markup {
         }
     }
     let width = 1.0 / COLUMNS as f64;
-    let marks = [timeline.healed, timeline.healed + timeline.limits.timeout];
+    let marks = [timeline.healed, timeline.stalls.after(timeline.healed, timeline.limits.timeout)];
     html! {
         svg aria-hidden="true" {
             @for (number, results) in columns {

@@ -96,6 +96,7 @@ function timeline(section) {
     pen.rect(gutter, 0, width - gutter, height);
     pen.clip();
     drawAxis(pen);
+    drawStalls(pen);
     drawFaults(pen);
     drawBins(pen);
     drawOps(pen);
@@ -133,6 +134,20 @@ function timeline(section) {
       pen.fillRect(Math.round(x(time)), axis - 5, 1, height);
       pen.fillStyle = ink.soft;
       pen.fillText(instant(time, step), x(time) + 4, axis / 2);
+    }
+  }
+
+  // The more time the machine has taken, the darker the band, and the taller the bar under the axis.
+  function drawStalls(pen) {
+    pen.fillStyle = ink.soft;
+    for (const [from, to, percent] of run.stalls) {
+      if (to < view[0] || from > view[1]) continue;
+      const left = Math.round(Math.max(gutter, x(from))), wide = Math.max(1, Math.round(Math.min(width, x(to))) - left);
+      const tall = Math.ceil(5 * percent / 100);
+      pen.globalAlpha = 0.2 * percent / 100;
+      pen.fillRect(left, axis, wide, height - axis);
+      pen.globalAlpha = 1;
+      pen.fillRect(left, axis - tall, wide, tall);
     }
   }
 
@@ -282,11 +297,16 @@ function timeline(section) {
     return [title, rest.join(" · ")];
   }
 
+  function stallAt(time) {
+    const stall = run.stalls.find(([from, to]) => from <= time && time <= to);
+    return stall && ["stall of the machine", `${stall[2]}% of the time was lost from ${instant(stall[0], 1000)} to ${instant(stall[1], 1000)}`];
+  }
+
   function point(px, py) {
     const op = opAt(px, py);
     const fault = op < 0 && py < top ? faults.find((f) => timeAt(px) >= f.from && timeAt(px) <= f.to
       && Math.min(f.lane, lanes - 1) === Math.floor((py - axis) / laneHeight)) : undefined;
-    const known = px < gutter ? null : state.at(py - stateTop, timeAt(px));
+    const known = px < gutter ? null : py < axis ? stallAt(timeAt(px)) : state.at(py - stateTop, timeAt(px));
     if (op < 0 && !fault && !known) { tip.hidden = true; return -1; }
     const [title, rest] = op >= 0 ? describe(op) : known
       || [fault.kind + " " + fault.what, instant(fault.from, 1000) + " to " + (fault.healed ? instant(fault.to, 1000) : "the end, not healed")];

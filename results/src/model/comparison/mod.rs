@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::html::comparison::{render, standalone};
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
-use crate::{Ended, RunVerdict, StoreError};
+use crate::{RunVerdict, StoreError};
 use rows::{PLOTS, Row};
 
 /// The runs that are compared. Stored as `comparison.json`.
@@ -86,7 +86,7 @@ impl MeasuredRun {
             seed,
             valid: verdict.valid,
             summary: verdict.summary,
-            complete: had_fault && !matches!(verdict.ended, Ended::Interrupted | Ended::Failed),
+            complete: had_fault && !verdict.ended.is_aborted(),
             report: folder.map(|folder| format!("{}/report.html", folder.display())),
             starved: measurement.starved,
             readings: measurement.all().map(|measured| (measured.quantity.key, measured.reading)).collect(),

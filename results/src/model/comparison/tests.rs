@@ -2,6 +2,7 @@ use rashomon_core::Time;
 use rashomon_core::figure::{Figure, Figures, Period, Statistic, Unit};
 
 use super::*;
+use crate::Ended;
 use crate::Totals;
 
 /// Five seeds of each system, with its workload and its number of hops. The system `busy` is starved.

@@ -8,8 +8,8 @@ mod totals;
 use std::time::{Duration, SystemTime};
 
 use rashomon_core::{
-    Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Time, ToleranceRule, Validity,
-    Verdict,
+    Assertion, Cause, Class, FaultId, FaultKind, NodeId, NodeNames, Problem, Stalls, Time, ToleranceRule,
+    Validity, Verdict,
 };
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +70,9 @@ pub struct RunVerdict {
     /// The failures that did not count as violations, each with the rule that tolerates it.
     #[serde(default)]
     pub tolerated_failures: Vec<ToleratedFailure>,
+    /// The time that the machine or the harness has taken from the system.
+    #[serde(default, skip_serializing_if = "Stalls::is_empty")]
+    pub stalls: Stalls,
     /// Notes that do not change the verdict.
     #[serde(default)]
     pub notes: Vec<Note>,
@@ -245,10 +248,19 @@ pub enum Ended {
     Crashed,
     /// The run was interrupted, and is `unknown` at best.
     Interrupted,
+    /// Stalls had used up the time of the run, and it is `unknown` at best.
+    Stalled,
     /// The harness itself failed, and the run is `unknown` at best.
     Failed,
     /// There was no run: a recorded history was checked.
     Recorded,
+}
+
+impl Ended {
+    /// Whether something other than the plan or the system has ended the run.
+    pub fn is_aborted(self) -> bool {
+        matches!(self, Ended::Interrupted | Ended::Stalled | Ended::Failed)
+    }
 }
 
 impl std::fmt::Display for Ended {
@@ -262,6 +274,7 @@ impl std::fmt::Display for Ended {
             Ended::Shell => "end of the shell's commands",
             Ended::Crashed => "every node was down",
             Ended::Interrupted => "interrupted",
+            Ended::Stalled => "ended by stalls of the machine",
             Ended::Failed => "the harness failed",
             Ended::Recorded => "recorded history",
         })
@@ -289,6 +302,7 @@ impl RunVerdict {
             is_cut_short: false,
             class: None,
             tolerated_failures: Vec::new(),
+            stalls: Stalls::NONE,
             notes: Vec::new(),
             errors: Vec::new(),
             summary: String::new(),

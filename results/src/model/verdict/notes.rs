@@ -99,6 +99,8 @@ pub enum NoteKind {
     Scope,
     /// The command `verify` passed only when it was repeated.
     Repeated,
+    /// How much time the machine has taken from the system, and what was measured.
+    Stalls,
     /// A search took longer than its budget.
     Budget,
     /// Other clusters of the search were running on the machine at the same time as the one with a violation.
@@ -136,8 +138,8 @@ impl NoteKind {
             | NoteKind::IgnoredOutput
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
-            // Why a fault had no effect.
-            NoteKind::FaultDetail => status == Status::Unknown,
+            // Why a fault had no effect, or a check had no time.
+            NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
             NoteKind::IdleFault
             | NoteKind::Stateless
             | NoteKind::Continued

@@ -47,6 +47,11 @@ pub struct Totals {
 }
 
 impl Totals {
+    /// The span from the end of the warm-up to the time limit.
+    pub fn tested_span(&self) -> std::ops::Range<Time> {
+        self.start..self.start + self.tested.since(Time::ZERO)
+    }
+
     /// The statistics of a history. An op without completion counts as `info`.
     pub fn of(history: &History) -> Totals {
         let mut totals = Totals::default();

@@ -85,3 +85,14 @@ fn a_process_that_replies_too_late_is_used_again() {
     let late: u64 = std::fs::read_to_string(folder.path().join("first/pid")).unwrap().trim().parse().unwrap();
     while !matches!(clients.call(1), Outcome::Ok(_, reply) if reply["pid"] == late) {}
 }
+
+#[test]
+fn processes_that_never_reply_do_not_keep_requests_from_being_sent() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = "while read -r line; do :; done";
+    let policy = Policy { attempt: Duration::from_millis(50), sessions: false, ..Policy::default() };
+    let mut clients = TestClients::of(vec![client(script, folder.path())], policy);
+    for _ in 0..8 {
+        info(&clients.call(1), "timed out");
+    }
+}

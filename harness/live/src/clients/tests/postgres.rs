@@ -87,15 +87,15 @@ fn attempt(request: &Value, replies: Vec<Vec<u8>>) -> (Attempt, Vec<String>) {
     let server = of_program(&program.unwrap(), &addresses).unwrap();
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     let attempt = runtime.block_on(async {
-        let mut until = Instant::now() + Duration::from_mins(1);
         server
             .request(
                 &Connector::direct(),
                 request.as_object().unwrap(),
                 rashomon_core::ClientConnection::Pooled,
-                &mut until,
+                &|| Duration::from_mins(1),
             )
             .await
+            .0
     });
     (attempt, thread.join().unwrap())
 }

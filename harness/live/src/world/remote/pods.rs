@@ -288,8 +288,8 @@ impl LiveWorld {
             && self.states[&node].lifecycle.is_killed()
             && self.states[&node].pod.is_starting()
         {
-            let deadline = now + self.restart_timeout;
-            self.states.values_mut().for_each(|state| state.lifecycle.extend_deadline(deadline));
+            let deadline = self.deadline(self.restart_timeout);
+            self.states.values_mut().for_each(|state| state.lifecycle.extend_deadline(deadline.clone()));
         }
     }
 

@@ -2,7 +2,8 @@
 //! able to do that.
 //!
 //! A program may answer its first request while some of its backends are still starting. So a baseline with
-//! many errors is *provisional* for a while. If they become rarer, it begins again.
+//! many errors is *provisional* for a while. If they become rarer, it begins again. It also begins again
+//! after errors that stalls may have caused, since those must not excuse later ones.
 
 mod signals;
 mod attempts;
@@ -13,8 +14,9 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors, has_too_many_errors};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
+use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
+use rashomon_verdict::Incident;
 
 use super::Completed;
 use super::health::selectors::Selectors;
@@ -33,6 +35,8 @@ pub(super) const MAX_TIME: Duration = Duration::from_secs(15);
 const SUSPICIOUS_SHARE: f64 = 0.05;
 /// The default recovery timeout is at least this multiple of the time that the first start took.
 const FIRST_STARTS: u32 = 2;
+/// How often a baseline begins again because of stalls.
+const MAX_STALLED: u32 = 2;
 
 pub(crate) struct Baseline {
     /// How long the system may take to recover.
@@ -51,7 +55,10 @@ pub(crate) struct Baseline {
     attempts: Option<Attempts>,
     /// How often the samples were discarded.
     restarts: u32,
+    /// How often the samples had errors that stalls may have caused.
+    stalled: u32,
     has_faults: bool,
+    clock: ActiveClock,
 }
 
 enum Stage {
@@ -63,12 +70,14 @@ enum Stage {
         since: Time,
         /// The results of the first attempts of requests, in their order.
         results: Vec<SampleResult>,
+        /// Whether stalls may have caused one of their errors.
+        has_stalled: bool,
     },
     Open,
 }
 
 impl Baseline {
-    pub(super) fn new(plan: &Plan) -> Baseline {
+    pub(super) fn new(plan: &Plan, clock: ActiveClock) -> Baseline {
         let kind = &plan.system.kind;
         let recovery_timeout = plan.system.recovery.timeout;
         let warm_up_timeout = match kind.external() {
@@ -90,13 +99,15 @@ impl Baseline {
             signals: SignalBaseline::default(),
             attempts: kind.is_program().then(Attempts::default),
             restarts: 0,
+            stalled: 0,
+            clock,
             has_faults: !plan.kinds().is_empty(),
         }
     }
 
     /// Lengthens a default recovery timeout for a program that was slow to start.
     pub(super) fn adapt_timeout(&mut self, first_ok: Time) {
-        let needed = first_ok.since(self.first_start) * FIRST_STARTS;
+        let needed = self.clock.active(self.first_start..first_ok) * FIRST_STARTS;
         self.recovery_timeout = self.recovery_timeout.max(Duration::from_secs(needed.as_secs()));
     }
 
@@ -122,7 +133,7 @@ impl Baseline {
     /// Begins to take samples.
     pub(super) fn open(&mut self, now: Time) {
         self.stage = match self.attempts {
-            Some(_) => Stage::Provisional { since: now, results: Vec::new() },
+            Some(_) => Stage::Provisional { since: now, results: Vec::new(), has_stalled: false },
             None => Stage::Open,
         };
     }
@@ -178,12 +189,16 @@ impl Baseline {
         if is_expected || !self.takes_samples() {
             return;
         }
-        if let Some(attempts) = &mut self.attempts {
-            attempts.add(completed);
-        }
-        if let Stage::Provisional { results, .. } = &mut self.stage {
+        let Some(attempts) = &mut self.attempts else { return };
+        let is_stalled_error = result.is_error() && completed.has_stalled;
+        if let Stage::Provisional { results, has_stalled, .. } = &mut self.stage {
             results.push(result);
+            *has_stalled |= is_stalled_error;
+        } else if is_stalled_error {
+            // The earlier samples are enough.
+            return self.close();
         }
+        attempts.add(completed);
     }
 
     /// Whether a provisional baseline has just got another [`REQUESTS`] requests.
@@ -193,21 +208,30 @@ impl Baseline {
             && self.signals.requests().is_multiple_of(REQUESTS)
     }
 
-    /// Decides whether a provisional baseline begins again, goes on, or stands.
-    pub(super) fn review(&mut self, now: Time) {
-        let (Stage::Provisional { since, results }, Some(attempts)) = (&mut self.stage, &mut self.attempts)
+    /// Decides whether a provisional baseline begins again, goes on, or stands. Returns an incident if it must
+    /// stand although stalls may have caused its errors.
+    pub(super) fn review(&mut self, now: Time) -> Option<Incident> {
+        let (Stage::Provisional { since, results, has_stalled }, Some(attempts)) =
+            (&mut self.stage, &mut self.attempts)
         else {
-            return;
+            return None;
         };
-        let elapsed = now.since(*since);
+        // The refusals of followers are not in the tally.
+        let is_stalled = std::mem::take(has_stalled) && attempts.tally().errors > 0;
+        self.stalled += u32::from(is_stalled);
+        if self.stalled > MAX_STALLED {
+            self.stage = Stage::Open;
+            return Some(Incident::StalledBaseline);
+        }
+        let elapsed = self.clock.active(*since..now);
         let has_time = elapsed < self.warm_up_timeout;
-        let stays_provisional = if has_start_errors(results) {
+        let stays_provisional = if is_stalled || has_start_errors(results) {
             // Discard the later results too. They were selected for having few errors.
             results.clear();
             *attempts = Attempts::default();
             self.signals.forget_requests();
             self.restarts += 1;
-            has_time
+            is_stalled || has_time
         } else {
             let errors = results.iter().filter(|result| result.is_error()).count();
             let all = Tally { total: results.len() as u64, errors: errors as u64 };
@@ -217,5 +241,6 @@ impl Baseline {
         if !stays_provisional {
             self.stage = Stage::Open;
         }
+        None
     }
 }

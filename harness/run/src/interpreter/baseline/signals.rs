@@ -46,6 +46,8 @@ impl SignalBaseline {
     pub(crate) fn required(&self) -> impl Iterator<Item = (&Signal, Tally)> {
         self.0.iter().map(|(signal, results)| (signal, *results)).filter(|(signal, results)| match signal {
             Signal::OperationAt(name, _) => self.is_executed_everywhere(name),
+            // Without any error in the baseline, the rule for all requests is as strict.
+            Signal::Errors(_) => self.of(&Signal::Requests).errors > 0,
             _ => has_worked(*results),
         })
     }

@@ -32,6 +32,10 @@ pub(crate) struct Completed {
     pub(crate) result: SampleResult,
     /// The timeout of its client.
     pub(crate) timeout: Duration,
+    /// The active time for which it was open.
+    pub(crate) duration: Duration,
+    /// Whether stalls may have made it fail.
+    pub(crate) has_stalled: bool,
 }
 
 impl Completed {
@@ -40,9 +44,14 @@ impl Completed {
         self.open.hidden_error.as_ref().map_or(self.result, |reason| SampleResult::of_error(reason.kind))
     }
 
+    /// The kind of the first error, even if a retry has succeeded.
+    pub(crate) fn first_failure(&self) -> Option<ReasonKind> {
+        self.open.hidden_error.as_ref().map(|reason| reason.kind).or(self.failure)
+    }
+
     /// Whether the operation has taken less than half of its timeout.
     pub(crate) fn is_fast(&self) -> bool {
-        self.op.time.since(self.open.invoked) < self.timeout / 2
+        self.duration < self.timeout / 2
     }
 
     /// How this operation counts in a recovery check, given that it did not succeed.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
-use rashomon_core::{NodeId, Rng, Roles, Time};
+use rashomon_core::{ActiveClock, NodeId, Rng, Roles, Stalls, Time};
 use rashomon_plan::{ExternalProgram, Plan, SystemKind};
 use rashomon_workloads::{Backlog, Workload};
 
@@ -42,6 +42,7 @@ pub(crate) struct Load {
 
 pub(crate) struct Clients<'a> {
     plan: &'a Plan,
+    clock: ActiveClock,
     roles: Roles,
     expected: Expectations,
     /// The workload, limited to the plan's rate.
@@ -77,6 +78,7 @@ impl<'a> Clients<'a> {
         nodes: &[NodeId],
         roles: Roles,
         replaying: Option<Vec<(u64, NodeId)>>,
+        clock: ActiveClock,
     ) -> Clients<'a> {
         workload.set_nodes(&|request| roles.serving(request));
         let kind = &plan.system.kind;
@@ -90,6 +92,7 @@ impl<'a> Clients<'a> {
         };
         Clients {
             plan,
+            clock,
             roles,
             expected,
             generator: workload.stagger(Duration::ZERO),
@@ -122,8 +125,13 @@ impl<'a> Clients<'a> {
     /// Asks the workload what a free client does next.
     pub(crate) fn next(&mut self, now: Time) -> Next<Invocation> {
         let threads = self.pool.concurrency();
+        // The rate is in active time, so that a busy machine does not overload the system. A measurement must
+        // keep its rate in wall time, until the closing phase.
+        let is_measured = self.plan.measure.is_some() && !self.is_exhausted;
+        let stalls = if is_measured { Stalls::NONE } else { self.clock.stalls() };
         self.generator.next(&mut GeneratorContext {
             now,
+            stalls: &stalls,
             free: self.pool.free(),
             threads,
             rng: &mut self.rng,

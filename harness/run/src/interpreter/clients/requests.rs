@@ -103,10 +103,19 @@ impl Clients<'_> {
             Some(ReasonKind::Declined) => SampleResult::Ok,
             Some(ReasonKind::Aborted) => SampleResult::of(self.expected.may_abort),
             Some(ReasonKind::Throttled) => SampleResult::Throttled,
-            Some(ReasonKind::Unavailable | ReasonKind::Rejected) => SampleResult::Error,
+            Some(
+                ReasonKind::Unavailable
+                | ReasonKind::Indeterminate
+                | ReasonKind::TimedOut
+                | ReasonKind::Unsent
+                | ReasonKind::Rejected,
+            ) => SampleResult::Error,
         };
         let (op, malformed) = completion_of(self.workload(), now, process, &open, outcome);
+        let stalls = self.clock.stalls();
         Completed {
+            duration: stalls.active(open.invoked..now),
+            has_stalled: stalls.may_explain(open.invoked..now),
             open,
             op,
             answered,
@@ -153,6 +162,9 @@ impl Clients<'_> {
             (Signal::Requests, completed.result_without_retries()),
             (Signal::Operation(open.invocation.f.clone()), result),
         ];
+        if self.plan.system.kind.is_black_box() {
+            samples.extend(samples_by_error(completed));
+        }
         // An abort does not say which node has answered.
         if answered.is_some() || result.is_error() {
             let is_passed_on = answered.is_some_and(|node| node != open.first);
@@ -171,4 +183,12 @@ impl Clients<'_> {
         }
         samples
     }
+}
+
+/// One sample for each kind of error, which fails only if the request has had that error.
+fn samples_by_error(completed: &Completed) -> impl Iterator<Item = (Signal, SampleResult)> {
+    let failure = completed.first_failure().filter(|_| completed.result_without_retries().is_error());
+    ReasonKind::ERRORS
+        .into_iter()
+        .map(move |kind| (Signal::Errors(kind), SampleResult::of(failure != Some(kind))))
 }

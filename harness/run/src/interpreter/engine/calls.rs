@@ -188,17 +188,8 @@ impl Interpreter<'_> {
     /// Reports the first request that a node did not understand. Checkers ignore failed operations, so they
     /// would pass a system that serves only a part of the workload.
     fn report_rejection(&mut self, invocation: &Invocation, error: &str) {
-        if self
-            .reporter
-            .record
-            .incidents
-            .iter()
-            .any(|(_, incident)| matches!(incident, Incident::Rejected { .. }))
-        {
-            return;
-        }
         let request = Value::Object(self.workload().request(invocation).body).to_string();
-        self.incident(Incident::Rejected { request, error: error.to_owned() });
+        self.reporter.incident_once(self.now(), Incident::Rejected { request, error: error.to_owned() });
     }
 
     fn report_reply(

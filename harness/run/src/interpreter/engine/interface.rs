@@ -8,8 +8,8 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::{Judgement, Timeline};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cluster, Disruption, Event, Fallback, Fault, FaultId, Inspection, NodeId, Outcome, Roles,
-    Time, Violation, World, WorldError,
+    AnyProbe, Call, Cluster, Deadline, Disruption, Event, Fallback, Fault, FaultId, Inspection, NodeId,
+    Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
@@ -161,7 +161,8 @@ impl<'a> Interpreter<'a> {
         steps: impl FnOnce(&mut Self) -> Step,
     ) -> Step<bool> {
         let now = self.world.now();
-        let of_plan = nemesis.map(|mut nemesis| {
+        let of_plan = nemesis.map(|nemesis| {
+            let mut nemesis = nemesis.with_clock(self.reporter.clock.clone());
             nemesis.start(now);
             std::mem::replace(&mut self.faults.scheduler, nemesis)
         });
@@ -223,14 +224,28 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    // Wait. `run_clients` is the main loop.
+    // Wait. `run_clients` is the main loop. All durations are active time.
+
+    /// The deadline after `length` of active time from `start`.
+    pub(crate) fn deadline(&self, start: Time, length: Duration) -> Deadline {
+        self.reporter.clock.deadline(start, length)
+    }
+
+    /// The active time since `start`.
+    pub(crate) fn elapsed(&self, start: Time) -> Duration {
+        self.reporter.clock.active(start..self.now())
+    }
+
+    pub(crate) fn stalls(&self) -> Stalls {
+        self.reporter.clock.stalls()
+    }
 
     /// Handles events for `duration`, without starting operations or faults.
     pub(crate) fn wait(&mut self, duration: Duration) -> Step {
-        let end = self.world.now() + duration;
-        while self.world.now() < end {
+        let end = self.deadline(self.now(), duration);
+        while !end.has_passed(self.now()) {
             self.check_interruption()?;
-            self.handle_events(end.min(self.world.now() + TICK), &mut ())?;
+            self.handle_events(end.time().min(self.now() + TICK), &mut ())?;
         }
         Ok(())
     }
@@ -247,13 +262,14 @@ impl<'a> Interpreter<'a> {
 
     /// Waits up to one client timeout for the open operations. Those still open then are recorded as `info`.
     pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
-        let end = self.world.now() + self.world.call_limit() + TICK;
-        while !self.clients.pool.is_idle() && self.world.now() < end {
+        let end = self.deadline(self.now(), self.world.call_limit() + TICK);
+        while !self.clients.pool.is_idle() && !end.has_passed(self.now()) {
             // Membership changes continue as before the time limit, so that the schedule reproduces the run.
-            self.change_membership(end, watcher)?;
+            self.change_membership(end.time(), watcher)?;
         }
         for process in self.clients.pool.open_processes() {
-            let outcome = Outcome::Info("still open at the end of the run".into());
+            let text = "still open at the end of the run".to_owned();
+            let outcome = Outcome::Info(Reason { kind: ReasonKind::TimedOut, text });
             watcher.completed(&self.complete(process, outcome)?);
         }
         Ok(())
@@ -265,11 +281,11 @@ impl<'a> Interpreter<'a> {
         let has_commands = self.policy.has_membership_commands;
         let timeout =
             if has_commands { self.baseline.recovery_timeout } else { self.plan.system.deadline(RECOVERY) };
-        let end = self.calm_from() + timeout;
+        let end = self.deadline(self.calm_from(), timeout);
         while !self.faults.membership.is_settled() {
             self.check_interruption()?;
             let now = self.world.now();
-            if now >= end {
+            if end.has_passed(now) {
                 let text = format!("the membership was not {goal} within {timeout:?}");
                 let error = self.faults.membership.error.as_deref().unwrap_or("a command still runs");
                 let other_cause = has_commands.then(|| OtherCause::Command(error.to_owned()));
@@ -278,7 +294,7 @@ impl<'a> Interpreter<'a> {
                 );
             }
             match meanwhile {
-                Meanwhile::ClientsWait => self.change_membership(end.min(now + TICK), &mut ())?,
+                Meanwhile::ClientsWait => self.change_membership(end.time().min(now + TICK), &mut ())?,
                 Meanwhile::ClientsRun => {
                     self.faults.membership.act(self.world);
                     self.run_clients(TICK / 2, &mut ())?;
@@ -290,7 +306,7 @@ impl<'a> Interpreter<'a> {
 
     /// Waits until each recovery invariant has held at some moment, and returns those that have not by `end`.
     /// Nothing is checked after a crash, since the other nodes may depend on the crashed node.
-    pub(crate) fn await_invariants(&mut self, end: Time) -> Step<Vec<Violation>> {
+    pub(crate) fn await_invariants(&mut self, end: &Deadline) -> Step<Vec<Violation>> {
         let mut broken = self.observation.invariants.about_recovery();
         while self.reporter.record.crashed.is_empty() {
             self.check_interruption()?;
@@ -301,10 +317,10 @@ impl<'a> Interpreter<'a> {
             self.reporter.record.states += status.len() as u64;
             let violations = self.observation.invariants.check_recovery(&mut broken, &status);
             let now = self.world.now();
-            if broken.is_empty() || now >= end {
+            if broken.is_empty() || end.has_passed(now) {
                 return Ok(violations);
             }
-            self.handle_events(end.min(now + TICK), &mut ())?;
+            self.handle_events(end.time().min(now + TICK), &mut ())?;
         }
         Ok(Vec::new())
     }

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use rashomon_core::generator::{Invocation, Next};
 use rashomon_core::recovery::{SampleResult, Signal};
-use rashomon_core::{AnyProbe, Class, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time};
+use rashomon_core::{
+    AnyProbe, Class, Deadline, Event as WorldEvent, Fallback, NodeId, ProbeKind, ProcessExit, Time,
+};
 use rashomon_nemesis::{Observation, TrialState};
 use rashomon_results::Ended;
-use rashomon_verdict::{Deadline, Failure, Incident, RECOVERY_CHECK, Symptom};
+use rashomon_verdict::{DeadlineKind, Failure, Incident, RECOVERY_CHECK, Symptom};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
@@ -24,16 +26,19 @@ use crate::progress::Event;
 const STARTING: Duration = Duration::from_secs(5);
 
 impl Interpreter<'_> {
-    /// Runs the workload and the nemesis for `duration`, or until the watcher is done. A recovery check
-    /// follows each trial, and may take longer.
+    /// Runs the workload and the nemesis for this much active time, or until the watcher is done. A
+    /// recovery check follows each trial, and may take longer.
     pub(crate) fn run_clients(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
-        let end = self.world.now() + duration;
+        let end = self.deadline(self.now(), duration);
         loop {
             if self.faults.scheduler.is(TrialState::AtRecoveryCheck) && !self.faults.is_stopped() {
                 self.check_can_continue()?;
                 self.check_between_trials()?;
+            } else if self.is_timed_check_due() {
+                self.check_can_continue()?;
+                self.check_between_timed_faults()?;
             }
-            if self.step(end, watcher)?.is_break() {
+            if self.step(&end, watcher)?.is_break() {
                 return Ok(());
             }
         }
@@ -41,13 +46,13 @@ impl Interpreter<'_> {
 
     /// Runs the loop for `duration` within a recovery check.
     pub(super) fn run_steps(&mut self, duration: Duration) -> Step {
-        let end = self.world.now() + duration;
-        while self.step(end, &mut ())?.is_continue() {}
+        let end = self.deadline(self.now(), duration);
+        while self.step(&end, &mut ())?.is_continue() {}
         Ok(())
     }
 
     /// Carries out the samples, faults and requests that are due, and waits for the next event.
-    fn step(&mut self, end: Time, watcher: &mut dyn Watcher) -> Step<ControlFlow<()>> {
+    fn step(&mut self, end: &Deadline, watcher: &mut dyn Watcher) -> Step<ControlFlow<()>> {
         self.check_can_continue()?;
         self.repeat_load()?;
         self.watch_recovery()?;
@@ -55,6 +60,7 @@ impl Interpreter<'_> {
             return Err(Halt::Ended(Ended::Violation));
         }
         let now = self.world.now();
+        let end = end.time();
         if now >= end || watcher.is_done(self) {
             return Ok(ControlFlow::Break(()));
         }
@@ -101,8 +107,17 @@ impl Interpreter<'_> {
         }
     }
 
+    /// Fails after Ctrl-C, and once stalls have made the run too long.
     pub(super) fn check_interruption(&self) -> Step {
-        if self.interrupted.load(Ordering::Relaxed) { Err(Halt::Ended(Ended::Interrupted)) } else { Ok(()) }
+        if self.interrupted.load(Ordering::Relaxed) {
+            Err(Halt::Ended(Ended::Interrupted))
+        } else if self.stalls().total() > self.pacing.time_for_stalls(self.plan.time_limit)
+            && !self.policy.is_by_hand
+        {
+            Err(Halt::Ended(Ended::Stalled))
+        } else {
+            Ok(())
+        }
     }
 
     /// Waits for an event, and handles it and all others that are available.
@@ -132,10 +147,6 @@ impl Interpreter<'_> {
             self.faults.observe_return(now, self.world, &mut self.reporter.record);
             if self.services.needs_health_checks(&self.record().faults) && !self.measurement.is_running() {
                 start_health_checks(self.world);
-            }
-            if let Some(monitor) = &self.reporter.monitor {
-                let process_ids = self.world.supervision().map(|supervision| supervision.process_ids());
-                monitor.set_nodes(&process_ids.unwrap_or_default());
             }
             self.reporter.observer.event(&Event::Tick(now));
         }
@@ -202,7 +213,7 @@ impl Interpreter<'_> {
                 let text = format!("after a restart, {node} {report}");
                 self.fail(
                     RECOVERY_CHECK,
-                    Failure::late("not-ready", Deadline::Start(timeout), timeout, &text),
+                    Failure::late("not-ready", DeadlineKind::Start(timeout), timeout, &text),
                 );
                 self.reporter.record.crashed.insert(node);
             }
@@ -295,7 +306,7 @@ impl Interpreter<'_> {
         } else {
             self.reporter.record.crashed.insert(node);
             anomaly.because += ", and stays down: it has changed a damaged file, which cannot be restored";
-            let late = self.reporter.late(self.world, Deadline::Timeout(Duration::ZERO), Duration::ZERO);
+            let late = self.reporter.late(self.world, DeadlineKind::Timeout(Duration::ZERO), Duration::ZERO);
             self.reporter.observe(self.world, "nodes", Symptom::Late(late), anomaly);
         }
         Ok(())

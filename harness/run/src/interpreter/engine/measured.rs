@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use rashomon_core::generator::Next;
-use rashomon_core::{Fallback, Time, Usage, World};
+use rashomon_core::{Deadline, Fallback, Time, Usage, World};
 use rashomon_nemesis::FaultCommand;
 use rashomon_plan::Measure;
 use rashomon_results::Ended;
@@ -54,7 +54,7 @@ impl Interpreter<'_> {
         let result = match steady {
             Some(_) if is_all_steady => self
                 .run_clients(self.plan.time_limit, &mut ())
-                .and_then(|()| self.await_calm(start, self.world.now() + CALM, false)),
+                .and_then(|()| self.await_calm(start, &self.deadline(self.now(), CALM), false)),
             Some(steady) => self.run_with_steady_state(start, steady, before),
             None => self.run_and_recover(),
         };
@@ -71,7 +71,7 @@ impl Interpreter<'_> {
         let (seen, mut measurement) =
             meter.finish(end, unsent, used, self.reporter.record.recoveries.clone());
         self.clients.use_planned_rate();
-        measurement.starved = limits::is_starved(&self.reporter, self.world, self.world.now().since(start));
+        measurement.starved = limits::is_starved(&self.stalls(), start..self.now());
         limits::check(&mut self.reporter, self.world, &seen, &measurement)?;
         self.reporter.record.measurement = Some(Box::new(measurement));
         result
@@ -80,7 +80,7 @@ impl Interpreter<'_> {
     /// Runs a measurement for `compare`: a steady state without faults, then the faults, then the recovery,
     /// all within the time limit.
     fn run_with_steady_state(&mut self, start: Time, steady: Duration, before: Usage) -> Step {
-        let end = start + self.plan.time_limit;
+        let end = self.deadline(start, self.plan.time_limit);
         self.run_clients(steady.min(self.plan.time_limit), &mut ())?;
         // A system that falls behind without a fault will never catch up.
         let keeps_up = self.overdue() < steady / 4;
@@ -91,8 +91,8 @@ impl Interpreter<'_> {
         }
         let is_over =
             |run: &Interpreter<'_>| run.faults.next_due().is_none() && run.faults.active().is_empty();
-        self.run_clients(end.since(self.world.now()), &mut until(is_over))?;
-        self.run_until_recovered(end, keeps_up)
+        self.run_clients(end.left(self.now()), &mut until(is_over))?;
+        self.run_until_recovered(&end, keeps_up)
     }
 
     /// Runs clients and faults until the time limit, heals the active faults, and waits for the recovery.
@@ -106,7 +106,7 @@ impl Interpreter<'_> {
         // recovery do not need those.
         let needs_all = |measure: Measure| measure.max_p99.is_some() || measure.limits().next().is_none();
         let must_catch_up = self.plan.measure.is_some_and(needs_all);
-        self.run_until_recovered(self.world.now() + self.baseline.recovery_timeout, must_catch_up)?;
+        self.run_until_recovered(&self.deadline(self.now(), self.baseline.recovery_timeout), must_catch_up)?;
         if self.recovery.is_recovering(self.now(), Duration::ZERO) {
             self.check_after_last_fault()
         } else {
@@ -114,9 +114,9 @@ impl Interpreter<'_> {
         }
     }
 
-    fn run_until_recovered(&mut self, end: Time, must_catch_up: bool) -> Step {
+    fn run_until_recovered(&mut self, end: &Deadline, must_catch_up: bool) -> Step {
         self.run_clients(
-            end.since(self.world.now()),
+            end.left(self.now()),
             &mut until(|run| !run.recovery.is_recovering(run.now(), Duration::ZERO)),
         )?;
         let reconnect =
@@ -124,14 +124,14 @@ impl Interpreter<'_> {
         self.await_calm(self.calm_from() + reconnect, end, must_catch_up)
     }
 
-    fn await_calm(&mut self, since: Time, end: Time, must_catch_up: bool) -> Step {
+    fn await_calm(&mut self, since: Time, end: &Deadline, must_catch_up: bool) -> Step {
         let is_calm = &mut until(|run| {
             run.now() >= since + CALM
                 && !run.recovery.is_recovering(run.now(), CALM)
                 && run.measurement.meter.as_ref().is_some_and(|meter| meter.is_serving(run.now()))
                 && (!must_catch_up || run.overdue() < TICK)
         });
-        self.run_clients(end.since(self.world.now()), is_calm)
+        self.run_clients(end.left(self.now()), is_calm)
     }
 
     /// For how long the next request has been due.

@@ -22,6 +22,7 @@ use rashomon_plan::Plan;
 use rashomon_verdict::Rules;
 use rashomon_workloads::Workload;
 
+use super::Sink;
 use super::baseline::Baseline;
 use super::clients::Clients;
 use super::faults::Faults;
@@ -34,7 +35,6 @@ use super::record::reporter::Reporter;
 use super::recovery::Recovery;
 use super::services::Services;
 use super::user_tests::Suite;
-use super::{Monitor, Sink};
 use crate::progress::Observer;
 use crate::{SearchRun, TimeBudget};
 
@@ -66,8 +66,6 @@ pub(crate) struct Options<'a> {
     pub(crate) replaying: Option<Vec<(u64, NodeId)>>,
     /// Whether [`Interpreter::run`] will get a shell.
     pub(crate) is_by_hand: bool,
-    /// Records, with each missed deadline, how overloaded the machine was.
-    pub(crate) monitor: Option<Box<dyn Monitor>>,
     /// The [stand-in](rashomon_core::Background::stand_in) through which the clients of a measured run go on.
     pub(crate) stand_in: Option<&'a mut dyn World>,
     /// The faults that a test in Rust injects itself.
@@ -105,19 +103,27 @@ impl<'a> Interpreter<'a> {
             },
             request: world.call_limit(),
         };
+        let clock = world.active_clock();
         let scheduler =
-            FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng());
+            FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng())
+                .with_clock(clock.clone());
         Interpreter {
             plan,
             policy: Policy::new(plan, options.is_by_hand),
             interrupted,
-            reporter: Reporter::new(plan, observer, options.monitor, options.rules),
-            clients: Clients::new(plan, workload, &nodes, roles.clone(), options.replaying),
-            baseline: Baseline::new(plan),
-            recovery: Recovery::new(plan, nodes.clone(), options.is_by_hand, sink.stores_recoveries()),
+            reporter: Reporter::new(plan, observer, clock.clone(), options.rules),
+            clients: Clients::new(plan, workload, &nodes, roles.clone(), options.replaying, clock.clone()),
+            baseline: Baseline::new(plan, clock.clone()),
+            recovery: Recovery::new(
+                plan,
+                nodes.clone(),
+                options.is_by_hand,
+                sink.stores_recoveries(),
+                clock.clone(),
+            ),
             tests: Suite::new(plan),
             pacing: Pacing::new(options.budget, options.search, world.now().since(Time::ZERO)),
-            services: Services::new(plan, &nodes, roles.clone()),
+            services: Services::new(plan, &nodes, roles.clone(), clock),
             observation: SystemView::new(plan, options.invariants),
             measurement: Instruments::new(plan, &nodes, options.stand_in),
             faults: Faults::new(scheduler, nodes, &plan.system, roles, options.recorded_faults),

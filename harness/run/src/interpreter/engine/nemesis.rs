@@ -11,19 +11,13 @@ use rashomon_verdict::trials::TrialSpan;
 use super::Interpreter;
 use crate::interpreter::capabilities::{delivered, opened_connections};
 use crate::interpreter::pacing::{FinalWork, Pace};
-use crate::interpreter::{Fallible, TICK, Watcher, health};
+use crate::interpreter::{Fallible, Watcher, health};
 use crate::progress::Event;
 
 impl Interpreter<'_> {
     /// Carries out the nemesis's commands. `clients` is the watcher of the workload, if that is running.
     pub(super) fn nemesis(&mut self, now: Time, mut clients: Option<&mut (dyn Watcher + '_)>) -> Fallible {
-        let Some(due) = self.faults.next_due().filter(|due| *due <= now) else { return Ok(()) };
-        // A node at a breakpoint is blocked until its fault begins, so that fault must not wait.
-        let may_wait = !self.faults.scheduler.has_trials()
-            && !self.measurement.is_running()
-            && self.faults.breakpoints.reached.is_none();
-        if may_wait && self.recovery.holds_timed_faults(now, self.reporter.last_served) {
-            self.faults.scheduler.postpone(now.since(due) + TICK);
+        if self.faults.next_due().is_none_or(|due| due > now) {
             return Ok(());
         }
         if self.faults.scheduler.is(TrialState::Idle) {

@@ -11,7 +11,7 @@ use rashomon_core::{FaultKind, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
-use rashomon_verdict::{CheckResult, Deadline, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
+use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::{delivered, scale_timeouts, silent_connections};
@@ -34,6 +34,7 @@ impl Interpreter<'_> {
         let failure = self.phases(shell).and_then(|()| self.close_timeline()).err();
         // A failure of the harness may have left a trial open.
         self.end_trial(false);
+        self.reporter.update_stalls();
         let record = &mut self.reporter.record;
         record.notes.extend(self.tests.and_then(|suite| suite.verify_results().repetitions()));
         record.baseline = self.baseline.errors();
@@ -97,6 +98,7 @@ impl Interpreter<'_> {
     fn run_workload(&mut self, shell: Option<&mut Shell>) -> Step {
         assert_eq!(self.reporter.phase(), Phase::WarmingUp, "the main phase follows the warm-up");
         self.services.end_warm_up();
+        self.await_first_service()?;
         self.gather_baseline()?;
         self.world.end_warm_up()?;
         let usage = self.prepare_measurement()?;
@@ -206,6 +208,7 @@ impl Interpreter<'_> {
         if !self.has_given_up() {
             self.await_silent_connections()?;
         }
+        let healed = self.now();
         self.wait(self.plan.system.settle)?;
         self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
         self.reporter.enter(Phase::FinalReads);
@@ -214,6 +217,10 @@ impl Interpreter<'_> {
         let reads = health::final_reads(self, &[]);
         if reads.is_ok() {
             self.reporter.record.final_reads = first..self.history.next_index();
+            self.reporter.record.lacks_final_reads = false;
+            // With a backlog, the run has waited for as long as the system made progress.
+            let has_fixed_time = !self.plan.system.settle.is_zero() && self.clients.backlog().is_none();
+            self.reporter.record.settling = has_fixed_time.then_some(healed..self.now());
         }
         // A run that has dropped trials is not complete. If its failure is known, a fresh cluster then runs
         // those trials, so that the known failure hides no other.
@@ -265,7 +272,7 @@ impl Interpreter<'_> {
         while !self.reporter.observer.has_violation()
             && let Some(silent) = silent_connections(self.world).first().filter(|silent| silent.is_awaited)
             && (silent.cause == FaultKind::Blackhole || !self.plan.system.settle.is_zero())
-            && self.world.now() < silent.since + self.baseline.recovery_timeout
+            && self.elapsed(silent.since) < self.baseline.recovery_timeout
         {
             if !may_have_work && !self.pacing.has_time_to_wait() {
                 let text = format!(
@@ -289,9 +296,10 @@ impl Interpreter<'_> {
         self.wait(self.calm_from().since(self.world.now()))?;
         let start = self.world.now();
         let end = self.run_clients(timeout * 20, &mut ());
-        let length = self.world.now().since(start);
+        let length = self.elapsed(start);
         let late = |deadline| self.reporter.late(self.world, deadline, length);
-        self.reporter.record.closing = Some([Deadline::Timeout(timeout), Deadline::Operation].map(late));
+        self.reporter.record.closing =
+            Some([DeadlineKind::Timeout(timeout), DeadlineKind::Operation].map(late));
         match end {
             Err(Halt::Ended(Ended::Complete)) => return Ok(()),
             Ok(()) => {

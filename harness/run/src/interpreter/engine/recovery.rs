@@ -4,18 +4,18 @@
 use std::time::Duration;
 
 use rashomon_checkers::recovery::Signal;
-use rashomon_core::{FaultId, Time};
+use rashomon_core::{FaultId, ReasonKind, Time};
 use rashomon_nemesis::Observation;
 use rashomon_results::{Note, NoteKind};
 use rashomon_verdict::recovery::{BacklogFacts, Circumstances, Evidence, Outcome, RecoveryFacts};
-use rashomon_verdict::{Deadline, Incident, Late};
+use rashomon_verdict::{DeadlineKind, Incident, Late};
 
 use super::Interpreter;
 use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::Request;
 use crate::interpreter::recovery::{CheckStep, Command, EndedTimeline, POLL, Pausing, Requests, Verify};
 use crate::interpreter::user_tests::Suite;
-use crate::interpreter::{Completed, Fallible, Halt, Report, Step, health};
+use crate::interpreter::{Completed, Fallible, Halt, Report, Step, TICK, health};
 
 /// After a check has emptied the backlog, the next fault waits until the backlog has this many writes again,
 /// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
@@ -36,11 +36,7 @@ impl Interpreter<'_> {
             return Ok(());
         }
         self.reporter.record.recovery_checks.push(self.world.now());
-        self.with_tests(Suite::resume_load)?;
-        let end = self.now() + REFILL_TIME;
-        while self.now() < end && self.clients.backlog().is_some_and(|backlog| backlog.len() < REFILL) {
-            self.run_steps(POLL)?;
-        }
+        self.resume_work()?;
         if self.faults.has_none_left() {
             return Ok(());
         }
@@ -50,6 +46,42 @@ impl Interpreter<'_> {
                 self.pacing.observe_check(self.now().since(start));
             }
             self.pace_trials();
+        }
+        Ok(())
+    }
+
+    /// Whether faults on a timer must wait for a recovery check now. A measurement keeps its times, and a
+    /// node at a breakpoint is blocked until its fault begins.
+    pub(super) fn is_timed_check_due(&self) -> bool {
+        let Interpreter { faults, recovery, .. } = self;
+        let is_fault_due = faults.next_due().is_some_and(|due| due <= self.now() + TICK);
+        recovery.is_after_first_fault()
+            && !faults.scheduler.has_trials()
+            && !faults.is_stopped()
+            && !self.measurement.is_running()
+            && recovery.needs_timed_check(self.now(), is_fault_due)
+            && faults.scheduler.breakpoints().is_empty()
+    }
+
+    /// Runs a recovery check while the faults wait. The next one could repair the system and hide a failure.
+    pub(super) fn check_between_timed_faults(&mut self) -> Step {
+        self.faults.stop();
+        // `verify` runs only while no fault is active.
+        let verify = if self.faults.active_mild_fault().is_some() { Verify::Skip } else { Verify::Due };
+        self.check_recovery(verify)?;
+        self.resume_work()?;
+        self.faults.go_on(self.world.now(), &self.stalls());
+        Ok(())
+    }
+
+    /// Lets `load` and the clients make new work after a check, for the next fault to hit.
+    fn resume_work(&mut self) -> Step {
+        self.with_tests(Suite::resume_load)?;
+        let end = self.deadline(self.now(), REFILL_TIME);
+        while !end.has_passed(self.now())
+            && self.clients.backlog().is_some_and(|backlog| backlog.len() < REFILL)
+        {
+            self.run_steps(POLL)?;
         }
         Ok(())
     }
@@ -142,6 +174,10 @@ impl Interpreter<'_> {
 
     /// Passes a request to the recovery and to the baseline.
     pub(super) fn sample_request(&mut self, completed: &Completed) {
+        if completed.failure == Some(ReasonKind::Unsent) {
+            let error = completed.op.error.clone().unwrap_or_default();
+            return self.reporter.incident_once(completed.op.time, Incident::Unsent { error });
+        }
         let has_served = self.record().totals.ok > 0;
         if has_served && completed.result_without_retries().is_error() {
             self.recovery.observe_error(&mut self.clients);
@@ -161,8 +197,14 @@ impl Interpreter<'_> {
                 self.baseline.add_sample(signal, result);
             }
             if self.baseline.is_due_for_review() {
-                self.baseline.review(self.now());
+                self.review_baseline();
             }
+        }
+    }
+
+    pub(super) fn review_baseline(&mut self) {
+        if let Some(incident) = self.baseline.review(self.now()) {
+            self.reporter.incident_once(self.now(), incident);
         }
     }
 
@@ -236,9 +278,9 @@ impl Interpreter<'_> {
         EndedTimeline { timeline, judgement, last_error, .. }: &EndedTimeline,
     ) -> Circumstances {
         let outage = judgement.outage();
-        let period = timeline.until.since(outage.map_or(timeline.healed, |outage| outage.since));
+        let period = timeline.active(outage.map_or(timeline.healed, |outage| outage.since), timeline.until);
         let verify = self.tests.as_ref().map(Suite::verify_results);
-        let mut deadline = Deadline::Timeout(period);
+        let mut deadline = DeadlineKind::Timeout(period);
         let mut evidence = Evidence::default();
         if let Some(outage) = outage {
             evidence = health::outage_evidence(
@@ -249,7 +291,7 @@ impl Interpreter<'_> {
                 self.recovery.last_interrupted_write(),
             );
             if let Signal::Ready(_) = outage.signal {
-                deadline = Deadline::Start(timeline.limits.timeout);
+                deadline = DeadlineKind::Start(timeline.limits.timeout);
             }
         }
         let is_unrecorded = self.clients.is_unrecorded();

@@ -1,5 +1,6 @@
 //! Lets the [user's tests](crate::interpreter::user_tests) drive the run.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{Class, Op, TestCommand, Time, UserTests};
@@ -94,6 +95,10 @@ impl<'a> Interpreter<'a> {
 impl TestRunner for Interpreter<'_> {
     fn now(&self) -> Time {
         self.world.now()
+    }
+
+    fn active(&self, span: Range<Time>) -> Duration {
+        self.stalls().active(span)
     }
 
     fn wait(&mut self, duration: Duration) -> Step {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use rashomon_core::recovery::Signal;
 use rashomon_core::{NodeId, Time, WorldError};
 use rashomon_nemesis::FaultCommand;
-use rashomon_plan::ExternalProgram;
+use rashomon_plan::{ExternalProgram, Nemesis};
 use rashomon_results::{Note, NoteKind};
-use rashomon_verdict::Failure;
+use rashomon_verdict::{Failure, Incident};
 
 use super::Interpreter;
 use crate::interpreter::baseline::{MAX_TIME, MIN_TIME, has_worked};
@@ -54,7 +54,7 @@ impl Interpreter<'_> {
             Err(Halt::Error(InterpreterError::NoService(reason))) if has_crashed => reason,
             other => return other,
         };
-        let waited = self.world.now().since(begun);
+        let waited = self.elapsed(begun);
         // The system file may be wrong. The crash is the cause only if the cluster serves without it.
         self.baseline.forget_warm_up();
         self.repeat_first_start()?;
@@ -141,6 +141,21 @@ impl Interpreter<'_> {
         }
     }
 
+    /// Delays random faults until a system without a warm-up has served a request in real time. Only then is a
+    /// later outage evidence against it. A script keeps its times, since it may aim at the start.
+    pub(super) fn await_first_service(&mut self) -> Step {
+        let is_needed = self.record().is_in_real_time
+            && !self.policy.warms_up
+            && !self.policy.is_by_hand
+            && self.plan.has_clients()
+            && matches!(self.plan.nemesis, Nemesis::Random(_));
+        if !is_needed {
+            return Ok(());
+        }
+        self.clients.use_planned_rate();
+        self.run_clients(self.baseline.recovery_timeout, &mut until(|run| run.record().totals.ok > 0))
+    }
+
     /// Begins the baseline, and delays the first fault until it has enough samples.
     pub(super) fn gather_baseline(&mut self) -> Step {
         self.recovery.start(self.now());
@@ -173,7 +188,7 @@ impl Interpreter<'_> {
             let has_restarted = |run: &Interpreter<'_>| run.baseline.restarts() != restarts;
             self.run_clients(time, &mut until(|run| run.baseline.is_complete() || has_restarted(run)))?;
             if !has_restarted(self) {
-                self.baseline.review(self.now());
+                self.review_baseline();
             }
             if !has_restarted(self) && !self.baseline.is_provisional() {
                 return Ok(());
@@ -183,13 +198,16 @@ impl Interpreter<'_> {
 
     /// Waits until each health check has passed once more since its node got ready.
     fn gather_health_checks(&mut self) -> Step {
-        let end = self.now() + MIN_TIME;
+        let start = self.now();
         for node in start_health_checks(self.world) {
             let signal = Signal::Health(node);
             while !has_worked(self.baseline.signals().of(&signal))
                 && start_health_checks(self.world).contains(&node)
             {
-                if self.baseline.signals().of(&signal).errors > 0 && self.now() >= end {
+                if self.baseline.signals().of(&signal).errors > 0 && self.elapsed(start) >= MIN_TIME {
+                    if self.stalls().may_explain(start..self.now()) {
+                        self.reporter.incident_once(self.now(), Incident::StalledBaseline);
+                    }
                     let text =
                         format!("the {signal} fails before any fault, so a recovery does not require it");
                     self.report(Report::Note(Note::new(NoteKind::Scope, text)));

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Link, NodeId, Outcome, Point,
-    Roles, Skew, Target, Time, World,
+    Roles, Skew, Stalls, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, System, is_first_start};
@@ -273,6 +273,16 @@ impl Faults {
     /// Stops the nemesis.
     pub(super) fn stop(&mut self) {
         self.stopped = true;
+    }
+
+    /// Lets the nemesis go on after [`Self::stop`]. If a command has become due meanwhile, the rest of the
+    /// plan is postponed by as much.
+    pub(super) fn go_on(&mut self, now: Time, stalls: &Stalls) {
+        assert!(self.stopped, "the nemesis goes on while it is running");
+        self.stopped = false;
+        if let Some(due) = self.scheduler.next_due() {
+            self.scheduler.postpone(stalls.active(due..now));
+        }
     }
 
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.

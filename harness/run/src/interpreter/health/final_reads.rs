@@ -64,13 +64,14 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let mut rested = Time::ZERO;
     loop {
         let now = run.now();
-        if now >= last_done + timeout * MAX_TIMEOUTS {
+        let idle = run.elapsed(last_done);
+        if idle >= timeout * MAX_TIMEOUTS {
             for reader in readers.values_mut() {
                 reader.due.take_if(|due| *due <= now);
             }
         }
         let due = send_due_reads(run, &mut readers, &throttles)?;
-        let is_over = due.is_none() && run.is_idle() || now >= last_done + timeout * (MAX_TIMEOUTS + 1);
+        let is_over = due.is_none() && run.is_idle() || idle >= timeout * (MAX_TIMEOUTS + 1);
         if is_over || !run.record().crashed.is_empty() {
             break;
         }
@@ -95,7 +96,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         }
         let result = if reader.failed.is_some() { error } else { SampleResult::Ok };
         reader.timeline.add(&Signal::FinalReads(reader.home), span, result);
-        if result.is_error() && (run.has_given_up() || judge(&reader.timeline).outage().is_some()) {
+        if result.is_error() && has_missed_deadline(run, &mut reader.timeline) {
             reader.due = None;
             // Slowing down has not helped, so do not delay the other readers of this node any longer.
             throttles.remove(&reader.home);
@@ -106,7 +107,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
     for reader in readers.into_values() {
         let Some(op) = &reader.failed else { continue };
-        let waited = op.time.since(reader.last_ok);
+        let waited = run.stalls().active(reader.last_ok..op.time);
         let home = reader.home;
         let symptom = format!(
             "`{}` through {home} kept failing for {:.0} s after {}{}; {missing_text}",
@@ -131,6 +132,11 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
         run.wait(rested.since(run.now()))?;
     }
     Ok(done)
+}
+
+fn has_missed_deadline(run: &Interpreter<'_>, timeline: &mut Timeline) -> bool {
+    timeline.set_stalls(&run.stalls());
+    run.has_given_up() || judge(timeline).outage().is_some()
 }
 
 /// Sends the reads that are due, as far as the throttle of each node allows. Returns when the next read is
@@ -234,7 +240,7 @@ fn advance(
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
     if is_ok && run.workload().is_behind(&op) && Phase::of(&open.invocation.value) != Phase::Final {
-        let is_late = now >= *reader.behind.get_or_insert(now) + run.catch_up_time();
+        let is_late = run.elapsed(*reader.behind.get_or_insert(now)) >= run.catch_up_time();
         if is_late {
             reader.left[0].value = Phase::Final.into();
         }
@@ -243,7 +249,7 @@ fn advance(
         reader.due = Some(if is_late { now } else { now + RETRY });
         return false;
     }
-    reader.behind.take_if(|since| is_ok && now < *since + run.catch_up_time());
+    reader.behind.take_if(|since| is_ok && run.elapsed(*since) < run.catch_up_time());
     // A program may answer with an error for a key that it has never stored.
     let is_unwritten = run.baseline().writes.is_unwritten(op.key.as_ref());
     let mut next = run.workload().after_final(&open.invocation, &op);

@@ -54,8 +54,8 @@ pub(super) fn check<'a>(
 
 /// Checks the recovery invariants. Each must hold at some moment before the timeout, which `settle` extends.
 pub(super) fn check_recovery(run: &mut Interpreter<'_>, settle: Duration, killed: &[NodeId]) -> Step {
-    let end = run.calm_from() + settle + run.plan().system.deadline(RECOVERY);
-    for mut violation in run.await_invariants(end)? {
+    let end = run.deadline(run.calm_from(), settle + run.plan().system.deadline(RECOVERY));
+    for mut violation in run.await_invariants(&end)? {
         if !killed.is_empty() {
             violation.because = format!("{}, after {}", violation.because, after(killed));
         }
@@ -67,12 +67,12 @@ pub(super) fn check_recovery(run: &mut Interpreter<'_>, settle: Duration, killed
 /// Waits until the nodes have answered every request that they received, if the system promises that. The
 /// history cannot show a lost request, because clients time out or retry. Only a simulation can check this.
 pub(super) fn await_answers(run: &mut Interpreter<'_>, timeout: Duration) -> Step {
-    let end = run.calm_from() + timeout;
+    let end = run.deadline(run.calm_from(), timeout);
     while run.plan().system.always_answers
         && let Some(inspection) = run.inspection()
         && let Some((at, node, request)) = inspection.oldest_unanswered()
     {
-        if run.now() >= end {
+        if end.has_passed(run.now()) {
             let text = format!("{node} never answered a request that it got at {at}\nrequest: {request}");
             return Err(Failure::liveness("unanswered-request", timeout, &text).into());
         }

@@ -21,7 +21,7 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
     if !run.policy().has_lasting_cluster || run.plan().custom_workload().is_some() {
         return Ok(());
     }
-    let end = run.now() + TIMEOUT;
+    let end = run.deadline(run.now(), TIMEOUT);
     for read in run.workload().final_reads() {
         let body = run.workload().request(&read).body;
         loop {
@@ -36,7 +36,10 @@ pub(crate) fn check_empty(run: &mut Interpreter<'_>) -> Step {
                     return Err(InterpreterError::NoService(text).into());
                 }
                 Outcome::Fail(reason) | Outcome::Info(reason)
-                    if reason.kind == ReasonKind::Unavailable && run.now() < end =>
+                    if matches!(
+                        reason.kind,
+                        ReasonKind::Unavailable | ReasonKind::Indeterminate | ReasonKind::TimedOut
+                    ) && !end.has_passed(run.now()) =>
                 {
                     run.wait(TICK)?;
                 }

@@ -63,7 +63,7 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
 }
 
 fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
-    let end = run.now() + run.baseline().warm_up_timeout;
+    let end = run.deadline(run.now(), run.baseline().warm_up_timeout);
     let mut is_first = true;
     loop {
         run.invoke(thread, request.clone(), Fallback::Always)?;
@@ -72,7 +72,7 @@ fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -
             return Ok(op.value);
         }
         run.check_nodes()?;
-        if run.now() >= end {
+        if end.has_passed(run.now()) {
             let key = if run.plan().system.recovery.is_adaptive {
                 "the role's `timeout`"
             } else {

@@ -106,7 +106,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
                 break;
             }
         };
-        let waited = run.now().since(start);
+        let waited = run.elapsed(start);
         if waited >= Limits::new(limit).with_settle(run.plan().system.settle).catch_up_timeout() {
             let f = &read.f;
             let seconds = waited.as_secs();

@@ -34,14 +34,14 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
         return if run.plan().has_clients() { super::reach::learn_reach(run, program) } else { Ok(()) };
     }
     let timeout = run.baseline().warm_up_timeout;
-    let end = run.now() + timeout;
+    let end = run.deadline(run.now(), timeout);
     let mut pause = MAX_PAUSE / 64;
     let mut last = String::new();
     while !run.baseline().writes.has_any()
         && (run.baseline().writes.is_tried || run.record().totals.ok < READS)
         && run.record().checks.is_empty()
         && !run.record().has_failed
-        && run.now() < end
+        && !end.has_passed(run.now())
     {
         run.run_clients(timeout, &mut until(|run| !run.is_idle()))?;
         for Completed { open, op, .. } in await_open(run)? {
@@ -69,11 +69,11 @@ pub(crate) fn await_first_write(run: &mut Interpreter<'_>) -> Step {
 /// Waits until the empty cluster answers a read. A shell uses this instead of the usual warm-up, which writes
 /// data.
 pub(crate) fn await_first_read(run: &mut Interpreter<'_>) -> Step {
-    let end = run.now() + run.baseline().warm_up_timeout;
+    let end = run.deadline(run.now(), run.baseline().warm_up_timeout);
     let workload = run.workload();
     let read = workload.final_reads().first().map(|read| workload.request(read).body);
     let Some(body) = read else { return Ok(()) };
-    while run.now() < end && run.record().crashed.is_empty() {
+    while !end.has_passed(run.now()) && run.record().crashed.is_empty() {
         // Reaching the timeout is no error, since a program may answer with an error for a key that it has
         // never stored.
         if matches!(

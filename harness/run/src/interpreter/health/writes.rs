@@ -73,6 +73,7 @@ pub(crate) fn await_write(run: &mut Interpreter<'_>, load: &Load) -> Step<bool> 
     }
     // Apply the timeout only now, so that it cannot end the check before all three loads were tried.
     new.timeline.limits = Limits::new(timeout);
+    new.timeline.set_stalls(&run.stalls());
     let symptom = format!(
         "no write succeeded for {timeout:?} after all faults were healed{}",
         run.policy().timeout_key

@@ -1,18 +1,19 @@
 //! Checks a measurement against the limits of the plan. Each limit is a row of the verdict.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{Class, World};
+use rashomon_core::{Class, Stalls, Time, World};
 use rashomon_results::measurement::{Measurement, Metric, Observations, Reading, Recovery};
-use rashomon_verdict::{CheckResult, Deadline, Failure, Incident};
+use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident};
 
 use crate::interpreter::Fallible;
 use crate::interpreter::record::reporter::Reporter;
 
-/// Whether the machine has taken a quarter of any second of the last `period` away from the run.
-pub(crate) fn is_starved(reporter: &Reporter<'_>, world: &dyn World, period: Duration) -> bool {
-    // This kind of deadline includes the time for which the nodes themselves wait for a CPU.
-    reporter.late(world, Deadline::Start(Duration::from_secs(1)), period).is_starved()
+/// Whether stalls have taken a quarter of any second of this span.
+pub(crate) fn is_starved(stalls: &Stalls, span: Range<Time>) -> bool {
+    const SECOND: Duration = Duration::from_secs(1);
+    stalls.worst(span, SECOND) >= SECOND / 4
 }
 
 pub(crate) fn check(
@@ -39,12 +40,10 @@ pub(crate) fn check(
         };
         if reading.value > Reading::time(limit).value {
             let text = format!("{found}, above the limit of {allowed}");
-            let deadline = Deadline::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
-            reporter.halted(
-                world,
-                name,
-                Failure::late("limit-exceeded", deadline, world.now().since(seen.start), &text).into(),
-            )?;
+            let deadline =
+                DeadlineKind::Limit { measured: Duration::from_secs_f64(reading.value / 1e3), limit };
+            let period = reporter.clock.active(seen.start..world.now());
+            reporter.halted(world, name, Failure::late("limit-exceeded", deadline, period, &text).into())?;
         } else if measurement.starved {
             reporter.incident(world.now(), Incident::StarvedMeasurement { limit: name.to_owned(), found });
         } else if !reading.lower_bound {

@@ -9,14 +9,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{
-    Anomaly, Class, Diagnostics, FaultId, ProcessExit, Time, ToleranceRule, Violation, World,
+    ActiveClock, Anomaly, Class, Diagnostics, FaultId, ProcessExit, Time, ToleranceRule, Violation, World,
 };
 use rashomon_plan::Plan;
 use rashomon_results::Note;
 use rashomon_results::measurement::min_outage;
 use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::{
-    BrokenInvariant, CheckResult, Deadline, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
+    BrokenInvariant, CheckResult, DeadlineKind, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
     OtherCause, Record, Rules, Symptom, tolerate,
 };
 
@@ -37,27 +37,17 @@ pub(crate) enum Report {
     Note(Note),
 }
 
-/// Measures how much time other work on the machine takes away from a run.
-pub(crate) trait Monitor {
-    /// Sets the processes of the system under test.
-    fn set_nodes(&self, pids: &[i32]);
-
-    /// The largest total delay within any stretch of time as long as `deadline`, during the last `period`.
-    fn delay(&self, period: Duration, deadline: Deadline) -> Duration;
-}
-
 pub(crate) struct Reporter<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) record: Record,
     pub(crate) observer: &'a mut dyn Observer,
-    /// Measures how overloaded the machine is. Only runs in real time have a monitor.
-    pub(crate) monitor: Option<Box<dyn Monitor>>,
+    pub(crate) clock: ActiveClock,
     /// The rules with the `[[known]]` entries, if the run can have any.
     rules: Option<&'a Rules>,
     guarantees: Guarantees,
     phase: Phase,
     /// When the system last served a client in the main phase.
-    pub(crate) last_served: Time,
+    last_served: Time,
     /// The names of the violations that were shown.
     shown: BTreeSet<String>,
     /// The topics of the notes that are not repeated.
@@ -68,16 +58,19 @@ impl<'a> Reporter<'a> {
     pub(crate) fn new(
         plan: &'a Plan,
         observer: &'a mut dyn Observer,
-        monitor: Option<Box<dyn Monitor>>,
+        clock: ActiveClock,
         rules: Option<&'a Rules>,
     ) -> Reporter<'a> {
+        let mut record = Record::new(plan.kinds());
+        record.is_in_real_time = clock.measures_stalls();
+        record.lacks_final_reads = true;
         Reporter {
             plan,
-            record: Record::new(plan.kinds()),
+            record,
             observer,
-            monitor,
+            clock,
             rules,
-            guarantees: Guarantees::of(plan),
+            guarantees: rules.map_or_else(|| Guarantees::of(plan), |rules| rules.guarantees),
             phase: Phase::Starting,
             last_served: Time::ZERO,
             shown: BTreeSet::new(),
@@ -98,7 +91,7 @@ impl<'a> Reporter<'a> {
     /// `were_held`.
     pub(crate) fn count_success(&mut self, now: Time, were_held: bool) {
         let last = self.last_served.max(self.record.totals.start);
-        let was_serving = were_held || now.since(last) <= min_outage(self.plan.rate);
+        let was_serving = were_held || self.clock.active(last..now) <= min_outage(self.plan.rate);
         self.count_service(if was_serving { last..now } else { now..now });
     }
 
@@ -179,24 +172,16 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Collects the facts that decide whether a deadline missed during the last `period` is tolerated: the
-    /// machine's delay, and the nodes with damaged files.
-    pub(crate) fn late(&self, world: &dyn World, deadline: Deadline, period: Duration) -> Late {
+    /// Describes a deadline that was missed during the last `period` of active time, with the nodes that have
+    /// damaged files.
+    pub(crate) fn late(&self, world: &dyn World, deadline: DeadlineKind, period: Duration) -> Late {
         let until = world.now();
-        let delay = self.monitor.as_ref().map(|monitor| monitor.delay(period, deadline));
+        let stalls = self.clock.stalls();
+        let from = stalls.to_wall(stalls.to_active(until) - period);
         let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
         let may_refuse =
             world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| !nodes.is_stuck_in_start(*node)));
-        Late {
-            deadline,
-            from: until - period,
-            until,
-            delay,
-            damaged,
-            may_refuse,
-            other_cause: None,
-            samples: None,
-        }
+        Late { deadline, from, until, damaged, may_refuse, other_cause: None, samples: None }
     }
 
     /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is
@@ -208,6 +193,7 @@ impl<'a> Reporter<'a> {
         symptom: Symptom,
         anomaly: Anomaly,
     ) -> bool {
+        self.update_stalls();
         let observation = Observation { check: check.to_owned(), symptom, anomaly, count: 1 };
         if let Some(outcome) = observation.exemption() {
             self.show_outcome(&outcome);
@@ -236,6 +222,7 @@ impl<'a> Reporter<'a> {
 
     /// Shows what the judge will say about a failed recovery or check.
     pub(crate) fn show_outcome(&mut self, outcome: &Outcome) {
+        self.update_stalls();
         match outcome {
             Outcome::Passed | Outcome::Consequence | Outcome::MissingWork(None) => {}
             Outcome::MissingWork(Some(incident)) | Outcome::Inconclusive(incident) => {
@@ -245,6 +232,10 @@ impl<'a> Reporter<'a> {
                 self.show_observation(observation);
             }
         }
+    }
+
+    pub(crate) fn update_stalls(&mut self) {
+        self.record.stalls = self.clock.stalls();
     }
 
     /// Shows a failure unless it is allowed. Returns whether it is tolerated or may be known.
@@ -261,7 +252,7 @@ impl<'a> Reporter<'a> {
 
     /// The rule by which the judge will tolerate a failure, and the fault that it belongs to.
     fn tolerance(&self, symptom: &Symptom) -> Option<(ToleranceRule, Option<FaultId>)> {
-        let used = tolerate(symptom, self.guarantees, self.record.totals.start, &self.record.faults)?;
+        let used = tolerate(symptom, self.guarantees, &self.record)?;
         Some((used.tolerance, used.id))
     }
 
@@ -270,6 +261,13 @@ impl<'a> Reporter<'a> {
             let Violation { invariant, because } = violation;
             self.show_violation(invariant, &format!("{invariant}: {because}"));
             self.record.violations.push((at, BrokenInvariant { invariant: invariant.to_owned(), because }));
+        }
+    }
+
+    /// Records an incident, unless the run has one of this kind.
+    pub(crate) fn incident_once(&mut self, at: Time, incident: Incident) {
+        if self.record.incidents.iter().all(|(_, other)| discriminant(other) != discriminant(&incident)) {
+            self.incident(at, incident);
         }
     }
 
@@ -327,7 +325,7 @@ mod tests {
         let flags = PlanFile { version: 1, system: Some("raft".to_owned()), ..PlanFile::default() };
         let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
         let mut shown = Shown(Vec::new());
-        let mut reporter = Reporter::new(&plan, &mut shown, None, None);
+        let mut reporter = Reporter::new(&plan, &mut shown, ActiveClock::default(), None);
         for (invariant, because) in
             [("same-log", "entry 1"), ("same-log", "entry 2"), ("one-leader", "term 2")]
         {

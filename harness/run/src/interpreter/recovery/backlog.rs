@@ -30,6 +30,8 @@ pub(super) struct BacklogReader {
     first_write: Option<Time>,
     thread: Option<usize>,
     throttle: Throttle,
+    /// No read is sent before this time, since the system is busy with the workload.
+    yields_until: Time,
     /// When the last read was sent, and that read.
     last_read: Option<(Time, Invocation)>,
     /// Whether the run has stopped waiting for some work, and leaves it to the checkers.
@@ -97,7 +99,7 @@ impl BacklogReader {
         }
         let has_first_write = self.first_write > Some(healed);
         let last_progress = backlog.oldest().map_or(now, |oldest| oldest.max(healed).max(backlog.progress()));
-        let progress = backlog_progress(timeline.limits, last_progress, now);
+        let progress = backlog_progress(timeline.limits, timeline.active(last_progress, now));
         let is_behind = backlog.oldest().is_some_and(|oldest| {
             let is_old = !has_first_write || Some(oldest) <= self.first_write;
             must_drain || is_old || progress >= Progress::Slow
@@ -146,12 +148,23 @@ impl BacklogReader {
             if read.node.is_some() { (pause, Fallback::Never) } else { (POLL, Fallback::Always) };
         let is_too_soon =
             self.last_read.as_ref().is_some_and(|(at, last)| *last == read && now < *at + pause);
-        if is_too_soon || now < self.throttle.next_start(0) || clients.pool.is_busy(thread) {
+        if is_too_soon
+            || now < self.throttle.next_start(0).max(self.yields_until)
+            || clients.pool.is_busy(thread)
+        {
             return None;
         }
         self.last_read = Some((now, read.clone()));
         // If the backlog were read at one node, a stuck replica would look like a slow queue.
         Some(Request { rotates: true, ..Request::new(thread, read, fallback) })
+    }
+
+    /// Pauses the reads after a slow request of the workload. The system may barely carry that load, and the
+    /// reads must not make its requests time out.
+    pub(super) fn observe_workload(&mut self, completed: &Completed) {
+        if !completed.is_fast() {
+            self.yields_until = completed.op.time + completed.timeout;
+        }
     }
 
     /// If this is a read of the backlog, adapts their pace, and records whether it lacked the canary.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rashomon_checkers::recovery::{SampleResult, Signal, Tally};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{ClientConnection, Fallback, TestCommand, Time};
+use rashomon_core::{ClientConnection, Deadline, Fallback, TestCommand, Time};
 
 use super::backlog::choose_canary;
 use super::stale::StaleRead;
@@ -53,7 +53,7 @@ enum Stage {
     /// write.
     NewWrite(Time),
     /// That node is asked for the new write until it is older than `settle`.
-    NewWriteReads { read: Invocation, until: Time },
+    NewWriteReads { read: Invocation, until: Deadline },
 }
 
 /// Whether a check includes the command `verify`, if the system has one.
@@ -105,6 +105,7 @@ impl Recovery<'_> {
         self.interrupted.end_check();
         if let Some(open) = &mut self.open {
             open.timeline.awaited = None;
+            open.is_checked = true;
             if has_passed && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
                 self.status = Status::Recovered;
             }
@@ -145,7 +146,7 @@ impl Recovery<'_> {
             Stage::CatchUp => return self.catch_up(now, clients),
             Stage::StaleRead(_) => self.enter(Stage::CatchUp),
             Stage::NewWrite(since) => self.await_new_write(now, since, clients),
-            Stage::NewWriteReads { read, until } if now < until => self.repeat_read(read, clients),
+            Stage::NewWriteReads { read, until } if !until.has_passed(now) => self.repeat_read(read, clients),
             Stage::NewWriteReads { .. } => self.begin_catch_up(now),
         })
     }
@@ -205,9 +206,10 @@ impl Recovery<'_> {
         match (written, self.stale.next()) {
             (Some(backlog), Some(stale)) => {
                 let read = Invocation { key: backlog.newest_key(), ..stale.read.clone() };
-                self.enter(Stage::NewWriteReads { read, until: now + self.stale.max_lag + WATCH_TIME })
+                let until = self.clock.deadline(now, self.stale.max_lag + WATCH_TIME);
+                self.enter(Stage::NewWriteReads { read, until })
             }
-            _ if now < since + WATCH_TIME => vec![Command::Wait(POLL)],
+            _ if self.clock.active(since..now) < WATCH_TIME => vec![Command::Wait(POLL)],
             _ => self.begin_catch_up(now),
         }
     }

@@ -26,10 +26,8 @@ mod stale;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_checkers::recovery::{
-    Judgement, Progress, Signal, Timeline, backlog_progress, decision_deadline,
-};
-use rashomon_core::{FaultId, NodeId, Time};
+use rashomon_checkers::recovery::{Judgement, Signal, Timeline};
+use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
 use rashomon_verdict::recovery::Outcome;
@@ -70,6 +68,7 @@ pub(super) enum Command {
 
 pub(super) struct Recovery<'a> {
     plan: &'a Plan,
+    clock: ActiveClock,
     nodes: Vec<NodeId>,
     purpose: Purpose,
     stage: Stage,
@@ -125,7 +124,13 @@ pub(super) enum Status {
 
 impl<'a> Recovery<'a> {
     /// `is_stored` says whether the run has a folder for its timelines.
-    pub(super) fn new(plan: &'a Plan, nodes: Vec<NodeId>, is_by_hand: bool, is_stored: bool) -> Recovery<'a> {
+    pub(super) fn new(
+        plan: &'a Plan,
+        nodes: Vec<NodeId>,
+        is_by_hand: bool,
+        is_stored: bool,
+        clock: ActiveClock,
+    ) -> Recovery<'a> {
         let kind = &plan.system.kind;
         // A `Service` in a Rust test injects its own faults at unknown times, so it has no fault-free
         // baseline.
@@ -149,9 +154,10 @@ impl<'a> Recovery<'a> {
             check: None,
             backlog: BacklogReader::default(),
             interrupted: InterruptedWrites::new(if kind.is_program() { plan.concurrency } else { 0 }),
-            stale: StaleReads::new(plan.system.settle, Time::ZERO),
+            stale: StaleReads::new(plan.system.settle, Time::ZERO, clock.clone()),
             recycling: BTreeSet::new(),
             thread: None,
+            clock,
         }
     }
 
@@ -160,7 +166,7 @@ impl<'a> Recovery<'a> {
         assert!(self.stage == Stage::Off, "the baseline begins only once, before the first fault");
         if self.purpose != Purpose::None {
             self.stage = Stage::Baseline { health_checks_due: now };
-            self.stale = StaleReads::new(self.plan.system.settle, now);
+            self.stale = StaleReads::new(self.plan.system.settle, now, self.clock.clone());
         }
     }
 
@@ -201,7 +207,8 @@ impl<'a> Recovery<'a> {
             }
             Outcome::Inconclusive(_) => self.status = Status::Failed { was_starved: false },
             Outcome::Missed(observation) => {
-                let was_starved = matches!(&observation.symptom, Symptom::Late(late) if late.is_starved());
+                let stalls = self.clock.stalls();
+                let was_starved = matches!(&observation.symptom, Symptom::Late(late) if stalls.may_explain(late.from..late.until));
                 self.status = Status::Failed { was_starved };
             }
         }
@@ -278,7 +285,7 @@ impl<'a> Recovery<'a> {
 
     /// Judges the open timeline. Ends and returns it if the recovery has failed.
     pub(super) fn judge(&mut self) -> Option<EndedTimeline> {
-        let has_failed = self.open.as_mut()?.judge().outage().is_some();
+        let has_failed = self.open.as_mut()?.judge(&self.clock.stalls()).outage().is_some();
         if has_failed { self.end_timeline() } else { None }
     }
 
@@ -286,7 +293,7 @@ impl<'a> Recovery<'a> {
     pub(super) fn close_timeline(&mut self) -> Option<EndedTimeline> {
         let open = self.open.as_mut()?;
         open.timeline.is_closed = true;
-        open.judge();
+        open.judge(&self.clock.stalls());
         self.end_timeline()
     }
 
@@ -308,30 +315,21 @@ impl<'a> Recovery<'a> {
         })
     }
 
-    /// Whether to postpone the next fault on a timer, because the system has not recovered for
-    /// [`LONG_RECOVERY`]. That fault could repair the system and hide the failure. A fault that is due sooner
-    /// is not postponed: it is meant to interrupt the recovery.
-    pub(super) fn holds_timed_faults(&self, now: Time, last_served: Time) -> bool {
-        self.enforced_signal().is_some_and(|(timeline, signal)| {
-            // Only a read of each waiting key shows that a backlog is late. Wait while those reads succeed.
-            let is_reading = self.backlog.is_settling()
-                && backlog_progress(timeline.limits, last_served, now) < Progress::Stopped;
-            now >= timeline.healed + LONG_RECOVERY
-                && (is_reading || now < decision_deadline(timeline, signal, now))
+    /// Whether a run with faults on a timer needs a recovery check. The first is due [`LONG_RECOVERY`] after the
+    /// healing, since a fault that comes sooner is meant to interrupt the recovery. Another precedes the next
+    /// fault if something has failed since.
+    pub(super) fn needs_timed_check(&self, now: Time, is_fault_due: bool) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            self.clock.active(open.timeline.healed..now) >= LONG_RECOVERY
+                && (!open.is_checked || is_fault_due && open.pending().is_some())
         })
     }
 
     /// The signal that the recovery is waiting for, if its latest sample since the fault was an error.
     pub(super) fn failing_signal(&self) -> Option<&Signal> {
-        let (timeline, signal) = self.enforced_signal()?;
+        let OpenTimeline { timeline, judgement, .. } = self.open.as_ref().filter(|_| self.is_enforced())?;
+        let Some(Judgement::Pending(signal)) = judgement else { return None };
         let last = timeline.series(signal)?.samples.last()?;
         (last.start >= timeline.healed && last.result.is_error()).then_some(signal)
-    }
-
-    /// The pending signal of a recovery that the verdict depends on, with its timeline.
-    fn enforced_signal(&self) -> Option<(&Timeline, &Signal)> {
-        let open = self.open.as_ref().filter(|_| self.is_enforced())?;
-        let Some(Judgement::Pending(signal)) = &open.judgement else { return None };
-        Some((&open.timeline, signal))
     }
 }

@@ -19,6 +19,7 @@ impl Recovery<'_> {
         clients: &Clients<'_>,
     ) {
         let Some(open) = &mut self.open else { return };
+        self.backlog.observe_workload(completed);
         self.interrupted.observe(completed, &open.timeline, clients.workload());
         for (signal, result) in samples {
             open.add_request(signal, completed, *result);
@@ -114,9 +115,11 @@ impl Recovery<'_> {
         clients: &mut Clients<'_>,
     ) -> Option<Command> {
         let must_drain = self.check.as_ref().is_some_and(Check::holds_clients);
-        self.backlog
-            .sample(now, self.open.as_mut()?, must_drain, &self.nodes, baseline, clients)
-            .map(Command::Send)
+        let open = self.open.as_mut()?;
+        if clients.backlog().is_some() {
+            open.timeline.set_stalls(&self.clock.stalls());
+        }
+        self.backlog.sample(now, open, must_drain, &self.nodes, baseline, clients).map(Command::Send)
     }
 
     /// When the write was open whose key a check has tried last.

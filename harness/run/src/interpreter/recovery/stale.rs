@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::SampleResult;
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Kind, Time, Value};
+use rashomon_core::{ActiveClock, Deadline, Kind, Time, Value};
 use rashomon_plan::Plan;
 
 use super::POLL;
@@ -34,13 +34,14 @@ pub(super) struct StaleReads {
     stage: Stage,
     reads: VecDeque<StaleRead>,
     throttle: Throttle,
+    clock: ActiveClock,
 }
 
 /// Which writes a replica may still be copying.
 #[derive(Debug)]
 enum Stage {
     /// Any write, but only until this time.
-    Start(Time),
+    Start(Deadline),
     /// Any write.
     AfterFault,
     /// Those from before this time, when the repeated reads had become fresh.
@@ -57,12 +58,13 @@ pub(super) struct StaleRead {
 }
 
 impl StaleReads {
-    pub(super) fn new(settle: Duration, start: Time) -> StaleReads {
+    pub(super) fn new(settle: Duration, start: Time, clock: ActiveClock) -> StaleReads {
         StaleReads {
             max_lag: settle.max(MIN_SETTLE),
-            stage: Stage::Start(start + START_TIME),
+            stage: Stage::Start(clock.deadline(start, START_TIME)),
             reads: VecDeque::new(),
             throttle: Throttle::default(),
+            clock,
         }
     }
 
@@ -90,7 +92,7 @@ impl StaleReads {
             self.reads.truncate(MAX_READS);
         }
         let may_be_catching_up = match self.stage {
-            Stage::Start(until) => completed.op.time < until,
+            Stage::Start(ref end) => !end.has_passed(completed.op.time),
             Stage::AfterFault => true,
             Stage::CaughtUp(time) => missed.is_some_and(|shown| shown < time),
         };
@@ -98,7 +100,7 @@ impl StaleReads {
     }
 
     fn is_stale(&self, completed: &Completed, missed: Option<Time>) -> bool {
-        missed.is_some_and(|shown| shown + self.max_lag < completed.open.invoked)
+        missed.is_some_and(|shown| self.clock.active(shown..completed.open.invoked) > self.max_lag)
     }
 
     /// The read to repeat next.

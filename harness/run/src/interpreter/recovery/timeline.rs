@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::generator::Invocation;
-use rashomon_core::{NodeId, Op, Reason, Time};
+use rashomon_core::{NodeId, Op, Reason, Stalls, Time};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::Recovery;
 
@@ -31,6 +31,8 @@ pub(super) struct OpenTimeline {
     pub(super) timeline: Timeline,
     /// `None` if the timeline was not judged since its deadlines last changed.
     pub(super) judgement: Option<Judgement>,
+    /// Whether a check has ended since the healing.
+    pub(super) is_checked: bool,
     judgement_due: Time,
     last_errors: BTreeMap<Signal, LastError>,
 }
@@ -79,7 +81,13 @@ impl OpenTimeline {
                 timeline.require(Signal::Writes, Tally::default());
             }
         }
-        OpenTimeline { timeline, judgement: None, judgement_due: Time::ZERO, last_errors: BTreeMap::new() }
+        OpenTimeline {
+            timeline,
+            judgement: None,
+            is_checked: false,
+            judgement_due: Time::ZERO,
+            last_errors: BTreeMap::new(),
+        }
     }
 
     pub(super) fn has(&self, signal: &Signal) -> bool {
@@ -128,6 +136,7 @@ impl OpenTimeline {
     /// Sets the time from which the recovery timeout counts.
     pub(super) fn set_healed(&mut self, healed: Time) {
         self.timeline.healed = healed;
+        self.is_checked = false;
         self.judgement = None;
     }
 
@@ -147,7 +156,8 @@ impl OpenTimeline {
         is_due
     }
 
-    pub(super) fn judge(&mut self) -> &Judgement {
+    pub(super) fn judge(&mut self, stalls: &Stalls) -> &Judgement {
+        self.timeline.set_stalls(stalls);
         self.judgement.insert(judge(&self.timeline))
     }
 

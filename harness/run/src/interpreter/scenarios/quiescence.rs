@@ -21,16 +21,16 @@ pub(super) fn run(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step {
         let records = run.inspection().map(|inspection| inspection.records_written());
         (run.leader_changes(), records)
     };
-    let end = run.calm_from() + RECOVERY;
+    let end = run.deadline(run.calm_from(), RECOVERY);
     let mut last = activity(run);
     let mut since = run.now();
-    while run.now().since(since) < QUIET {
+    while run.elapsed(since) < QUIET {
         run.wait(TICK)?;
         let before = std::mem::replace(&mut last, activity(run));
         if last != before {
             since = run.now();
         }
-        if since >= end {
+        if end.has_passed(since) {
             let what = if last.0 == before.0 { "a node wrote to its disk" } else { "the leader changed" };
             let text = format!("{what} after {RECOVERY:?} without a request, after {}", after(killed));
             return Err(Failure::liveness("not-quiescent", RECOVERY, &text).into());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_checkers::recovery::{Judgement, Limits, SampleResult, Signal, Tally, Timeline, judge};
 use rashomon_core::{Kind, NodeId, Op, Time};
-use rashomon_verdict::{Deadline, Failure, Incident};
+use rashomon_verdict::{DeadlineKind, Failure, Incident};
 
 use crate::interpreter::{Completed, Halt, Interpreter, Step, Watcher};
 
@@ -127,6 +127,7 @@ pub(super) fn await_service_for(
             return result;
         }
         timeline.add(&Signal::Scenario, start..run.now(), SampleResult::of(result.is_ok()));
+        timeline.set_stalls(&run.stalls());
         let judgement = judge(&timeline);
         if !matches!(judgement, Judgement::Pending(_)) {
             run.store_timeline(timeline, judgement)?;
@@ -158,7 +159,7 @@ pub(super) fn expect_service(
         }
         None => return Ok(()),
     };
-    Err(Failure::late(name, Deadline::Operation, run.now().since(since), &format!("{problem}, {when}"))
+    Err(Failure::late(name, DeadlineKind::Operation, run.elapsed(since), &format!("{problem}, {when}"))
         .into())
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::{FaultId, NodeId, Time};
+use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_verdict::InjectedFault;
 
 use super::FACTOR;
@@ -79,9 +79,14 @@ pub(super) struct Absence {
     /// The sources whose latest sample was an error.
     failing: BTreeSet<Source>,
     noticed: BTreeSet<String>,
+    clock: ActiveClock,
 }
 
 impl Absence {
+    pub(super) fn new(clock: ActiveClock) -> Absence {
+        Absence { clock, ..Absence::default() }
+    }
+
     pub(super) fn begin(&mut self) {
         self.stage = Stage::Baseline;
     }
@@ -102,8 +107,9 @@ impl Absence {
         is_error: bool,
         faults: &[InjectedFault],
     ) {
-        let Absence { stage, baseline, samples, failing, noticed } = self;
-        if *stage == Stage::Off {
+        let Absence { stage, baseline, samples, failing, noticed, clock } = self;
+        // After a long stall, requests may fail although they do not depend on the absent service.
+        if *stage == Stage::Off || clock.stalls().has_long_stall(span.clone()) {
             return;
         }
         if is_error {
@@ -115,7 +121,7 @@ impl Absence {
         if *stage == Stage::Baseline {
             // Ignore the duration of errors. If a timeout were the slowest sample of the baseline, no later
             // request could count as blocked.
-            baseline.add(if is_error { Duration::ZERO } else { span.end.since(span.start) }, is_error);
+            baseline.add(if is_error { Duration::ZERO } else { clock.active(span) }, is_error);
             return;
         }
         let Some((last, earlier)) = faults.split_last() else { return };
@@ -129,7 +135,7 @@ impl Absence {
         }
         // Ignore durations while disks are slowed before a power failure, since that delays every service.
         let has_slow_disks = earlier.last().is_some_and(|other| other.until > last.from);
-        let length = span.end.min(last.until).since(span.start.max(last.from));
+        let length = clock.active(span.start.max(last.from)..span.end.min(last.until));
         let own = samples.entry(source).or_default();
         own.add(if has_slow_disks { Duration::ZERO } else { length }, is_error);
         if own.are_worse_than(*baseline) {

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use rashomon_core::{
-    FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles, Serves,
-    TestCommand, Time,
+    ActiveClock, FabricKind, FaultId, FaultKind, JobsDone, Link, NodeId, ProcessExit, ReasonKind, Roles,
+    Serves, TestCommand, Time,
 };
 use rashomon_plan::{ExternalProgram, Plan};
 use rashomon_results::services::Observed;
@@ -45,7 +45,7 @@ pub(super) struct Services<'a> {
 }
 
 impl<'a> Services<'a> {
-    pub(super) fn new(plan: &'a Plan, nodes: &[NodeId], roles: Roles) -> Services<'a> {
+    pub(super) fn new(plan: &'a Plan, nodes: &[NodeId], roles: Roles, clock: ActiveClock) -> Services<'a> {
         let program = plan.system.kind.external();
         let counts_packets = program.is_some() && plan.fabric == FabricKind::Tun;
         Services {
@@ -57,7 +57,7 @@ impl<'a> Services<'a> {
             has_jobs: program.is_some_and(ExternalProgram::has_jobs),
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
             outages: program.map(|_| Outages::default()),
-            absence: Absence::default(),
+            absence: Absence::new(clock),
             traffic: TestTraffic::default(),
         }
     }
@@ -100,10 +100,8 @@ impl<'a> Services<'a> {
             outages.observe(completed, completed.is_mismatch && self.plan.custom_workload().is_none());
         }
         let hidden_error = completed.open.hidden_error.as_ref().map(|reason| reason.kind);
-        let is_error = matches!(
-            completed.failure.or(hidden_error),
-            Some(ReasonKind::Unavailable | ReasonKind::Aborted | ReasonKind::Rejected)
-        );
+        let is_error = (completed.failure.or(hidden_error))
+            .is_some_and(|kind| ReasonKind::ERRORS.contains(&kind) || kind == ReasonKind::Rejected);
         self.absence.add(Source::Requests, completed.open.invoked..completed.op.time, is_error, faults);
         if let Some(wait) = wait {
             self.absence.add(Source::Backlog, wait, false, faults);

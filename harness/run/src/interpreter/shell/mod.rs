@@ -188,7 +188,7 @@ impl Shell {
     ) -> Step<bool> {
         let start = run.now();
         while !is_done(run) {
-            if run.now().since(start) >= timeout {
+            if run.elapsed(start) >= timeout {
                 return Ok(false);
             }
             self.poll(run, None)?;

@@ -21,12 +21,12 @@ impl Shell {
             }
             return Ok(());
         };
-        let end = run.now() + UNTIL;
+        let end = run.deadline(run.now(), UNTIL);
         let mut previous = String::new();
         loop {
             let results = self.send_once(run, request)?;
             let is_shown = results.iter().any(|result| result.shows(text));
-            if is_shown || run.now() >= end {
+            if is_shown || end.has_passed(run.now()) {
                 for result in &results {
                     self.print(&result.shown);
                 }

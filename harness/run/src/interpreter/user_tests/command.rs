@@ -47,7 +47,7 @@ impl Suite<'_> {
         loop {
             run.check_system()?;
             let result = self.poll_test(run)?;
-            if result.is_some() || run.now().since(start) >= at_most {
+            if result.is_some() || run.active(start..run.now()) >= at_most {
                 return Ok(result);
             }
             run.wait(POLL)?;
@@ -74,12 +74,11 @@ impl Suite<'_> {
             self.last_load = self.started;
         }
         let is_ok = result.is_ok() || command == Load && has_reply;
-        let time = run.now().since(self.started);
         if is_ok && command == Verify {
-            self.verify.time = time;
+            self.verify.time = run.now().since(self.started);
         }
         if is_ok {
-            run.command_worked(command, time);
+            run.command_worked(command, run.active(self.started..run.now()));
         }
         let end = result.as_ref().err().map(|failure| failure.ending.as_str());
         self.record(run, if is_ok { Kind::Ok } else { Kind::Info }, end)?;

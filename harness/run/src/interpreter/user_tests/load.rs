@@ -29,7 +29,8 @@ impl Suite<'_> {
     pub(crate) fn repeat_load(&mut self, run: &mut dyn TestRunner, is_needed: bool) -> Step {
         if self.plan.test_command(Load).is_some() {
             self.poll_test(run)?;
-            if is_needed && self.stage == Stage::Idle && run.now() >= self.started + LOAD_INTERVAL {
+            if is_needed && self.stage == Stage::Idle && run.active(self.started..run.now()) >= LOAD_INTERVAL
+            {
                 self.start_test(run, Load)?;
             }
         }
@@ -51,7 +52,7 @@ impl Suite<'_> {
             return Ok(());
         }
         self.start_test(run, Load)?;
-        while !self.has_reply(run) && run.now() < self.started + LOAD_WAIT {
+        while !self.has_reply(run) && run.active(self.started..run.now()) < LOAD_WAIT {
             if self.await_test(run, POLL)?.is_some() {
                 return Ok(());
             }
@@ -89,9 +90,9 @@ impl Suite<'_> {
         last_fault: Time,
         timeout: Duration,
     ) -> Step {
-        let end = run.now() + timeout;
+        let start = run.now();
         while self.answered.contains(&Load) && self.last_load < last_fault {
-            if run.now() >= end {
+            if run.active(start..run.now()) >= timeout {
                 run.incident(Incident::LoadStopped);
                 break;
             }

@@ -8,6 +8,7 @@ mod command;
 mod load;
 mod verify;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::TestCommand::{self, Load, Verify};
@@ -30,6 +31,9 @@ pub(super) const WARM_UP_PASSES: u64 = 2;
 pub(crate) trait TestRunner {
     fn now(&self) -> Time;
 
+    /// The active time within this span.
+    fn active(&self, span: Range<Time>) -> Duration;
+
     fn wait(&mut self, duration: Duration) -> Step;
 
     /// Fails after a crash or a violation.
@@ -44,7 +48,7 @@ pub(crate) trait TestRunner {
     /// Announces that a command is about to start, and returns its process in the history.
     fn begin_command(&mut self) -> u64;
 
-    /// Announces that a command has worked, after running for this long.
+    /// Announces that a command has worked, after running for this much active time.
     fn command_worked(&mut self, command: TestCommand, time: Duration);
 
     /// Adds an event to the history.

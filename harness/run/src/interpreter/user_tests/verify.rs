@@ -64,9 +64,10 @@ impl Suite<'_> {
         run: &mut dyn TestRunner,
         timeout: Duration,
     ) -> Step<Result<(), TestFailure>> {
-        let end = run.now() + Limits::new(timeout).with_settle(self.plan.system.settle).catch_up_timeout();
+        let start = run.now();
+        let limit = Limits::new(timeout).with_settle(self.plan.system.settle).catch_up_timeout();
         while let Err(failure) = self.attempt_verify(run)? {
-            if self.started >= end || failure.status == Some(NOT_FOUND) {
+            if run.active(start..self.started) >= limit || failure.status == Some(NOT_FOUND) {
                 return Ok(Err(failure));
             }
             // The system may not have been ready for the data that `verify` expects.

@@ -149,11 +149,6 @@ impl World for ServiceWorld {
 }
 
 impl RunWorld for ServiceWorld {
-    fn is_real(&self) -> bool {
-        // The test's clock may be virtual. Delays of the machine are then no reason to tolerate a failure.
-        false
-    }
-
     fn take_recorded_faults(&mut self) -> Option<Receiver<FaultCommand>> {
         self.recorded_faults.take()
     }

@@ -42,11 +42,11 @@ impl Cluster {
         let is_last_api = self.apis.last() == Some(&id);
         let of_stall = match program.workload {
             Workload::Set | Workload::Records => Visibility::Always,
-            _ if program.has_tests() => Visibility::InChecks,
+            _ if program.has_tests() => Visibility::Always,
             _ => Visibility::Never,
         };
         let visibility = match program.flaw {
-            Some(Flaw::NeverReconnects) if is_last_api => self.visibility_of_errors(),
+            Some(Flaw::NeverReconnects) if is_last_api => Visibility::Always,
             // A single run of `verify` may pass by luck.
             Some(Flaw::BrokenPool) if is_api && program.workload == Workload::TestsOnly => Visibility::Never,
             // Retries at the other node hide most errors, and the rest may not stand out from the baseline.
@@ -64,11 +64,6 @@ impl Cluster {
             _ => return,
         };
         self.break_process(id, visibility);
-    }
-
-    fn visibility_of_errors(&self) -> Visibility {
-        let is_sampled = self.program.workload != Workload::TestsOnly || self.program.traits.health_checks;
-        if is_sampled { Visibility::Always } else { Visibility::InChecks }
     }
 
     /// Counts the answers that lack a write which a client has read long ago. Until there are some, a client
@@ -152,7 +147,7 @@ impl Cluster {
         let reading = node.clock.reading(now);
         let went_back = reading < std::mem::replace(&mut node.process.last_clock_reading, reading);
         if went_back && self.program.has(Flaw::NeedsMonotonicClock) && self.apis.contains(&id) {
-            self.break_process(id, self.visibility_of_errors());
+            self.break_process(id, Visibility::Always);
         }
     }
 }

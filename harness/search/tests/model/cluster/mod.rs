@@ -31,7 +31,9 @@ pub(crate) const TICK: Duration = millis(100);
 pub(crate) struct Cluster {
     pub(crate) program: Program,
     pub(crate) interceptor: Option<Interceptor>,
+    /// The active time. Only some traits notice the stalls.
     pub(crate) now: Time,
+    pub(crate) is_busy: bool,
     pub(crate) ids: Vec<NodeId>,
     pub(crate) apis: Vec<NodeId>,
     /// The node that has the store. Without a role `db`, it is the `api`.
@@ -76,6 +78,7 @@ impl Cluster {
             program: *program,
             interceptor: None,
             now: Time::ZERO,
+            is_busy: false,
             database: if ids.len() == 1 { ids[0] } else { roles.nodes("db")[0] },
             nodes: ids.iter().map(|id| (*id, Node::default())).collect(),
             ids,
@@ -114,6 +117,21 @@ impl Cluster {
             if self.node(id).is_serving() {
                 self.read_clock(id);
                 self.work_in_background(id);
+            }
+        }
+    }
+
+    /// Fires the timers that have expired while the machine stood still.
+    pub(crate) fn after_freeze(&mut self, length: Duration) {
+        let traits = self.program.traits;
+        for id in self.ids.clone() {
+            if !self.node(id).is_serving() {
+                continue;
+            }
+            if self.apis.contains(&id) && !traits.lease.is_zero() && length > traits.lease {
+                self.exit(id, 1);
+            } else if traits.has_short_timeouts && id != self.database {
+                self.lose_connection(id);
             }
         }
     }

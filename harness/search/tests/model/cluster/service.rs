@@ -13,6 +13,8 @@ use crate::program::{Flaw, Layout, millis};
 
 /// A call to the database fails if there is no answer for this long.
 const DATABASE_TIMEOUT: Duration = millis(1500);
+/// The share of the calls to the database that miss a short timeout on a busy machine.
+const LATE_CALLS: f64 = 0.1;
 
 impl Cluster {
     /// Accepts a request, and returns when it will be served.
@@ -89,8 +91,9 @@ impl Cluster {
         if now < self.node(id).process.breaker_closes {
             return Contact::Refused;
         }
-        let traits = self.program.traits;
-        let contact = self.contact(id, self.database);
+        let is_late =
+            self.is_busy && self.program.traits.has_short_timeouts && self.rng.random_bool(LATE_CALLS);
+        let contact = if is_late { Contact::Refused } else { self.contact(id, self.database) };
         let incarnation = self.nodes[&self.database].incarnation;
         let process = &mut self.node(id).process;
         if contact == Contact::Silent && now < *process.blocked_since.get_or_insert(now) + DATABASE_TIMEOUT {
@@ -100,14 +103,21 @@ impl Cluster {
         if contact == Contact::Answered && *process.connection.get_or_insert(incarnation) == incarnation {
             return contact;
         }
-        process.breaker_closes = now + traits.breaker;
+        self.lose_connection(id);
+        Contact::Refused
+    }
+
+    pub(super) fn lose_connection(&mut self, id: NodeId) {
+        let traits = self.program.traits;
+        let breaker_closes = self.now + traits.breaker;
+        let process = &mut self.node(id).process;
+        process.breaker_closes = breaker_closes;
         let was_connected = process.connection.take().is_some();
         if traits.exits_without_database {
             self.exit(id, 1);
         } else if was_connected {
             self.after_lost_connection(id);
         }
-        Contact::Refused
     }
 
     /// Lets a replica or a worker fetch new writes.

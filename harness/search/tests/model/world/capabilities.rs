@@ -57,7 +57,7 @@ impl Supervision for ModelWorld {
 
     fn check_health(&mut self) -> Vec<NodeId> {
         let nodes = if self.cluster.program.traits.health_checks { self.ready() } else { Vec::new() };
-        let started = self.now();
+        let started = self.cluster.now;
         for &node in &nodes {
             let process = &mut self.cluster.node(node).process;
             if process.next_health_check <= started {
@@ -71,10 +71,6 @@ impl Supervision for ModelWorld {
 
     fn constant_rejection(&self) -> Option<String> {
         None
-    }
-
-    fn process_ids(&self) -> Vec<i32> {
-        Vec::new()
     }
 }
 

@@ -91,7 +91,7 @@ impl Clients {
 
     fn advance(&mut self, request: &mut Request, body: &Body, cluster: &mut Cluster) -> Progress {
         if cluster.now >= request.timeout {
-            return Progress::Ended(Attempt::Indeterminate("timed out".to_owned()));
+            return Progress::Ended(Attempt::Indeterminate("timed out".to_owned()).timed_out());
         }
         let blocked = Progress::WaitsUntil(cluster.now + TICK);
         let incarnation = cluster.node(request.node).incarnation;

@@ -3,24 +3,28 @@
 //! It has no breakpoints, and no faults of single connections, files or threads.
 
 mod host;
+mod clock;
 mod clients;
 mod smoke_test;
 mod faults;
 mod capabilities;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::client::Policy;
 use rashomon_core::{
-    Call, Connections, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact, Instrumentation, NodeId,
-    Supervision, TestCommand, Time, UserTests, World, WorldError,
+    ActiveClock, Call, Connections, Disruption, Event, FaultId, FaultKind, FaultRecord, Impact,
+    Instrumentation, NodeId, Supervision, TestCommand, Time, UserTests, World, WorldError,
 };
 use rashomon_results::Network;
 use rashomon_run::{Finished, RunWorld};
 
 use crate::cluster::{Cluster, Node, State, TICK};
+use crate::disturbance::Disturbance;
 use clients::Clients;
-use host::Clock;
+use clock::ClusterClock;
+use host::Machine;
 pub(crate) use host::ModelHost;
 use smoke_test::SmokeTest;
 
@@ -32,11 +36,12 @@ struct ModelWorld {
     /// One entry for each process that a fault has asked to stop.
     stops: Vec<FaultId>,
     next_tick: Time,
-    clock: Clock,
+    clock: ClusterClock,
+    machine: Arc<Machine>,
 }
 
 impl ModelWorld {
-    fn new(cluster: Cluster, clock: Clock) -> ModelWorld {
+    fn new(cluster: Cluster, machine: Arc<Machine>) -> ModelWorld {
         ModelWorld {
             cluster,
             clients: Clients::default(),
@@ -44,16 +49,23 @@ impl ModelWorld {
             test: None,
             stops: Vec::new(),
             next_tick: Time::ZERO,
-            clock,
+            clock: ClusterClock::new(machine.disturbance.and_then(|one| one.stall(machine.now()))),
+            machine,
         }
     }
 
     /// Carries out the next step, if one is due by `until`. Time passes only here.
     fn step(&mut self, until: Time) -> bool {
         let due = self.next_tick.min(self.clients.next_due());
-        let now = due.min(until).max(self.cluster.now);
-        self.clock.advance(now.since(self.cluster.now));
+        let before = self.clock.now;
+        let freeze = self.clock.advance(self.clock.to_wall(due).min(until));
+        self.machine.advance(self.clock.now.since(before));
+        let now = self.clock.active_now();
         self.cluster.now = now;
+        self.cluster.is_busy = self.clock.is_busy();
+        if !freeze.is_zero() {
+            self.cluster.after_freeze(freeze);
+        }
         if self.next_tick <= now {
             self.next_tick = now + TICK;
             self.cluster.tick();
@@ -64,6 +76,14 @@ impl ModelWorld {
             self.clients.step(&mut self.cluster);
         }
         due <= now
+    }
+
+    /// Lets the nodes go on while a slow harness carries out a fault.
+    fn delay_harness(&mut self) {
+        if let Some(Disturbance::SlowFaults(delay)) = self.machine.disturbance {
+            let end = self.clock.now + delay;
+            while self.step(end) {}
+        }
     }
 
     fn select(&self, condition: fn(&Node) -> bool) -> Vec<NodeId> {
@@ -77,7 +97,11 @@ impl World for ModelWorld {
     }
 
     fn now(&self) -> Time {
-        self.cluster.now
+        self.clock.now
+    }
+
+    fn active_clock(&self) -> ActiveClock {
+        self.clock.active_clock()
     }
 
     fn call(&mut self, call: Call) {
@@ -93,10 +117,13 @@ impl World for ModelWorld {
         self.cluster.oracle().injections += 1;
         let has_other = self.cluster.faults.active().any(|(_, kind)| kind != FaultKind::SlowDisk);
         self.cluster.oracle().has_overlap |= has_other || self.ready() != self.cluster.ids;
-        FaultRecord::inject(self, id, disruption)
+        FaultRecord::inject(self, id, disruption)?;
+        self.delay_harness();
+        Ok(())
     }
 
     fn heal(&mut self, id: FaultId) -> Result<Impact, WorldError> {
+        self.delay_harness();
         let kind = self.cluster.faults.kind(id);
         let impact = FaultRecord::heal(self, id)?;
         self.cluster.oracle().effective_faults.extend(kind.filter(|_| impact.took_effect));
@@ -139,7 +166,7 @@ impl World for ModelWorld {
 
     fn poll(&mut self, until: Time) -> Option<Event> {
         while self.cluster.events.is_empty() && self.step(until) {}
-        self.cluster.events.pop_front()
+        self.cluster.events.pop_front().map(|event| self.clock.convert(event))
     }
 
     fn user_tests(&mut self) -> Result<&mut dyn UserTests, WorldError> {
@@ -160,10 +187,6 @@ impl World for ModelWorld {
 }
 
 impl RunWorld for ModelWorld {
-    fn is_real(&self) -> bool {
-        false
-    }
-
     fn finish(&mut self) -> Result<Finished, WorldError> {
         self.cluster.oracle().record_end_of_test();
         Ok(Finished {

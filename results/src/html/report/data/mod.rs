@@ -45,6 +45,8 @@ pub(crate) struct Data {
     nodes: BTreeMap<NodeId, moments::Node>,
     anomalies: Vec<moments::Window>,
     faults: Vec<Fault>,
+    /// The start, the end and the lost percentage of each stall.
+    stalls: Vec<(u64, u64, u8)>,
     /// The operations of each anomaly on the page. Anomalies without operations in the history are omitted.
     cores: Vec<Core>,
     rows: Vec<rows::Row>,
@@ -119,6 +121,9 @@ impl Data {
             nodes: moments::nodes(parts),
             anomalies: moments::windows(parts),
             faults: faults(spans, end),
+            stalls: (parts.verdict.iter().flat_map(|verdict| verdict.stalls.within(Time::ZERO..end)))
+                .map(|stall| (micros(stall.from), micros(stall.until), (stall.share() * 100.0) as u8))
+                .collect(),
             state: state::views(parts),
             violations: state::violations(parts),
             rate: curves::rate(operations, end),

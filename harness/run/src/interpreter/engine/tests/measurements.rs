@@ -7,13 +7,12 @@ use rashomon_core::{Background, Call, Cause, Disruption, Event, FaultId, Impact,
 use rashomon_results::RunVerdict;
 use rashomon_results::measurement::Metric;
 use rashomon_sim::Config;
-use rashomon_verdict::Deadline;
 
 use super::*;
 
 /// A world whose actions in the background take a second. Its clones are its stand-ins.
 #[derive(Clone)]
-struct SlowWorld(Rc<RefCell<dyn World>>, Vec<NodeId>);
+struct SlowWorld(Rc<RefCell<dyn World>>, Vec<NodeId>, ActiveClock);
 
 impl World for SlowWorld {
     fn nodes(&self) -> &[NodeId] {
@@ -21,6 +20,9 @@ impl World for SlowWorld {
     }
     fn now(&self) -> Time {
         self.0.borrow().now()
+    }
+    fn active_clock(&self) -> ActiveClock {
+        self.2.clone()
     }
     fn call(&mut self, call: Call) {
         self.0.borrow_mut().call(call);
@@ -67,31 +69,17 @@ impl Background for SlowWorld {
     }
 }
 
-struct Delayed(Duration);
-
-impl Monitor for Delayed {
-    fn set_nodes(&self, _pids: &[i32]) {}
-
-    fn delay(&self, _period: Duration, _deadline: Deadline) -> Duration {
-        self.0
-    }
-}
-
-/// Kills one of three servers, on a machine that loses this many milliseconds of each second.
-fn measure(delay: u64) -> (RunVerdict, Memory) {
+/// Kills one of three servers, on a machine that loses this percentage of its time.
+fn measure(percent: u32) -> (RunVerdict, Memory) {
     let plan = plan(
         r#"{"version":1,"system":"echo","nodes":3,"time-limit":"5s","rate":100,"measure":{"max-outage":"100ms"},
         "nemesis":{"script":[{"at":"1s","do":{"fault":"kill"},"for":"2s"}]}}"#,
     );
     let simulation = plan.system.simulate(Config::new(3, plan.seed)).unwrap();
-    let mut world = SlowWorld(Rc::new(RefCell::new(simulation)), NodeId::first(3));
+    let mut world = SlowWorld(Rc::new(RefCell::new(simulation)), NodeId::first(3), busy(percent));
     let mut stand_in = world.stand_in();
     let mut workload = (plan.system.workload(&plan.workload).unwrap().make)();
-    let options = Options {
-        stand_in: Some(stand_in.as_mut()),
-        monitor: Some(Box::new(Delayed(Duration::from_millis(delay)))),
-        ..Options::default()
-    };
+    let options = Options { stand_in: Some(stand_in.as_mut()), ..Options::default() };
     let (record, memory) = interpret_with(&plan, &mut world, workload.as_mut(), options);
     (verdict(&record), memory)
 }
@@ -109,8 +97,8 @@ fn no_request_waits_for_an_injection_or_a_healing() {
 
 #[test]
 fn a_starved_measurement_is_marked_and_passes_no_limit() {
-    for (delay, is_starved) in [(200, false), (300, true)] {
-        let (verdict, _) = measure(delay);
+    for (percent, is_starved) in [(20, false), (30, true)] {
+        let (verdict, _) = measure(percent);
         assert_eq!(
             verdict.valid,
             if is_starved { Validity::Unknown } else { Validity::Valid },

@@ -13,8 +13,8 @@ use std::time::Duration;
 use rashomon_core::generator::Keys;
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection, Instrumentation,
-    Kind, Link, Op, Outcome, Problem, Usage, Value, WorldError,
+    ActiveClock, Call, Cause, Counter, Disruption, Event as WorldEvent, FaultId, Impact, Inspection,
+    Instrumentation, Kind, Link, Op, Outcome, Problem, Stall, StallSource, Stalls, Usage, Value, WorldError,
 };
 use rashomon_plan::Faults as FaultFlags;
 use rashomon_results::ScheduleEvent::{self, Healed, Injected, Intent};
@@ -26,7 +26,6 @@ use rashomon_verdict::{CheckedRun, Facts, Record, judge};
 use rashomon_workloads::Register;
 
 use super::*;
-use crate::execute::starvation::MachineMonitor;
 use crate::interpreter::{Load, health};
 use crate::progress::NoObserver;
 
@@ -50,6 +49,7 @@ struct FakeWorld {
     has_effects: bool,
     /// n2 has an unanswered request until this time.
     answered_at: Time,
+    clock: ActiveClock,
 }
 
 impl FakeWorld {
@@ -65,6 +65,7 @@ impl FakeWorld {
             healable: true,
             has_effects: false,
             answered_at: Time::ZERO,
+            clock: ActiveClock::default(),
         }
     }
 }
@@ -76,6 +77,10 @@ impl World for FakeWorld {
 
     fn now(&self) -> Time {
         self.now
+    }
+
+    fn active_clock(&self) -> ActiveClock {
+        self.clock.clone()
     }
 
     fn call(&mut self, call: Call) {
@@ -219,18 +224,27 @@ fn interpret_with(
     let mut memory = Memory::default();
     let never = AtomicBool::new(false);
     // The stand-in must have the same lifetime as the other arguments.
-    let Options { invariants, monitor, stand_in, .. } = options;
-    let options =
-        Options { invariants, monitor, stand_in: stand_in.map(|world| world as _), ..Options::default() };
+    let Options { invariants, stand_in, .. } = options;
+    let options = Options { invariants, stand_in: stand_in.map(|world| world as _), ..Options::default() };
     let (record, failure) =
         Interpreter::new(world, workload, plan, &mut memory, &mut NoObserver, &never, options).run(None);
     assert!(failure.is_none(), "{failure:?}");
     (record, memory)
 }
 
-/// The options of a run on a machine with this delay.
-fn delayed(delay: Duration) -> Options<'static> {
-    Options { monitor: Some(Box::new(MachineMonitor::with_delays(&[(0, delay)]))), ..Options::default() }
+/// The clock of a machine that loses this percentage of its time.
+fn busy(percent: u32) -> ActiveClock {
+    #[derive(Debug)]
+    struct Known(Stalls);
+    impl StallSource for Known {
+        fn stalls(&self) -> Stalls {
+            self.0.clone()
+        }
+    }
+    let length = Duration::from_mins(10);
+    ActiveClock::new(Arc::new(Known(
+        vec![Stall::new(Time::ZERO..length.into(), length * percent / 100)].into(),
+    )))
 }
 
 pub(super) fn verdict(record: &Record) -> rashomon_results::RunVerdict {
@@ -485,24 +499,24 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
             Some((MS * 50, outcome))
         })
     };
-    let with_delay = |delay| {
+    let with_stalls = |percent| {
         let plan = plan(CALM);
-        let mut world = world();
-        let (record, _) = interpret_with(&plan, &mut world, &mut Register::new(), delayed(delay));
-        assert!(world.now > Time::ZERO + Duration::from_secs(11), "it was retried for ten seconds");
+        let mut world = FakeWorld { clock: busy(percent), ..world() };
+        let (record, _) = interpret(&plan, &mut world, Vec::new());
+        assert!(world.clock.active(Time::ZERO..world.now) > MS * 10_000, "it was retried for ten seconds");
         record
     };
-    assert_eq!(anomalies(&with_delay(MS * 1000)), ["unreadable"]);
-    let starved = with_delay(MS * 5000);
+    assert_eq!(anomalies(&with_stalls(30)), ["unreadable"]);
+    let starved = with_stalls(60);
     assert_eq!((anomalies(&starved).len(), verdict(&starved).problems[0].cause), (0, Cause::Starved));
 }
 
 const ONE_PAUSE: &str = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,
     "nemesis":{"script":[{"at":"10s","for":"1s","do":{"fault":"pause","target":"one"}}]}}"#;
 
-/// Runs a queue that adds elements to a set, on a machine with this delay. The queue never finishes its first
+/// Runs a queue that adds elements to a set, on a machine that loses this percentage. The queue never finishes its first
 /// `skipped` jobs, and refuses jobs from the time `full`.
-fn run_queue(plan_text: &str, delay: Duration, skipped: usize, full: Time) -> Record {
+fn run_queue(plan_text: &str, percent: u32, skipped: usize, full: Time) -> Record {
     let plan = plan(plan_text);
     let mut added = Vec::new();
     let mut world = FakeWorld::new(move |now, call| {
@@ -518,7 +532,8 @@ fn run_queue(plan_text: &str, delay: Duration, skipped: usize, full: Time) -> Re
     });
     let mut workload = (rashomon_workloads::Set::INFO.make)();
     workload.track_backlog(true);
-    interpret_with(&plan, &mut world, workload.as_mut(), delayed(delay)).0
+    world.clock = busy(percent);
+    interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0
 }
 
 fn assert_starved_without_final_reads(record: &Record) {
@@ -530,25 +545,25 @@ fn assert_starved_without_final_reads(record: &Record) {
 fn clients_add_no_work_between_the_last_wait_for_a_backlog_and_the_final_reads() {
     // The rate changes the latency of the last reads, and so the moment at which the wait ends.
     for rate in 100..110 {
-        let record = run_queue(&CALM.replace("200", &rate.to_string()), Duration::ZERO, 5, Time::MAX);
+        let record = run_queue(&CALM.replace("200", &rate.to_string()), 0, 5, Time::MAX);
         assert!(!record.final_reads.is_empty(), "{rate}");
     }
 }
 
 #[test]
 fn a_queue_with_missing_work_gets_final_reads_unless_it_was_starved() {
-    let quiet = run_queue(ONE_PAUSE, MS * 1000, 5, Time::MAX);
+    let quiet = run_queue(ONE_PAUSE, 10, 5, Time::MAX);
     assert!(!quiet.final_reads.is_empty() && anomalies(&quiet).is_empty());
-    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, MS * 9000, 5, Time::MAX));
+    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, 60, 5, Time::MAX));
 }
 
 #[test]
 fn a_queue_that_has_not_recovered_gets_final_reads_unless_it_was_starved() {
     let full = Time::ZERO + MS * 10_500;
-    let quiet = run_queue(ONE_PAUSE, MS * 1000, 0, full);
+    let quiet = run_queue(ONE_PAUSE, 10, 0, full);
     assert!(!quiet.final_reads.is_empty());
     assert_eq!(anomalies(&quiet), ["slow-recovery"]);
-    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, MS * 9000, 0, full));
+    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, 60, 0, full));
 }
 
 #[test]

@@ -1,0 +1,61 @@
+//! Separates *firm* anomalies from *provisional* ones.
+//!
+//! More time or a later read can undo a provisional anomaly: a lost element may only be late. So it counts
+//! only after the final reads. A firm anomaly, such as a duplicate, is certain in any prefix of a history.
+
+use rashomon_checkers::custom::MODEL;
+use rashomon_checkers::registry::{find, is_builtin};
+use rashomon_core::{Cause, Class, Validity, Value, Verdict};
+
+use crate::Record;
+
+/// Whether this checker's anomaly of that name may be undone.
+fn is_provisional(row: &Verdict, anomaly: &str) -> bool {
+    match find(&row.checker).filter(|_| is_builtin(&row.checker)) {
+        Some(entry) => row.class == Class::Liveness || entry.provisional.contains(&anomaly),
+        // A model is checked for linearizability. The user's other checks may expect the final reads.
+        None => row.checker != MODEL,
+    }
+}
+
+/// The result of a checker on a history without final reads. It is unknown if all anomalies are provisional.
+pub fn firm_part(mut row: Verdict) -> Verdict {
+    let (provisional, firm): (Vec<_>, Vec<_>) =
+        row.anomalies.iter().cloned().partition(|anomaly| is_provisional(&row, &anomaly.name));
+    let Some(dropped) = provisional.first().filter(|_| row.valid == Validity::Invalid) else { return row };
+    let Some(first) = firm.first() else {
+        let reason =
+            format!("the run ended before its final reads, which might have undone {}", dropped.name);
+        return undecided(&row, Cause::Inconclusive, &reason);
+    };
+    row.summary = format!("{}: {}", first.name, first.because);
+    if let Some(counts) = row.stats.get_mut("anomalies").and_then(Value::as_object_mut) {
+        counts.retain(|name, _| provisional.iter().all(|anomaly| anomaly.name != *name));
+    }
+    Verdict { anomalies: firm, ..row }
+}
+
+/// The result of a checker, without the anomalies that the end of this run does not prove.
+pub(crate) fn proven_part(row: Verdict, record: &Record) -> Verdict {
+    if record.lacks_final_reads {
+        return firm_part(row);
+    }
+    let has_stalled = record.settling.clone().is_some_and(|span| record.stalls.may_explain(span));
+    let may_be_late = row.valid == Validity::Invalid
+        && row.class == Class::Safety
+        && is_builtin(&row.checker)
+        && row.anomalies.iter().all(|anomaly| is_provisional(&row, &anomaly.name));
+    if has_stalled && may_be_late {
+        let reason = format!(
+            "the machine stalled while the system settled, which may explain {}. Give the test more CPU time",
+            row.anomalies[0].name
+        );
+        return undecided(&row, Cause::Starved, &reason);
+    }
+    row
+}
+
+fn undecided(row: &Verdict, cause: Cause, reason: &str) -> Verdict {
+    let unknown = Verdict::unknown(&row.checker, format!("inconclusive: {reason}"));
+    Verdict { class: row.class, cause: Some(cause), ..unknown }
+}
