@@ -15,18 +15,20 @@ const NOTABLE_SHARE: f64 = 0.1;
 /// Says how the machine may have caused this failure, if it may have.
 pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<String> {
     let stalls = &record.stalls;
-    let is_starved = |span| stalls.is_starved(span) && !works_despite_stalls(guarantees, record);
+    let is_proven = works_despite_stalls(guarantees, record);
     let (span, has_stalled) = match symptom {
-        // A process may notice only much later that it has lost a connection.
         Symptom::Exit(exit) => {
+            // One unlucky moment can end a process that serves, however well the baseline went.
+            let is_starved = stalls.is_starved(exit.at..exit.at) && (exit.has_served || !is_proven);
+            // A process may notice only much later that it has lost a connection.
             let life = exit.started..exit.at;
-            (life.clone(), stalls.has_long_stall(life) || is_starved(exit.at..exit.at))
+            (life.clone(), stalls.has_long_stall(life) || is_starved)
         }
         Symptom::Late(Late { deadline, from, until, .. }) => {
             let span = *from..*until;
             let has_stalled = match *deadline {
                 DeadlineKind::Timeout(_) | DeadlineKind::Start(_) => {
-                    stalls.has_long_stall(span.clone()) || is_starved(span.clone())
+                    stalls.has_long_stall(span.clone()) || stalls.is_starved(span.clone()) && !is_proven
                 }
                 DeadlineKind::Operation => {
                     stalls.has_long_stall(span.clone()) || stalls.lost(span.clone()) >= deadline.margin()

@@ -59,7 +59,7 @@ fn errors_of_the_start_do_not_hide_a_stuck_replica() {
 }
 
 #[test]
-fn reads_of_the_backlog_do_not_overload_a_slow_program() {
+fn a_recovery_check_does_not_overload_a_slow_program() {
     let traits = Traits {
         cold_start: seconds(8),
         latency: millis(129),
