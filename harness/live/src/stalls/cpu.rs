@@ -19,7 +19,7 @@ const WAKE_UP: Duration = Duration::from_micros(100);
 const MAX_CARRIED: Duration = Duration::from_secs(1);
 
 /// The CPUs that the harness may use. That includes its affinity and the quota of its cgroup.
-static CPUS: LazyLock<u32> =
+pub(super) static CPUS: LazyLock<u32> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from) as u32);
 
 /// The times of some threads in one interval, added up.
@@ -30,19 +30,15 @@ pub(super) struct Demand {
 }
 
 impl Demand {
-    /// The share of all CPUs that the threads have used.
-    pub(super) fn used_share(self, interval: Duration) -> f64 {
-        self.running.div_duration_f64(interval * *CPUS)
+    /// The share of this many CPUs that the threads have used.
+    pub(super) fn used_share(self, interval: Duration, cpus: u32) -> f64 {
+        self.running.div_duration_f64(interval.saturating_mul(cpus))
     }
 
-    /// How much sooner an idle machine would have done the work of this interval.
-    pub(super) fn lost(self, interval: Duration) -> Duration {
-        self.lost_with(interval, *CPUS)
-    }
-
-    fn lost_with(self, interval: Duration, cpus: u32) -> Duration {
+    /// How much sooner an idle machine with this many CPUs would have done the work of this interval.
+    pub(super) fn lost(self, interval: Duration, cpus: u32) -> Duration {
         let wanted = self.running + self.waiting;
-        let possible = wanted.min(interval * cpus);
+        let possible = wanted.min(interval.saturating_mul(cpus));
         if possible <= self.running {
             return Duration::ZERO;
         }
@@ -151,7 +147,7 @@ mod tests {
     /// The lost milliseconds on two CPUs, for threads that each run and wait for these milliseconds.
     fn lost(threads: u32, running: u64, waiting: u64) -> u128 {
         let [running, waiting] = [running, waiting].map(|time| Duration::from_millis(time) * threads);
-        Demand { running, waiting }.lost_with(INTERVAL, 2).as_millis()
+        Demand { running, waiting }.lost(INTERVAL, 2).as_millis()
     }
 
     #[test]
@@ -161,6 +157,8 @@ mod tests {
         assert_eq!(lost(2, 10, 70), 70, "a thread that works beside one that spins");
         assert_eq!(lost(1, 0, 0), 0, "a program that sleeps");
         assert_eq!(lost(8, 20, 60), 0, "a program that spins in eight threads");
+        let nodes = Demand { running: INTERVAL * 2, waiting: INTERVAL * 6 };
+        assert_eq!(nodes.lost(INTERVAL, u32::MAX).as_millis(), 60, "eight nodes that each deserve a CPU");
     }
 
     #[test]

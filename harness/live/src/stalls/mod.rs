@@ -23,7 +23,7 @@ use rashomon_core::{ActiveClock, Stall, StallSource, Stalls, Time};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::clock::{Clock, monotonic};
-use cpu::{Demand, Sampler};
+use cpu::{CPUS, Demand, Sampler};
 use disk::DiskProbe;
 
 /// The bounds of the pause between two samples.
@@ -57,6 +57,8 @@ struct Run {
     clock: Clock,
     /// The children of the harness that belong to this run alone: its nodes and their disk servers.
     children: BTreeSet<i32>,
+    /// The number of CPUs that the run may expect.
+    cpus: u32,
     disk: Option<DiskProbe>,
     stalls: Stalls,
 }
@@ -87,7 +89,7 @@ impl Monitor {
             let own = demands.iter().filter(|(child, _)| owners.get(child).is_none_or(|owner| owner == id));
             let demand = own.map(|(_, demand)| *demand).sum();
             let blocked = run.disk.as_ref().and_then(DiskProbe::blocked_since);
-            let Some(stall) = find_stall(interval, due, demand, blocked) else { continue };
+            let Some(stall) = find_stall(interval, due, demand, run.cpus, blocked) else { continue };
             most = most.max(Duration::from_nanos(stall.lost_ns));
             run.stalls.add(in_run(stall, run.clock));
         }
@@ -96,15 +98,22 @@ impl Monitor {
 }
 
 /// The stall in an interval whose sample was `due` at some time. The disk may be `blocked` since some time.
-fn find_stall(interval: &Range<Time>, due: Time, demand: Demand, blocked: Option<Time>) -> Option<Stall> {
+fn find_stall(
+    interval: &Range<Time>,
+    due: Time,
+    demand: Demand,
+    cpus: u32,
+    blocked: Option<Time>,
+) -> Option<Stall> {
     let length = interval.end.since(interval.start);
-    let late = if demand.used_share(length) < SATURATED { due } else { interval.end };
+    let late = if demand.used_share(length, cpus) < SATURATED { due } else { interval.end };
     let standstill =
         Stall::total(blocked.map_or(late, |since| since.max(interval.start).min(late))..interval.end);
     if standstill.is_long() || standstill.from == interval.start {
         return Some(standstill);
     }
-    let lost = demand.lost(length).min(length.mul_f64(MAX_SHARE)).max(interval.end.since(standstill.from));
+    let lost =
+        demand.lost(length, cpus).min(length.mul_f64(MAX_SHARE)).max(interval.end.since(standstill.from));
     (lost >= length.mul_f64(MIN_SHARE)).then(|| Stall::new(interval.clone(), lost))
 }
 
@@ -155,7 +164,10 @@ impl StallMonitor {
         }
         let id = monitor.next_id;
         monitor.next_id += 1;
-        monitor.runs.insert(id, Run { clock, children: BTreeSet::new(), disk: None, stalls: Stalls::NONE });
+        monitor.runs.insert(
+            id,
+            Run { clock, children: BTreeSet::new(), cpus: *CPUS, disk: None, stalls: Stalls::NONE },
+        );
         Ok(StallMonitor(Arc::new(Subscription(id))))
     }
 
@@ -168,10 +180,12 @@ impl StallMonitor {
         self.change(|run| run.children.extend([pid]));
     }
 
-    /// Also measures the disk that holds this folder.
-    pub(crate) fn watch_disk(&self, folder: &Path) -> io::Result<()> {
+    /// Declares that the nodes are state machines in Rust, with their files in this folder. They do little
+    /// work for each event, and have short timeouts. So they also lose time while they wait for each other on
+    /// slow CPUs, or while the disk is blocked.
+    pub(crate) fn watch_reference_nodes(&self, folder: &Path) -> io::Result<()> {
         let probe = DiskProbe::start(folder)?;
-        self.change(|run| run.disk = Some(probe));
+        self.change(|run| (run.cpus, run.disk) = (u32::MAX, Some(probe)));
         Ok(())
     }
 
@@ -225,7 +239,7 @@ mod tests {
 
     /// The stall of an idle run, in an interval from 0 to `end` whose sample was due at 125 ms.
     fn stall(end: u64, blocked: Option<u64>) -> Option<Stall> {
-        find_stall(&(at(0)..at(end)), at(125), Demand::default(), blocked.map(at))
+        find_stall(&(at(0)..at(end)), at(125), Demand::default(), 2, blocked.map(at))
     }
 
     #[test]

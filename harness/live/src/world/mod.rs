@@ -198,7 +198,7 @@ impl LiveWorld {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         } else {
             // The disk of a program is not measured. The program could block it, and so stop its own deadlines.
-            world.stalls.watch_disk(&world.config.dir).map_err(doing("measuring the disk"))?;
+            world.stalls.watch_reference_nodes(&world.config.dir).map_err(doing("measuring the disk"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;
         world.watch_pods()?;
