@@ -31,8 +31,8 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
     // not make the run vacuous; the verdict lists those kinds as untested. But stalls must not have used up
     // the budget, since a calm machine might have found a violation in that time.
-    let is_out_of_time =
-        record.ended == Ended::Budget && !record.stalls.is_starved(Time::ZERO..record.totals.duration);
+    let is_starved = record.stalls.is_starved(Time::ZERO..record.totals.duration);
+    let is_out_of_time = record.ended == Ended::Budget && !is_starved;
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
         // A custom fault that was injected without effect has a failing command, which more time would not
         // fix.
@@ -47,8 +47,12 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
         && faults().any(|fault| fault.idle)
         && faults().all(|fault| fault.took_effect == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
-    all_idle
+    let has_untested = faults().any(|fault| fault.took_effect == 0 && !fault.idle);
+    let stalled = (record.ended == Ended::Budget && is_starved && has_untested)
+        .then(|| "stalls of the machine used up the --budget before all faults were tried".to_owned());
+    stalled
         .into_iter()
+        .chain(all_idle)
         .chain(unobserved_faults(record, rules))
         .chain(too_little_work(record))
         .map(|gap| vacuous(&gap))

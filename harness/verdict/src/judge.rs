@@ -114,8 +114,9 @@ pub(crate) fn decide(
                 anomaly.because = format!("{}. {finding}", anomaly.because);
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
-            None => explain_violation(&symptom, &mut anomaly, rules, &record),
+            None => explain_violation(&symptom, &mut anomaly),
         }
+        anomaly.evidence.extend(stall_evidence(&symptom, rules, &record));
         record.checks.retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
         record.add_anomaly(&check, symptom.class(), anomaly);
     }
@@ -158,19 +159,21 @@ pub(crate) fn decide(
     }
 }
 
-/// Adds to a violation why it is not tolerated, where a reader might expect a restart policy or an overloaded
-/// machine to explain it.
-fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly, rules: &Rules, record: &Record) {
+/// Adds to a violation why it is not tolerated, where a reader might expect a restart policy to explain it.
+fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
     if let Symptom::Exit(exit) = symptom
         && exit.restarts
         && !tolerance::is_fatal(exit)
     {
         anomaly.because += " (no fault explains that, so `restart` does not cover it)";
     }
-    if let Symptom::Late(late) = symptom {
-        anomaly.evidence.extend(starvation::remark(&record.stalls, late.from..late.until));
-        anomaly.evidence.extend(rules.has_remote_nodes.then(|| REMOTE_NODES.to_owned()));
-    }
+}
+
+/// What was measured of the machine before a failure.
+fn stall_evidence(symptom: &Symptom, rules: &Rules, record: &Record) -> Vec<String> {
+    let Symptom::Late(late) = symptom else { return Vec::new() };
+    let remark = starvation::remark(&record.stalls, late.from..late.until);
+    remark.into_iter().chain(rules.has_remote_nodes.then(|| REMOTE_NODES.to_owned())).collect()
 }
 
 /// Says how much longer the stalls have made the run.

@@ -4,58 +4,65 @@
 //! stall. It may then lose a lease, drop its connections or never finish an election.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use rashomon_core::{Stalls, Time};
+use rashomon_core::{ProcessExit, Stall, Stalls, Time};
 
+use crate::tolerance::SHUTDOWN;
 use crate::{DeadlineKind, Guarantees, Incident, Late, Record, Symptom};
 
+const SECOND: Duration = Duration::from_secs(1);
 /// Most runs lose a smaller share of their time.
 const NOTABLE_SHARE: f64 = 0.1;
 
 /// Says how the machine may have caused this failure, if it may have.
 pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> Option<String> {
-    let stalls = &record.stalls;
-    let is_proven = works_despite_stalls(guarantees, record);
-    let (span, has_stalled) = match symptom {
-        Symptom::Exit(exit) => {
-            // One unlucky moment can end a process that serves, however well the baseline went.
-            let is_starved = stalls.is_starved(exit.at..exit.at) && (exit.has_served || !is_proven);
-            // A process may notice only much later that it has lost a connection.
-            let life = exit.started..exit.at;
-            (life.clone(), stalls.has_long_stall(life) || is_starved)
-        }
-        Symptom::Late(Late { deadline, from, until, .. }) => {
-            let span = *from..*until;
-            let has_stalled = match *deadline {
-                DeadlineKind::Timeout(_) | DeadlineKind::Start(_) => {
-                    stalls.has_long_stall(span.clone()) || stalls.is_starved(span.clone()) && !is_proven
-                }
-                DeadlineKind::Operation => {
-                    stalls.has_long_stall(span.clone()) || stalls.lost(span.clone()) >= deadline.margin()
-                }
-                DeadlineKind::Limit { measured, .. } => {
-                    let lost = stalls.worst(span.clone(), measured);
-                    !lost.is_zero() && lost >= deadline.margin()
-                }
-            };
-            (span, has_stalled)
-        }
-    };
-    if has_stalled {
-        return Some(describe(stalls, span).unwrap_or_else(|| "it had just stalled".to_owned()));
+    match symptom {
+        Symptom::Exit(exit) => of_exit(exit, guarantees, record),
+        Symptom::Late(late) => of_deadline(late, guarantees, record),
     }
-    let Symptom::Late(late) = symptom else { return None };
-    weak_start(guarantees, record)
-        .filter(|_| !matches!(late.deadline, DeadlineKind::Limit { .. }))
-        .map(str::to_owned)
 }
 
-/// Whether this run repeats a failure of a program, whose baseline has passed on the same busy machine.
-/// Without this rule, a program that spins could never be invalid there, since it always waits for a CPU.
-fn works_despite_stalls(guarantees: Guarantees, record: &Record) -> bool {
+fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Option<String> {
+    let stalls = &record.stalls;
+    let end = exit.at - SHUTDOWN..exit.at;
+    let is_starved = stalls.worst(end.clone(), SECOND) >= SECOND / 2;
+    // One unlucky moment can end a process that serves, however well the baseline went.
+    let is_proven = !exit.has_served && works_despite_stalls(end.clone(), guarantees, record);
+    // A process may notice only much later that it has lost a connection.
+    standstill(stalls, exit.started..exit.at)
+        .or_else(|| (is_starved && !is_proven).then(|| describe(stalls, end)))
+}
+
+fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<String> {
+    let stalls = &record.stalls;
+    let span = late.from..late.until;
+    let is_starved = match late.deadline {
+        DeadlineKind::Limit { measured, .. } => {
+            let lost = stalls.worst(span.clone(), measured);
+            return (!lost.is_zero() && lost >= late.deadline.margin()).then(|| describe(stalls, span));
+        }
+        DeadlineKind::Operation => stalls.lost(span.clone()) >= late.deadline.margin(),
+        DeadlineKind::Timeout(_) | DeadlineKind::Start(_) => {
+            // In a black box, a short stall can begin a long outage, as when it opens a circuit breaker.
+            let began_starved = guarantees.is_black_box
+                && stalls.worst(late.from - SECOND..late.from + SECOND, SECOND) >= SECOND / 2;
+            (began_starved || stalls.is_starved(span.clone()))
+                && !works_despite_stalls(span.clone(), guarantees, record)
+        }
+    };
+    standstill(stalls, span.clone())
+        .or_else(|| is_starved.then(|| describe(stalls, span.start - SECOND..span.end)))
+        .or_else(|| weak_start(guarantees, record).map(str::to_owned))
+}
+
+/// Whether this run repeats a failure of a program, whose baseline has passed while it lost at least half as
+/// much of its time as in this span. Without this rule, a program that spins could never be invalid on a busy
+/// machine, since it always waits for a CPU.
+fn works_despite_stalls(span: Range<Time>, guarantees: Guarantees, record: &Record) -> bool {
     guarantees.is_control_run
         && record.baseline.total > 0
-        && !record.stalls.lost(Time::ZERO..record.totals.start).is_zero()
+        && share(&record.stalls, Time::ZERO..record.totals.start) * 2.0 >= share(&record.stalls, span)
         && weak_start(guarantees, record).is_none()
 }
 
@@ -76,17 +83,23 @@ fn weak_start(guarantees: Guarantees, record: &Record) -> Option<&'static str> {
 
 /// A sentence about the stalls in this span, if they are worth a mention.
 pub(crate) fn remark(stalls: &Stalls, span: Range<Time>) -> Option<String> {
-    let share = stalls.lost(span.clone()).div_duration_f64(span.end.since(span.start));
-    let is_notable = share >= NOTABLE_SHARE || stalls.has_long_stall(span.clone());
-    describe(stalls, span)
-        .filter(|_| is_notable)
-        .map(|lost| format!("{lost}; deadlines did not count that time"))
+    let is_notable =
+        share(stalls, span.clone()) >= NOTABLE_SHARE || stalls.within(span.clone()).any(Stall::is_long);
+    is_notable.then(|| format!("{}; deadlines did not count that time", describe(stalls, span)))
 }
 
-/// Says how much of this span was lost, unless nothing was.
-fn describe(stalls: &Stalls, span: Range<Time>) -> Option<String> {
+/// Describes the last long stall that may have effects in this span.
+fn standstill(stalls: &Stalls, span: Range<Time>) -> Option<String> {
+    let stall = stalls.within(Time::ZERO..span.end).filter(|stall| stall.is_long()).last();
+    let stall = stall.filter(|_| stalls.has_long_stall(span))?;
+    Some(format!("nothing ran from {} to {}", stall.from, stall.until))
+}
+
+fn share(stalls: &Stalls, span: Range<Time>) -> f64 {
+    stalls.lost(span.clone()).div_duration_f64(span.end.since(span.start).max(SECOND))
+}
+
+fn describe(stalls: &Stalls, span: Range<Time>) -> String {
     let length = span.end.since(span.start);
-    let lost = stalls.lost(span);
-    (!lost.is_zero())
-        .then(|| format!("stalls took {:.2} of {:.2} s", lost.as_secs_f64(), length.as_secs_f64()))
+    format!("stalls took {:.2} of {:.2} s", stalls.lost(span).as_secs_f64(), length.as_secs_f64())
 }

@@ -203,14 +203,16 @@ fn stalls_may_explain_a_failure_if_they_are_long_or_take_half_of_the_time() {
     let late = Symptom::Late;
     for (symptom, stall, valid) in [
         (late(timeout(20)), stall(20, 50, 45), Invalid),
+        (late(timeout(20)), stall(19, 21, 60), Unknown),
+        (late(timeout(20)), stall(25, 27, 60), Invalid),
         (late(timeout(20)), stall(20, 50, 55), Unknown),
         (late(timeout(20)), stall(16, 18, 100), Unknown),
         (late(timeout(20)), stall(10, 14, 100), Invalid),
         (late(outage(1)), stall(30, 34, 100), Invalid),
         (late(outage(5)), stall(30, 32, 50), Unknown),
         (Symptom::Exit(EXIT), stall(2, 4, 100), Unknown),
-        (Symptom::Exit(EXIT), stall(2, 14, 90), Invalid),
-        (Symptom::Exit(EXIT), stall(14, 16, 90), Unknown),
+        (Symptom::Exit(EXIT), stall(2, 10, 90), Invalid),
+        (Symptom::Exit(EXIT), stall(11, 12, 90), Unknown),
         (Symptom::Exit(Exit { started: time(10), ..EXIT }), stall(2, 4, 100), Invalid),
         (Symptom::Exit(Exit { signal: Some(SIGSEGV), ..EXIT }), stall(12, 14, 100), Invalid),
     ] {
@@ -225,7 +227,7 @@ fn a_control_run_has_no_excuse_if_its_baseline_has_passed_on_the_same_busy_machi
     for (guarantees, busy_from, incident, valid) in [
         (PROGRAM, 0, None, Unknown),
         (control, 0, None, Invalid),
-        (control, 8, None, Unknown),
+        (control, 4, None, Unknown),
         (control, 0, Some((time(4), Incident::StalledBaseline)), Unknown),
     ] {
         let mut run = record(&[Kill], Some(Symptom::Late(timeout(20))));

@@ -11,7 +11,7 @@ use super::{DeadlineKind, Guarantees, InjectedFault, Late, Record, Symptom, star
 /// Signals that always show a bug in the program.
 const FATAL_SIGNALS: [i32; 3] = [SIGSEGV, SIGILL, SIGFPE];
 /// How long a program may need to notice a problem and shut down.
-const SHUTDOWN: Duration = Duration::from_secs(5);
+pub(crate) const SHUTDOWN: Duration = Duration::from_secs(5);
 /// How long a program's own supervisor may need to notice a dead child, and to stop its other processes.
 const SUPERVISION: Duration = Duration::from_mins(1);
 /// For this long after the workload has begun, an exit may still belong to the first start. A service without

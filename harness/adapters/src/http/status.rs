@@ -4,32 +4,30 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::{CONNECTION, HOST};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::ExchangeError;
 use super::stream::Stream;
-use crate::Tls;
+use crate::{TimeLeft, Tls, within};
 
 /// Sends `GET path` on a new connection, and returns the status of the reply without waiting for its body.
 ///
-/// The TLS handshake and the reply may each take as long as `limit`.
+/// Fails if `time_left` runs out first.
 pub async fn http_status(
     socket: TcpStream,
     tls: Option<&Tls>,
     host: &str,
     path: &str,
-    limit: Duration,
+    time_left: TimeLeft<'_>,
 ) -> io::Result<u16> {
-    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no reply within {limit:?}"));
+    let timed_out = || io::Error::new(io::ErrorKind::TimedOut, "no reply in time");
     let request = Request::get(path).header(HOST, host).header(CONNECTION, "close");
     let request = request.body(String::new()).map_err(io::Error::other)?;
-    let mut stream = timeout(limit, Stream::open(Arc::new(socket), tls)).await.map_err(timed_out)??;
+    let mut stream = within(time_left, Stream::open(Arc::new(socket), tls)).await.ok_or_else(timed_out)??;
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .ignore_invalid_headers_in_responses(true)
@@ -48,10 +46,10 @@ pub async fn http_status(
         }
         reply.as_mut().poll(cx)
     });
-    let error = match timeout(limit, exchange).await {
-        Ok(Ok(reply)) => return Ok(reply.status().as_u16()),
-        Ok(Err(error)) => io::Error::other(ExchangeError::Protocol(error).to_string()),
-        Err(elapsed) => timed_out(elapsed),
+    let error = match within(time_left, exchange).await {
+        Some(Ok(reply)) => return Ok(reply.status().as_u16()),
+        Some(Err(error)) => io::Error::other(ExchangeError::Protocol(error).to_string()),
+        None => timed_out(),
     };
     drop(connection);
     let text = String::from_utf8_lossy(&stream.first_bytes);

@@ -134,8 +134,9 @@ impl Sampler {
 }
 
 /// The share of its life for which a thread that wants a CPU has been waiting.
-fn waiting_share(ThreadTimes { running, waiting, .. }: ThreadTimes) -> f64 {
-    if running.is_zero() { 1.0 } else { waiting.div_duration_f64(running + waiting) }
+fn waiting_share(ThreadTimes { running, waiting, slices }: ThreadTimes) -> f64 {
+    // The kernel counts a wait or a time slice only when it ends, so assume that the current slice has begun.
+    if slices == 0 { 1.0 } else { waiting.div_duration_f64(running.max(WAKE_UP * 10) + waiting) }
 }
 
 #[cfg(test)]

@@ -37,8 +37,9 @@ const SLACK: Duration = Duration::from_millis(25);
 const MIN_SHARE: f64 = 0.25;
 /// Threads that wait for a CPU still make some progress, so they lose at most this share of the time.
 const MAX_SHARE: f64 = 0.99;
-/// If a run uses this share of all CPUs, it has delayed the sample itself.
+/// If a run uses this share of all CPUs, it has delayed the sample itself, unless that is very late.
 const SATURATED: f64 = 0.75;
+const VERY_LATE: Duration = Duration::from_secs(2);
 
 static MONITOR: Mutex<Monitor> =
     Mutex::new(Monitor { runs: BTreeMap::new(), next_id: 0, due: None, lost: Duration::ZERO });
@@ -106,7 +107,8 @@ fn find_stall(
     blocked: Option<Time>,
 ) -> Option<Stall> {
     let length = interval.end.since(interval.start);
-    let late = if demand.used_share(length, cpus) < SATURATED { due } else { interval.end };
+    let is_own_delay = demand.used_share(length, cpus) >= SATURATED && interval.end.since(due) < VERY_LATE;
+    let late = if is_own_delay { interval.end } else { due };
     let standstill =
         Stall::total(blocked.map_or(late, |since| since.max(interval.start).min(late))..interval.end);
     if standstill.is_long() || standstill.from == interval.start {

@@ -16,6 +16,9 @@ use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use url::{Position, Url};
 
+use crate::clock::Clock;
+use crate::stalls::{StallMonitor, Stopwatch};
+
 /// How long one attempt to reach the program may take.
 const ATTEMPT: Duration = Duration::from_secs(1);
 /// The pause between two attempts.
@@ -52,6 +55,8 @@ impl Ready {
     /// program never became ready.
     pub(super) fn wait(&self, output: &Path, start: &str) {
         let mut reported = String::new();
+        // The supervisor is a process of its own. If it cannot measure stalls, attempts count wall time.
+        let _stalls = matches!(self, Ready::Http(_)).then(|| StallMonitor::start(Clock::starting_now()));
         loop {
             match self.check(output, start) {
                 Ok(()) => return,
@@ -188,7 +193,7 @@ pub(crate) fn probe(address: &str, host: &str, timeout: Duration) -> io::Result<
     status(connect(address)?, None, host, "/", timeout)
 }
 
-/// Runs [`http_status`] to completion. Checks run in plain threads, so each request gets its own runtime.
+/// Runs [`http_status`] to completion. A TLS handshake gets its own share of active time. Checks run in plain threads, so each request gets its own runtime.
 fn status(
     stream: TcpStream,
     tls: Option<&Tls>,
@@ -200,7 +205,13 @@ fn status(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let stream = tokio::net::TcpStream::from_std(stream)?;
-        http_status(stream, tls, host, path, timeout).await
+        let start = Stopwatch::start();
+        let limit = if tls.is_some() { timeout * 2 } else { timeout };
+        let result = http_status(stream, tls, host, path, &|| limit.saturating_sub(start.elapsed())).await;
+        result.map_err(|error| match error.kind() {
+            io::ErrorKind::TimedOut => io::Error::new(error.kind(), format!("no reply within {limit:?}")),
+            _ => error,
+        })
     })
 }
 

@@ -73,3 +73,14 @@ fn a_recovery_check_does_not_overload_a_slow_program() {
         "seed = 511\nrate = 3\nconcurrency = 5\nnemesis = { kinds = ['kill', 'clock'], adaptive = true }";
     Scenario::new(program, plan).run().assert_valid();
 }
+
+#[test]
+fn a_worker_that_is_recycled_during_a_check_does_not_hide_a_loss() {
+    let traits = Traits { jobs_per_worker: 20, own_tests: true, ..Traits::default() };
+    let flaw = Some(Flaw::LosesWrites);
+    let program = Program { layout: Layout::Queue, workload: Workload::Records, traits, flaw };
+    let script = script_text(&[step(2, 1, "kill", "db"), step(15, 2, "kill", "worker")], 20);
+    Scenario::new(program, &format!("seed = 0\nconcurrency = 2\n{script}"))
+        .run()
+        .assert_invalid("lost-record");
+}

@@ -278,7 +278,6 @@ impl Interpreter<'_> {
     }
 
     fn report_exit(&mut self, exit: &ProcessExit, ending: &str, report: &str) -> Fallible {
-        self.clients.workload_mut().observe_crash();
         let node = exit.node;
         let mut anomaly = Failure::new(Class::Crash, "crash", &format!("{node} {report}")).anomaly;
         anomaly.details.insert("time".to_owned(), exit.at.0.into());
@@ -290,6 +289,9 @@ impl Interpreter<'_> {
         anomaly.details.insert("node".to_owned(), node.to_string().into());
         let progress = self.clients.backlog().map(|backlog| backlog.progress());
         let exit = ProcessExit { jobs: self.services.jobs_done(exit, progress), ..exit.clone() };
+        if !exit.is_planned() {
+            self.clients.workload_mut().observe_crash();
+        }
         self.recovery.observe_exit(&exit);
         let symptom = Symptom::Exit(exit.clone());
         if !self.reporter.observe(self.world, "nodes", symptom, anomaly.clone()) {

@@ -105,7 +105,7 @@ impl Recovery<'_> {
         self.interrupted.end_check();
         if let Some(open) = &mut self.open {
             open.timeline.awaited = None;
-            open.is_checked = true;
+            open.checked = open.timeline.until;
             if has_passed && (open.has(&Signal::Requests) || check.verify != Verify::Skip) {
                 self.status = Status::Recovered;
             }

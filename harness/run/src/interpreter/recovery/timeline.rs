@@ -31,8 +31,8 @@ pub(super) struct OpenTimeline {
     pub(super) timeline: Timeline,
     /// `None` if the timeline was not judged since its deadlines last changed.
     pub(super) judgement: Option<Judgement>,
-    /// Whether a check has ended since the healing.
-    pub(super) is_checked: bool,
+    /// When a check last ended.
+    pub(super) checked: Time,
     judgement_due: Time,
     last_errors: BTreeMap<Signal, LastError>,
 }
@@ -84,7 +84,7 @@ impl OpenTimeline {
         OpenTimeline {
             timeline,
             judgement: None,
-            is_checked: false,
+            checked: Time::ZERO,
             judgement_due: Time::ZERO,
             last_errors: BTreeMap::new(),
         }
@@ -136,7 +136,6 @@ impl OpenTimeline {
     /// Sets the time from which the recovery timeout counts.
     pub(super) fn set_healed(&mut self, healed: Time) {
         self.timeline.healed = healed;
-        self.is_checked = false;
         self.judgement = None;
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_core::{ActiveClock, Event, Stall, StallSource, Stalls, Time};
 
-use crate::program::millis;
+use crate::program::{millis, seconds};
 
 /// The harness learns of lost time only after this interval, as on a real machine.
 const SAMPLE: Duration = millis(100);
@@ -45,9 +45,9 @@ impl ClusterClock {
         self.stalls.to_wall(active)
     }
 
-    /// Whether the machine is busy now.
+    /// Whether the machine has been busy for a second. A correct program tolerates less.
     pub(super) fn is_busy(&self) -> bool {
-        self.stalls.iter().any(|stall| (stall.from..stall.until).contains(&self.now))
+        self.stalls.iter().any(|stall| (stall.from + seconds(1)..stall.until).contains(&self.now))
     }
 
     /// Moves to this time, or to the end of a freeze around it. Returns the length of a freeze on the way.
