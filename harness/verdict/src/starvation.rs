@@ -27,8 +27,10 @@ fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Optio
     let stalls = &record.stalls;
     let end = exit.at - SHUTDOWN..exit.at;
     let is_starved = stalls.worst(end.clone(), SECOND) >= SECOND / 2;
-    // One unlucky moment can end a process that serves, however well the baseline went.
-    let is_proven = !exit.has_served && works_despite_stalls(end.clone(), guarantees, record);
+    // A baseline is complete only at the first fault.
+    let is_after_baseline =
+        record.faults.iter().any(|fault| (record.totals.start..=exit.at).contains(&fault.from));
+    let is_proven = is_after_baseline && works_despite_stalls(end.clone(), guarantees, record);
     // A process may notice only much later that it has lost a connection.
     standstill(stalls, exit.started..exit.at)
         .or_else(|| (is_starved && !is_proven).then(|| describe(stalls, end)))

@@ -379,7 +379,10 @@ fn perform(
         folder.write_result(name, &text)?;
     }
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
-    if let Some(InterpreterError::NoService(reason)) = failure {
+    if let Some(InterpreterError::NoService(mut reason)) = failure {
+        if record.stalls.is_starved(Time::ZERO..world.now()) {
+            reason += "\nStalls of the machine took more than half of the time. More CPU time may be enough";
+        }
         return Err(RunError::NoService {
             reason: notes::with_advice(&plan, &reason),
             folder: folder.path().to_owned(),

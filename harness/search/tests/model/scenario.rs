@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rashomon_core::{DiskKind, FabricKind, Time};
 use rashomon_plan::{Environment, Faults, Plan, PlanFile};
-use rashomon_results::{RunInfo, Shard};
+use rashomon_results::{RunInfo, Shard, Status};
 use rashomon_run::progress::{Event, Observer};
 use rashomon_run::{Experience, FinishedRun, Host, RunError, SearchRun, Settings, TimeBudget, VirtualHost};
 use rashomon_search::sweep::{Exploration, PlanRunner};
@@ -79,8 +79,17 @@ impl Scenario {
             let suite = sweep.into_suite("explore", RunInfo::default(), Shard::WHOLE, 1);
             (suite.status, suite.summary)
         } else {
-            runs.push(runner.test(&plan, None).unwrap_or_else(|error| panic!("{error}")));
-            (runs[0].verdict.status, runs[0].verdict.summary.clone())
+            match runner.test(&plan, None) {
+                Ok(run) => {
+                    runs.push(run);
+                    (runs[0].verdict.status, runs[0].verdict.summary.clone())
+                }
+                // The machine may be too busy for the warm-up. Such a command has no verdict.
+                Err(RunError::NoService { reason, .. }) if self.disturbance.is_some() => {
+                    (Status::Unknown, reason)
+                }
+                Err(error) => panic!("{error}"),
+            }
         };
         let oracle = std::mem::take(&mut *model.oracle.lock().unwrap());
         let clusters = model.clusters.load(Ordering::Relaxed);

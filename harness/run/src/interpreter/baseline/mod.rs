@@ -16,7 +16,6 @@ use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors,
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
-use rashomon_verdict::Incident;
 
 use super::Completed;
 use super::health::selectors::Selectors;
@@ -57,6 +56,8 @@ pub(crate) struct Baseline {
     restarts: u32,
     /// How often the samples had errors that stalls may have caused.
     stalled: u32,
+    /// Whether a long stall came before the last sample.
+    has_frozen: bool,
     has_faults: bool,
     clock: ActiveClock,
 }
@@ -100,6 +101,7 @@ impl Baseline {
             attempts: kind.is_program().then(Attempts::default),
             restarts: 0,
             stalled: 0,
+            has_frozen: false,
             clock,
             has_faults: !plan.kinds().is_empty(),
         }
@@ -199,6 +201,15 @@ impl Baseline {
             return self.close();
         }
         attempts.add(completed);
+        self.has_frozen = self.clock.stalls().has_long_stall(Time::ZERO..op.time);
+    }
+
+    /// Whether the baseline has errors that stalls may have caused. They may have broken a node for good, so
+    /// that includes errors long after a stall.
+    pub(super) fn has_stalled(&self) -> bool {
+        let is_stalled_now =
+            matches!(self.stage, Stage::Provisional { has_stalled: true, .. }) && self.errors().errors > 0;
+        is_stalled_now || (self.stalled > 0 || self.has_frozen) && self.signals.has_errors()
     }
 
     /// Whether a provisional baseline has just got another [`REQUESTS`] requests.
@@ -208,20 +219,19 @@ impl Baseline {
             && self.signals.requests().is_multiple_of(REQUESTS)
     }
 
-    /// Decides whether a provisional baseline begins again, goes on, or stands. Returns an incident if it must
-    /// stand although stalls may have caused its errors.
-    pub(super) fn review(&mut self, now: Time) -> Option<Incident> {
+    /// Decides whether a provisional baseline begins again, goes on, or stands.
+    pub(super) fn review(&mut self, now: Time) {
         let (Stage::Provisional { since, results, has_stalled }, Some(attempts)) =
             (&mut self.stage, &mut self.attempts)
         else {
-            return None;
+            return;
         };
         // The refusals of followers are not in the tally.
         let is_stalled = std::mem::take(has_stalled) && attempts.tally().errors > 0;
         self.stalled += u32::from(is_stalled);
         if self.stalled > MAX_STALLED {
             self.stage = Stage::Open;
-            return Some(Incident::StalledBaseline);
+            return;
         }
         let elapsed = self.clock.active(*since..now);
         let has_time = elapsed < self.warm_up_timeout;
@@ -241,6 +251,5 @@ impl Baseline {
         if !stays_provisional {
             self.stage = Stage::Open;
         }
-        None
     }
 }

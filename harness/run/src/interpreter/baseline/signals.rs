@@ -28,6 +28,13 @@ impl SignalBaseline {
         self.of(&Signal::Requests).total
     }
 
+    /// Whether any request has failed, or was passed on to another node.
+    pub(super) fn has_errors(&self) -> bool {
+        self.0.iter().any(|(signal, results)| {
+            matches!(signal, Signal::Requests | Signal::OperationAt(..)) && results.errors > 0
+        })
+    }
+
     pub(super) fn forget_requests(&mut self) {
         self.0.retain(|signal, _| !signal.is_of_requests());
     }

@@ -77,7 +77,7 @@ impl Interpreter<'_> {
             self.reporter.halted(self.world, RECOVERY_CHECK, halt)?;
         }
         self.end_trial(false);
-        self.baseline.close();
+        self.close_baseline();
         self.recovery.stop();
         self.close_timeline()?;
         self.faults.breakpoints.replace(Vec::new(), self.world)?;

@@ -201,15 +201,17 @@ impl Interpreter<'_> {
                 self.baseline.add_sample(signal, result);
             }
             if self.baseline.is_due_for_review() {
-                self.review_baseline();
+                self.baseline.review(self.now());
             }
         }
     }
 
-    pub(super) fn review_baseline(&mut self) {
-        if let Some(incident) = self.baseline.review(self.now()) {
-            self.reporter.incident_once(self.now(), incident);
+    /// Ends the samples of the baseline, unless they have ended.
+    pub(super) fn close_baseline(&mut self) {
+        if self.baseline.has_stalled() {
+            self.reporter.incident_once(self.now(), Incident::StalledBaseline);
         }
+        self.baseline.close();
     }
 
     /// Records whether the faults have ended, and which nodes are ready.
@@ -233,7 +235,7 @@ impl Interpreter<'_> {
 
     /// Gives a fault that is about to be injected its timeline.
     pub(super) fn begin_recovery(&mut self, id: FaultId) -> Fallible {
-        self.baseline.close();
+        self.close_baseline();
         if self.recovery.needs_new_timeline(self.now()) {
             if let Some(signal) =
                 self.recovery.failing_signal().filter(|_| !self.faults.scheduler.has_trials())

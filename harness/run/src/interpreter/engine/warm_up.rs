@@ -188,7 +188,7 @@ impl Interpreter<'_> {
             let has_restarted = |run: &Interpreter<'_>| run.baseline.restarts() != restarts;
             self.run_clients(time, &mut until(|run| run.baseline.is_complete() || has_restarted(run)))?;
             if !has_restarted(self) {
-                self.review_baseline();
+                self.baseline.review(self.now());
             }
             if !has_restarted(self) && !self.baseline.is_provisional() {
                 return Ok(());

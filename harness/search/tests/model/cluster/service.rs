@@ -115,7 +115,8 @@ impl Cluster {
         let was_connected = process.connection.take().is_some();
         if traits.exits_without_database {
             self.exit(id, 1);
-        } else if was_connected {
+        } else if was_connected && (self.had_fault || !self.is_busy) {
+            // A node that breaks in a starved warm-up would look like a follower that refuses requests.
             self.after_lost_connection(id);
         }
     }
