@@ -56,6 +56,7 @@ fn is_vacuous(outcome: &Outcome) -> bool {
 /// - The home page needs no worker.
 /// - The traffic of `[tests]` does not stand out from that of a service that polls.
 /// - A short outage of a worker looks like its usual lag. At a fixed time, it may also meet no read.
+/// - At a low rate, an outage at a fixed time may meet only one request, whose error could be chance.
 /// - If faults overlap, errors cannot be attributed to one service.
 fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     let is_indirect = matches!(
@@ -64,8 +65,9 @@ fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
     );
     let may_be_short = program.layout == Layout::Queue
         && (!program.traits.lag.is_zero() || outcome.plan.nemesis.adaptive().is_none());
+    let may_meet_one = outcome.plan.nemesis.adaptive().is_none() && outcome.plan.rate <= 5;
     let mut services = outcome.runs.iter().flat_map(|run| run.facts.record.observed.values());
-    (is_indirect || may_be_short || outcome.oracle.has_overlap)
+    (is_indirect || may_be_short || may_meet_one || outcome.oracle.has_overlap)
         && services.any(|observed| *observed == Observed::No)
 }
 
