@@ -35,8 +35,10 @@ pub fn tolerate(symptom: &Symptom, guarantees: Guarantees, record: &Record) -> O
     let (restart, from) = match symptom {
         Symptom::Exit(exit) if is_fatal(exit) => return None,
         Symptom::Exit(exit) => {
-            let is_covered =
-                exit.is_planned() || exit.restarts && has_outside_cause(exit, guarantees, record);
+            // A restart after a standstill may have repaired the system, and so hidden a failure.
+            let is_after_stall = record.stalls.has_long_stall(exit.at..exit.at);
+            let is_covered = exit.is_planned()
+                || exit.restarts && !is_after_stall && has_outside_cause(exit, guarantees, record);
             let restart = is_covered
                 .then(|| without_fault(ToleranceRule::RestartPolicy, vec![exit.node], Time::ZERO, exit.at));
             (restart, exit.at)

@@ -26,14 +26,17 @@ fn test(file: &str, code: i32, words: &str) {
     std::fs::write(folder.path().join("broker.toml"), file.replace("BROKER", broker.to_str().unwrap()))
         .unwrap();
     let arguments = "test broker.toml --nemesis none --time-limit 3s --rate 500";
-    let text = crate::support::run(&folder, arguments).exits(code).screen();
+    let ended = crate::support::run(&folder, arguments);
+    // On a busy machine, the errors of the broker cannot be distinguished from the effects of stalls.
+    let has_stalled = code == 0 && ended.screen().contains("while the machine stalled");
+    let text = ended.exits(if has_stalled { 2 } else { code }).screen();
     assert!(text.contains(words), "{text}");
 }
 
 #[test]
 fn a_correct_broker_with_indeterminate_operations_is_valid() {
     for client in [HTTP, COMMAND] {
-        test(&(FILE.replace("MODE", "correct") + client), 0, "ack-queue");
+        test(&(FILE.replace("MODE", "correct") + client), 0, "valid    ack-queue");
     }
 }
 

@@ -15,7 +15,7 @@ const KILL: &str = r#"{"version": 1, "time-limit": "1s", "rate": 100, "seed": 4,
 
 /// The verdict on a store whose first restart prints this log, and exits with this status.
 fn verdict(log: &str, status: u8, policy: &str) -> Value {
-    let crash = format!("mkdir crashed && cat crash.log && exit {status}");
+    let crash = format!("mkdir {{dir}}/crashed && cat crash.log && exit {status}");
     let serve = "exec test-store correct {node} {ip} {dir} {first}";
     let file = format!("restart = '{policy}'\nnode.restart-command = 'sh -c \"{crash}; {serve}\"'");
     let folder = store::folder(&file, KILL);

@@ -53,6 +53,15 @@ fn an_exit_after_a_freeze_is_no_evidence() {
 }
 
 #[test]
+fn a_restart_after_a_freeze_does_not_hide_a_failure() {
+    let traits = Traits { lease: seconds(2), restart_policy: true, ..Traits::default() };
+    let program = Program { traits, ..Program::with_flaw(Flaw::NeverReconnects) };
+    let plan = script_text(&[step(2, 2, "kill", "db")], 20);
+    let freeze = Disturbance::Freeze { at: seconds(28), length: seconds(4) };
+    run(program, &plan, freeze).assert_invalid("slow-recovery");
+}
+
+#[test]
 fn errors_that_stalls_cause_in_the_baseline_excuse_nothing() {
     let program = with_traits(Traits { has_short_timeouts: true, ..Traits::default() });
     assert_unknown(&run(program, KILL, BUSY), Cause::Starved);
