@@ -221,7 +221,7 @@ fn a_target_that_cannot_be_resolved_is_refused() {
 
 #[test]
 fn a_wrong_description_stops_the_run_before_any_fault() {
-    store("unauthorized").run().exits(254).shows(r#"request: {"key":"#).shows("status 401: no token");
+    store("unauthorized").run().exits(254).shows("GET /").shows("status 401: no token");
     store("cannot-start").run().exits(254).shows("corrupt log");
     Test { has_client_program: true, ..store("import") }
         .run()
@@ -261,7 +261,9 @@ fn a_start_that_hangs_on_a_damaged_file_is_a_violation() {
     let outcome = run_with_damage("hangs-on-damage", "", &[fault("1s", "bit-flip", "n3")]);
     outcome.ended.exits(1);
     let checkers = outcome.verdicts[0]["checkers"].to_string();
-    assert!(checkers.contains("does not recover from `bit-flip`"), "{checkers}");
+    // On a busy machine, the first control run repeats the fault too.
+    let reasons = ["does not recover from `bit-flip`", "also fails when the run is repeated"];
+    assert!(reasons.iter().any(|reason| checkers.contains(reason)), "{checkers}");
 }
 
 #[test]

@@ -381,7 +381,7 @@ fn perform(
     world.check().map_err(|source| RunError::World { source, folder: folder.path().to_owned() })?;
     if let Some(InterpreterError::NoService(mut reason)) = failure {
         if record.stalls.is_starved(Time::ZERO..world.now()) {
-            reason += "\nStalls of the machine took more than half of the time. More CPU time may be enough";
+            reason += "\nStalls of the machine took more than half of the time, which may matter.";
         }
         return Err(RunError::NoService {
             reason: notes::with_advice(&plan, &reason),
