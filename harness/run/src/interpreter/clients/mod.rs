@@ -17,6 +17,7 @@ use rashomon_core::{ActiveClock, NodeId, Rng, Roles, Stalls, Time};
 use rashomon_plan::{ExternalProgram, Plan, SystemKind};
 use rashomon_workloads::{Backlog, Workload};
 
+use super::TICK;
 use backoff::Backoff;
 pub(crate) use completion::{Completed, decode_values, op};
 use pool::ClientPool;
@@ -47,6 +48,10 @@ pub(crate) struct Clients<'a> {
     expected: Expectations,
     /// The workload, limited to the plan's rate.
     generator: Stagger<&'a mut dyn Workload, Invocation>,
+    /// The mean time between two operations.
+    mean: Duration,
+    /// When a free client last asked for an operation.
+    last_asked: Time,
     pub(crate) rng: Rng,
     pub(crate) pool: ClientPool,
     pub(crate) backoff: Backoff,
@@ -59,9 +64,12 @@ pub(crate) struct Clients<'a> {
 }
 
 /// What clients must expect of a healthy system.
+#[expect(clippy::struct_excessive_bools, reason = "each is a property of the system")]
 struct Expectations {
     /// It may abort a request. Without transactions or rules, a program has no good reason for that.
     may_abort: bool,
+    /// A burst of requests may make it time out for long, although it carries the rate.
+    may_collapse: bool,
     /// It acknowledges work before it is done. Clients wait for their replies, so they can flood only such a
     /// system.
     has_queue: bool,
@@ -86,6 +94,7 @@ impl<'a> Clients<'a> {
             may_abort: !kind.is_program()
                 || plan.has_custom_rules()
                 || plan.system.has_transactions(&plan.workload),
+            may_collapse: kind.is_program(),
             has_queue: !plan.system.settle.is_zero()
                 || kind.external().is_some_and(ExternalProgram::has_jobs),
             has_instant_tasks: matches!(kind, SystemKind::Service),
@@ -96,6 +105,8 @@ impl<'a> Clients<'a> {
             roles,
             expected,
             generator: workload.stagger(Duration::ZERO),
+            mean: Duration::ZERO,
+            last_asked: Time::ZERO,
             rng: plan.seed.split("clients").rng(),
             is_exhausted: replaying.is_some(),
             pool: match replaying {
@@ -129,6 +140,11 @@ impl<'a> Clients<'a> {
         // keep its rate in wall time, until the closing phase.
         let is_measured = self.plan.measure.is_some() && !self.is_exhausted;
         let stalls = if is_measured { Stalls::NONE } else { self.clock.stalls() };
+        let blocked = stalls.active(std::mem::replace(&mut self.last_asked, now)..now);
+        if self.expected.may_collapse && !is_measured && blocked > self.mean.max(TICK * 2) {
+            // Drop the requests that became due while no client could send one.
+            self.set_mean(self.mean);
+        }
         self.generator.next(&mut GeneratorContext {
             now,
             stalls: &stalls,
@@ -136,6 +152,11 @@ impl<'a> Clients<'a> {
             threads,
             rng: &mut self.rng,
         })
+    }
+
+    fn set_mean(&mut self, mean: Duration) {
+        self.mean = mean;
+        self.generator.set_mean(mean);
     }
 
     /// A new write to the data of an earlier one, if the workload has one.
@@ -150,7 +171,7 @@ impl<'a> Clients<'a> {
 
     /// Sends requests at the plan's rate from now on.
     pub(crate) fn use_planned_rate(&mut self) {
-        self.generator.set_mean(mean_interval(self.plan));
+        self.set_mean(mean_interval(self.plan));
     }
 
     /// Sends overdue requests later instead of skipping them, until the rate is set again.
@@ -162,7 +183,7 @@ impl<'a> Clients<'a> {
     pub(crate) fn adapt_rate(&mut self, needs_many_writes: bool) {
         if !self.expected.has_queue {
             let longest = if needs_many_writes { HURRIED } else { Duration::MAX };
-            self.generator.set_mean(mean_interval(self.plan).min(longest));
+            self.set_mean(mean_interval(self.plan).min(longest));
         }
     }
 
@@ -170,7 +191,7 @@ impl<'a> Clients<'a> {
     pub(crate) fn begin_load(&mut self, load: Load) {
         assert!(self.load == Load::default(), "another load is active");
         if let Some(interval) = load.interval {
-            self.generator.set_mean(interval);
+            self.set_mean(interval);
         }
         if let Some(threads) = &load.threads {
             self.paused = self.pool.pause_except(threads);
@@ -196,7 +217,7 @@ impl<'a> Clients<'a> {
         let has_phase = self.workload_mut().close(timeout);
         if has_phase {
             self.is_exhausted = true;
-            self.generator.set_mean(Duration::ZERO);
+            self.set_mean(Duration::ZERO);
         }
         has_phase
     }

@@ -105,10 +105,6 @@ impl Interpreter<'_> {
         let pausing = if self.measurement.is_running() { Pausing::Never } else { Pausing::Allowed };
         self.recovery.begin_check(self.now(), verify, pausing);
         let result = self.complete_check();
-        if self.recovery.holds_clients() {
-            // Otherwise the requests that have become due would begin all at once, and could overload the system.
-            self.clients.use_planned_rate();
-        }
         self.recovery.end_check(matches!(result, Ok(true)));
         result
     }
