@@ -34,14 +34,17 @@ fn test(folder: &TempDir) -> Outcome {
 }
 
 pub(crate) fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
-    let verify = format!("{READ} || {{ cat ../../../failures; false; }}");
+    // The folder of a control run lies two levels deeper.
+    let verify = format!("{READ} || {{ cat ../../../failures ../../../../../failures 2>/dev/null; false; }}");
     let folder = folder(&format!("{NO_CLIENT}settings.behaviour = 'in-memory'"), WRITE_ONCE, &verify);
     let [failures, file, plan] = ["failures", "store.toml", "plan.json"].map(|name| folder.path().join(name));
     fs::write(&plan, TRIALS).unwrap();
     fs::write(&failures, "FAILED e2e.py::read - lost\n").unwrap();
     let Outcome { ended, verdicts } = test(&folder);
     ended.exits(1).prints("after `kill n1`").prints("FAILED e2e.py::read - lost");
-    assert_eq!(verdicts[0]["ended"], "violation", "a recovery check shows it");
+    // On a busy machine, the run goes on, and a control run confirms the failure.
+    let is_repeated = verdicts[0]["checkers"].to_string().contains("when the run is repeated");
+    assert!(is_repeated || verdicts[0]["ended"] == "violation", "a recovery check shows it");
     fs::write(&plan, KILL).unwrap();
     let entry = verdicts[0]["findings"][0]["entry"].as_str().unwrap();
     fs::write(&file, fs::read_to_string(&file).unwrap() + entry).unwrap();

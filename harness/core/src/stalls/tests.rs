@@ -18,7 +18,8 @@ fn stalls(list: &[(u64, u64, u64)]) -> Stalls {
 #[test]
 fn a_deadline_moves_by_the_time_that_was_lost() {
     let stalls = stalls(&[(1000, 5000, 4000), (6000, 14_000, 7000)]);
-    let end = |length| stalls.after(at(500), millis(length));
+    // Within a stall, the time is rounded to the first nanosecond with that reading.
+    let end = |length| at(stalls.after(at(500), millis(length)).0.div_ceil(1_000_000));
     assert_eq!([400, 600, 2000, 3000].map(end), [900, 5100, 10_000, 14_500].map(at));
     assert_eq!(stalls.active(at(500)..at(10_000)), millis(2000));
     assert_eq!(stalls.after(at(3000), Duration::ZERO), at(3000));
