@@ -54,6 +54,7 @@
 //! ```
 
 pub use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+pub use rashomon_core::{Stall, Stalls};
 pub use rashomon_workloads::{KeyedWorkload, Request, RequestExample, Workload, WorkloadInfo};
 
 /// Finds a built-in workload, for example to check its history with your own checker:

@@ -125,7 +125,10 @@ fn a_success_with_impossible_content_is_a_violation() {
 
 #[test]
 fn a_reply_that_was_cut_short_is_not() {
-    let errors = store("cut-short").run().exits(0).verdict["errors"].to_string();
+    let run = store("cut-short").run();
+    // On a busy machine, these errors cannot be distinguished from the effects of stalls.
+    let has_stalled = run.screen.contains("while the machine stalled");
+    let errors = run.exits(if has_stalled { 2 } else { 0 }).verdict["errors"].to_string();
     assert!(errors.contains("in the middle of a reply"), "{errors}");
 }
 
