@@ -26,7 +26,7 @@ pub(crate) fn explanation(symptom: &Symptom, guarantees: Guarantees, record: &Re
 fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Option<String> {
     let stalls = &record.stalls;
     let end = exit.at - SHUTDOWN..exit.at;
-    let is_starved = stalls.worst(end.clone(), SECOND) >= SECOND / 2;
+    let is_starved = has_starved_second(stalls, end.clone());
     // A baseline is complete only at the first fault.
     let is_after_baseline =
         record.faults.iter().any(|fault| (record.totals.start..=exit.at).contains(&fault.from));
@@ -47,8 +47,8 @@ fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<S
         DeadlineKind::Operation => stalls.lost(span.clone()) >= late.deadline.margin(),
         DeadlineKind::Timeout(_) | DeadlineKind::Start(_) => {
             // In a black box, a short stall can begin a long outage, as when it opens a circuit breaker.
-            let began_starved = guarantees.is_black_box
-                && stalls.worst(late.from - SECOND..late.from + SECOND, SECOND) >= SECOND / 2;
+            let began_starved =
+                guarantees.is_black_box && has_starved_second(stalls, late.from - SECOND..late.from + SECOND);
             (began_starved || stalls.is_starved(span.clone()))
                 && !works_despite_stalls(span.clone(), guarantees, record)
         }
@@ -95,6 +95,11 @@ fn standstill(stalls: &Stalls, span: Range<Time>) -> Option<String> {
     let stall = stalls.within(Time::ZERO..span.end).filter(|stall| stall.is_long()).last();
     let stall = stall.filter(|_| stalls.has_long_stall(span))?;
     Some(format!("nothing ran from {} to {}", stall.from, stall.until))
+}
+
+/// Whether stalls have taken half of any second in this span.
+fn has_starved_second(stalls: &Stalls, span: Range<Time>) -> bool {
+    stalls.worst(span, SECOND) >= SECOND / 2
 }
 
 fn share(stalls: &Stalls, span: Range<Time>) -> f64 {

@@ -70,8 +70,8 @@ pub(crate) struct CommandClient {
 #[derive(Debug, Default)]
 struct Processes {
     idle: Vec<Process>,
-    /// Processes that did not reply in time, the oldest first. Each has its request's id, and the time since its
-    /// deadline.
+    /// Processes that did not reply in time, the oldest first. Each has its request's id, and the time since
+    /// its deadline.
     late: Vec<(u64, Stopwatch, Process)>,
     /// The last lines of standard error of the latest process that failed.
     last_lines: Vec<String>,

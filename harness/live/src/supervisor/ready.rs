@@ -193,7 +193,8 @@ pub(crate) fn probe(address: &str, host: &str, timeout: Duration) -> io::Result<
     status(connect(address)?, None, host, "/", timeout)
 }
 
-/// Runs [`http_status`] to completion. A TLS handshake gets its own share of active time. Checks run in plain threads, so each request gets its own runtime.
+/// Runs [`http_status`] to completion. A TLS handshake gets its own share of active time. Checks run in plain
+/// threads, so each request gets its own runtime.
 fn status(
     stream: TcpStream,
     tls: Option<&Tls>,

@@ -197,7 +197,7 @@ impl LiveWorld {
         if let Some(program) = &world.config.program {
             program.unpack(&world.config.dir).map_err(doing("writing the files of the program"))?;
         } else {
-            // The disk of a program is not measured. The program could block it, and so stop its own deadlines.
+            // A program's disk is not measured, since the program could block it and so stop its deadlines.
             world.stalls.watch_reference_nodes(&world.config.dir).map_err(doing("measuring the disk"))?;
         }
         world.start_redactor().map_err(doing("starting the process that removes secrets"))?;

@@ -85,8 +85,7 @@ prop_compose! {
         slow_start in delay(100..6000),
         cold_start in delay(500..8000),
         latency in delay(10..300),
-        // With a higher load, a burst of requests makes a program with a long latency time out for many seconds.
-        service_time in delay(1..550 / rate),
+        service_time in delay(1..700 / rate),
         error_percent in sometimes(1..4_u32),
         unanswered_request in sometimes(1..300_u64),
         refuses_cleanly in any::<bool>(),

@@ -204,8 +204,8 @@ impl Baseline {
         self.has_frozen = self.clock.stalls().has_long_stall(Time::ZERO..op.time);
     }
 
-    /// Whether the baseline has errors that stalls may have caused. A standstill may have broken a node for good, so
-    /// that includes errors long after it.
+    /// Whether the baseline has errors that stalls may have caused. A standstill may have broken a node
+    /// for good, so that includes errors long after it.
     pub(super) fn has_stalled(&self) -> bool {
         let is_stalled_now =
             matches!(self.stage, Stage::Provisional { has_stalled: true, .. }) && self.errors().errors > 0;

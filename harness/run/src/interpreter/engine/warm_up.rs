@@ -141,8 +141,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Delays random faults until a system without a warm-up has served a request in real time. Only then is a
-    /// later outage evidence against it. A script keeps its times, since it may aim at the start.
+    /// Delays random faults until a system without a warm-up has served a request in real time. Only then is
+    /// a later outage evidence against it. A script keeps its times, since it may aim at the start.
     pub(super) fn await_first_service(&mut self) -> Step {
         let is_needed = self.record().is_in_real_time
             && !self.policy.warms_up

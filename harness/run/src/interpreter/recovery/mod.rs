@@ -316,8 +316,8 @@ impl<'a> Recovery<'a> {
     }
 
     /// Whether a run with faults on a timer needs a recovery check. One is due after each [`LONG_RECOVERY`]
-    /// without a fault; a fault that comes sooner is meant to interrupt the recovery. Another precedes the next
-    /// fault if something has failed since.
+    /// without a fault; a fault that comes sooner is meant to interrupt the recovery. Another precedes the
+    /// next fault if something has failed since.
     pub(super) fn needs_timed_check(&self, now: Time, is_fault_due: bool) -> bool {
         let is_long_ago = |time| self.clock.active(time..now) >= LONG_RECOVERY;
         self.open.as_ref().is_some_and(|open| {

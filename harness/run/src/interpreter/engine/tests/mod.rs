@@ -514,8 +514,8 @@ fn a_system_that_never_answers_again_has_not_recovered_unless_the_machine_is_sta
 const ONE_PAUSE: &str = r#"{"version":1,"system":"raft","black-box":true,"time-limit":"20s","rate":20,
     "nemesis":{"script":[{"at":"10s","for":"1s","do":{"fault":"pause","target":"one"}}]}}"#;
 
-/// Runs a queue that adds elements to a set, on a machine that loses this percentage. The queue never finishes its first
-/// `skipped` jobs, and refuses jobs from the time `full`.
+/// Runs a queue that adds elements to a set, on a machine that loses this percentage. The queue never
+/// finishes its first `skipped` jobs, and refuses jobs from the time `full`.
 fn run_queue(plan_text: &str, percent: u32, skipped: usize, full: Time) -> Record {
     let plan = plan(plan_text);
     let mut added = Vec::new();
