@@ -35,6 +35,9 @@ pub struct Policy {
     pub attempt: Duration,
     /// The pause after every node has refused, before they are tried again.
     pub pause: Duration,
+    /// If set, that pause doubles each time up to this length, and also follows errors with an unknown
+    /// outcome. Otherwise a few clients can send hundreds of requests per second to a system that fails fast.
+    pub backoff: Option<Duration>,
     /// Whether the system remembers its answer to each (session, sequence) and returns it for a repeated
     /// request.
     pub sessions: bool,
@@ -46,12 +49,20 @@ impl Default for Policy {
             deadline: Duration::from_secs(1),
             attempt: Duration::from_millis(300),
             pause: Duration::from_millis(20),
+            backoff: None,
             sessions: true,
         }
     }
 }
 
 impl Policy {
+    /// The policy for an external program. One attempt may take the whole `timeout` of the op. Retries slow
+    /// down to the `interval` between two requests of a client, so that a failure does not raise the load.
+    pub fn for_program(timeout: Duration, interval: Duration) -> Policy {
+        let backoff = Some(interval);
+        Policy { deadline: timeout, attempt: timeout, backoff, sessions: false, ..Policy::default() }
+    }
+
     /// Multiplies both timeouts by `factor`.
     #[must_use]
     pub fn times(self, factor: u32) -> Policy {
@@ -233,8 +244,8 @@ pub struct Attempts {
     started: Time,
     /// The position in `nodes` of the node to try next.
     next: usize,
-    /// Number of consecutive refusals. The client pauses after every node has refused once.
-    refusals: usize,
+    /// The consecutive failures that count towards a pause. The client pauses after one for each node.
+    failures: usize,
     /// The node of the current attempt.
     trying: Option<NodeId>,
     /// The first indeterminate attempt.
@@ -260,7 +271,7 @@ impl Attempts {
             fallback: Fallback::Always,
             started: now,
             next: 0,
-            refusals: 0,
+            failures: 0,
             trying: None,
             doubt: None,
             refusal: None,
@@ -299,13 +310,13 @@ impl Attempts {
         if self.doubt.is_some() && !self.policy.sessions && !self.read_only {
             return Step::Finish(self.give_up());
         }
-        if self.refusals >= self.nodes.len() && !self.paused {
+        if self.failures >= self.nodes.len() && !self.paused {
             self.paused = true;
-            return Step::Pause((now + self.policy.pause).min(self.deadline()));
+            return Step::Pause((now + self.pause(now)).min(self.deadline()));
         }
         if self.paused {
             self.paused = false;
-            self.refusals = 0;
+            self.failures = 0;
         }
         let node = self.nodes[self.next];
         self.trying = Some(node);
@@ -390,13 +401,17 @@ impl Attempts {
         self.finished.unwrap_or(outcome)
     }
 
+    fn pause(&self, now: Time) -> Duration {
+        now.since(self.started).min(self.policy.backoff.unwrap_or_default()).max(self.policy.pause)
+    }
+
     fn count_refusal(&mut self, node: NodeId, attempt: Attempt) {
-        self.refusals += 1;
+        self.failures += 1;
         self.refusal = Some((node, attempt));
     }
 
     fn keep_doubt(&mut self, node: NodeId, attempt: Attempt) {
-        self.refusals = 0;
+        self.failures = if self.policy.backoff.is_some() { self.failures + 1 } else { 0 };
         self.doubt.get_or_insert((node, attempt));
     }
 
@@ -583,5 +598,26 @@ mod tests {
         }
         assert_eq!(op.step(Time::ZERO), Step::Pause(Time(20 * MS)));
         assert!(matches!(op.step(Time(20 * MS)), Step::Try(..)));
+    }
+
+    #[test]
+    fn retries_at_a_program_slow_down_to_the_pace_of_the_client() {
+        for failure in [Attempt::Refused, lost()] {
+            let policy = Policy::for_program(Duration::from_millis(500), Duration::from_millis(100));
+            let mut op = Attempts::new(policy, NodeId::first(1), true, Time::ZERO);
+            let mut now = Time::ZERO;
+            let mut times = Vec::new();
+            while times.len() < 20 {
+                match op.step(now) {
+                    Step::Try(..) => {
+                        times.push(now.0 / MS);
+                        op.ended(failure.clone());
+                    }
+                    Step::Pause(until) => now = until,
+                    Step::Finish(_) => break,
+                }
+            }
+            assert_eq!(times, [0, 20, 40, 80, 160, 260, 360, 460], "after {failure}");
+        }
     }
 }

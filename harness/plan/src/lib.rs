@@ -388,6 +388,11 @@ fn onto_own_plans(
 }
 
 impl Plan {
+    /// The mean time between two requests of one client. Zero if the rate has no limit.
+    pub fn client_interval(&self) -> Duration {
+        Duration::from_secs(self.concurrency as u64).checked_div(self.rate).unwrap_or_default()
+    }
+
     /// Builds a plan from flags and an optional file with its name and text. `fresh_seed` is the default
     /// seed.
     ///

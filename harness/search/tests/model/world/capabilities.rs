@@ -8,7 +8,7 @@ use rashomon_core::{
     TestFailure, Usage, UserTests, World, WorldError,
 };
 
-use super::{ModelWorld, SmokeTest, clients};
+use super::{ModelWorld, SmokeTest};
 use crate::program::millis;
 
 const HEALTH_CHECK_INTERVAL: Duration = millis(500);
@@ -101,6 +101,6 @@ impl Instrumentation for ModelWorld {
     fn report_events(&mut self) {}
 
     fn scale_timeouts(&mut self, times: u32) {
-        self.policy = clients::policy().times(times);
+        self.policy = self.planned_policy.times(times);
     }
 }

@@ -8,11 +8,6 @@ use rashomon_core::{Call, Event, NodeId, Outcome, Time};
 
 use crate::cluster::{Cluster, Contact, TICK};
 use crate::program::millis;
-use crate::system_file::REQUEST_TIMEOUT;
-
-pub(super) fn policy() -> Policy {
-    Policy { deadline: REQUEST_TIMEOUT, attempt: REQUEST_TIMEOUT, sessions: false, ..Policy::default() }
-}
 
 #[derive(Default)]
 pub(super) struct Clients {

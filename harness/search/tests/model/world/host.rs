@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rashomon_core::client::Policy;
 use rashomon_core::{Time, World, WorldError};
 use rashomon_plan::Plan;
 use rashomon_run::{RunWorld, VirtualHost};
@@ -14,6 +15,7 @@ use crate::cluster::interceptor::Interceptor;
 use crate::disturbance::Disturbance;
 use crate::oracle::Oracle;
 use crate::program::{Program, seconds};
+use crate::system_file::REQUEST_TIMEOUT;
 
 /// A scenario that takes longer than this is in an endless loop.
 const MAX_TIME: Duration = seconds(7200);
@@ -75,7 +77,8 @@ impl VirtualHost for ModelHost {
         self.clusters.fetch_add(1, Ordering::Relaxed);
         let mut cluster = Cluster::new(&self.program, plan, Arc::clone(&self.oracle));
         cluster.interceptor = self.interceptor;
-        let mut world = ModelWorld::new(cluster, Arc::clone(&self.machine));
+        let policy = Policy::for_program(REQUEST_TIMEOUT, plan.client_interval());
+        let mut world = ModelWorld::new(cluster, policy, Arc::clone(&self.machine));
         world.verify_healed()?;
         Ok(Box::new(world))
     }

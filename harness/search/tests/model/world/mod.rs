@@ -31,6 +31,8 @@ use smoke_test::SmokeTest;
 struct ModelWorld {
     cluster: Cluster,
     clients: Clients,
+    /// The policy of the clients, before any timeouts are scaled.
+    planned_policy: Policy,
     policy: Policy,
     test: Option<(TestCommand, SmokeTest)>,
     /// One entry for each process that a fault has asked to stop.
@@ -41,11 +43,12 @@ struct ModelWorld {
 }
 
 impl ModelWorld {
-    fn new(cluster: Cluster, machine: Arc<Machine>) -> ModelWorld {
+    fn new(cluster: Cluster, policy: Policy, machine: Arc<Machine>) -> ModelWorld {
         ModelWorld {
             cluster,
             clients: Clients::default(),
-            policy: clients::policy(),
+            planned_policy: policy,
+            policy,
             test: None,
             stops: Vec::new(),
             next_tick: Time::ZERO,
