@@ -93,7 +93,7 @@ impl CheckedRun {
         commands: Option<Box<dyn Commands>>,
         mut limits: Limits,
     ) -> Result<CheckedRun, StoreError> {
-        let has_failed = |recovery: &RecoveryFacts| !matches!(recovery.outcome(), Outcome::Passed);
+        let has_failed = |recovery: &RecoveryFacts| !matches!(recovery.outcome(false), Outcome::Passed);
         facts.record.failed_recoveries = folder.recoveries(has_failed)?.unwrap_or_default();
         // An anomaly without a description can be neither blamed on a fault nor matched with a `[[known]]`
         // entry.
@@ -199,7 +199,9 @@ fn durability(Facts { rules, record, .. }: &Facts) -> Option<Durability> {
         _ => Validity::Valid,
     };
     // Without a disk, a system must still keep its writes for as long as its processes run.
-    let is_missed = |recovery: &RecoveryFacts| matches!(recovery.outcome(), Outcome::Missed(_));
+    let is_missed = |recovery: &RecoveryFacts| {
+        matches!(recovery.outcome(recovery.is_starved(rules.guarantees, record)), Outcome::Missed(_))
+    };
     let has_failed = record.observations.iter().any(|seen| seen.exemption().is_none())
         || record.failed_recoveries.iter().any(is_missed);
     let keeps_memory = is_program && !rules.may_restart && !has_failed;

@@ -75,7 +75,7 @@ pub(crate) fn decide(
     let guarantees = rules.guarantees;
     let mut checkers: Vec<Verdict> =
         checkers.into_iter().map(|row| provisional::proven_part(row, &record)).collect();
-    recovery::apply(&mut record);
+    recovery::apply(&mut record, guarantees);
     let mut problems: Vec<Problem> =
         record.incidents.iter().map(|(_, incident)| incident.problem()).collect();
     if let Some((between_nodes, of_services)) = record.messages.zip(record.service_messages) {

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
 use procfs_core::{ExplicitSystemInfo, FromReadSI};
@@ -21,8 +21,11 @@ use crate::stalls::{StallMonitor, Stopwatch};
 
 /// How long one attempt to reach the program may take.
 const ATTEMPT: Duration = Duration::from_secs(1);
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(10);
+/// The pause between two attempts is this share of the time so far, within the bounds below. So a start is
+/// timed to a few percent, and the checks are no load for a program that takes long.
+const PAUSE_SHARE: f64 = 0.05;
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// The prefix of log lines that say why the program is not ready.
 const WAITING: &str = "not ready yet: ";
 /// Maximum number of bytes kept from a reply or from new output.
@@ -57,6 +60,7 @@ impl Ready {
         let mut reported = String::new();
         // The supervisor is a process of its own. If it cannot measure stalls, attempts count wall time.
         let _stalls = matches!(self, Ready::Http(_)).then(|| StallMonitor::start(Clock::starting_now()));
+        let begun = Instant::now();
         loop {
             match self.check(output, start) {
                 Ok(()) => return,
@@ -66,7 +70,7 @@ impl Ready {
                 }
                 Err(_) => {}
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(begun.elapsed().mul_f64(PAUSE_SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) fn report(logs: BTreeMap<NodeId, LogFindings>, record: &mut Record) {
             observations.iter().filter(|seen| seen.exemption().is_none()).map(|seen| &seen.anomaly);
         let anomalies = record.checks.iter().filter_map(Check::anomaly).chain(failures);
         let evidence = anomalies.flat_map(|anomaly| &anomaly.evidence);
-        let recoveries = record.failed_recoveries.iter().filter_map(|facts| match facts.outcome() {
+        let recoveries = record.failed_recoveries.iter().filter_map(|facts| match facts.outcome(false) {
             Outcome::Missed(observation) => Some(observation.anomaly.evidence),
             _ => None,
         });

@@ -85,7 +85,8 @@ fn has_untested_fault(outcome: &Outcome) -> bool {
 fn has_too_few_samples(outcome: &Outcome) -> bool {
     let mut recoveries = outcome.runs.iter().flat_map(|run| &run.facts.record.failed_recoveries);
     outcome.status == Status::Unknown
-        && recoveries.any(|facts| matches!(facts.outcome(), Inconclusive(Incident::TooFewSamples { .. })))
+        && recoveries
+            .any(|facts| matches!(facts.outcome(false), Inconclusive(Incident::TooFewSamples { .. })))
 }
 
 /// Whether the verdict is unknown because the budget had no time for a control run.

@@ -19,7 +19,7 @@ use rashomon_checkers::recovery::{
 use rashomon_core::{Map, Time, Value};
 use serde::{Deserialize, Serialize};
 
-use crate::{Incident, Late, Observation, OtherCause, Record, Symptom};
+use crate::{Guarantees, Incident, Late, Observation, OtherCause, Record, Symptom, starvation};
 
 /// The name of the check in the verdict that says whether the user's own tests have passed.
 pub const TESTS_CHECK: &str = "tests";
@@ -92,8 +92,15 @@ pub enum Outcome {
 }
 
 impl RecoveryFacts {
-    /// Judges the samples, and applies the exemptions in their order.
-    pub fn outcome(&self) -> Outcome {
+    /// Whether the machine may have caused a failure of this recovery.
+    pub fn is_starved(&self, guarantees: Guarantees, record: &Record) -> bool {
+        let explanation = |run: &Circumstances| starvation::of_deadline(&run.late, guarantees, record);
+        self.circumstances.as_ref().and_then(explanation).is_some()
+    }
+
+    /// Judges the samples, and applies the exemptions in their order. If the recovery
+    /// [was starved](Self::is_starved), missing work may just be late, so it counts as a missed deadline.
+    pub fn outcome(&self, is_starved: bool) -> Outcome {
         let RecoveryFacts { timeline, circumstances: Some(circumstances), .. } = self else {
             return Outcome::Passed;
         };
@@ -112,9 +119,7 @@ impl RecoveryFacts {
         if late.other_cause == Some(OtherCause::Crash) {
             return Outcome::Consequence;
         }
-        // On a starved machine, missing work may just be late, so it counts as a missed deadline.
-        let has_stalled = timeline.stalls.may_explain(late.from..late.until);
-        if is_work_missing(timeline, &outage, doubt, *backlog) && !has_stalled {
+        if is_work_missing(timeline, &outage, doubt, *backlog) && !is_starved {
             return Outcome::MissingWork(
                 backlog.is_unrecorded.then_some(Incident::LastWritesMissing { writes }),
             );
@@ -176,9 +181,11 @@ impl Observation {
 }
 
 /// Replaces the failed recoveries and the exempt observations of a record by their outcomes.
-pub(crate) fn apply(record: &mut Record) {
-    let mut outcomes: Vec<(Time, Outcome)> =
-        record.failed_recoveries.drain(..).map(|facts| (facts.timeline.until, facts.outcome())).collect();
+pub(crate) fn apply(record: &mut Record, guarantees: Guarantees) {
+    let mut outcomes: Vec<(Time, Outcome)> = std::mem::take(&mut record.failed_recoveries)
+        .iter()
+        .map(|facts| (facts.timeline.until, facts.outcome(facts.is_starved(guarantees, record))))
+        .collect();
     for observation in std::mem::take(&mut record.observations) {
         match observation.exemption() {
             Some(outcome) => outcomes.push((observation.symptom.time(), outcome)),

@@ -39,7 +39,7 @@ fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances
 }
 
 fn failing(signal: &Signal, change: fn(&mut Circumstances)) -> Outcome {
-    recovery(signal, SampleResult::Error, change).outcome()
+    recovery(signal, SampleResult::Error, change).outcome(false)
 }
 
 #[test]
@@ -66,9 +66,8 @@ fn missing_work_is_left_to_the_final_reads_unless_the_system_is_stuck_or_starved
     assert!(matches!(backlog(|_| {}), Outcome::MissingWork(None)));
     assert!(matches!(backlog(|run| run.backlog.is_unrecorded = true), Outcome::MissingWork(Some(_))));
     assert!(matches!(backlog(|run| run.backlog.has_latest_writes = true), Outcome::Missed(_)));
-    let mut stalled = recovery(&Signal::Backlog, SampleResult::Error, |_| {});
-    stalled.timeline.stalls.add(rashomon_core::Stall::total(Time::ZERO..Duration::from_secs(2).into()));
-    assert!(matches!(stalled.outcome(), Outcome::Missed(_)));
+    let starved = recovery(&Signal::Backlog, SampleResult::Error, |_| {}).outcome(true);
+    assert!(matches!(starved, Outcome::Missed(_)));
 }
 
 #[test]
@@ -81,7 +80,7 @@ fn a_rate_limit_may_explain_a_failed_recovery_and_a_failed_final_check() {
             description::missed(&facts.timeline, &Signal::Writes, String::new(), &circumstances);
         let mut record =
             Record { observations: vec![final_check], failed_recoveries: vec![facts], ..Record::default() };
-        apply(&mut record);
+        apply(&mut record, Guarantees::default());
         assert_eq!((record.observations.len(), record.incidents.len()), expected);
     }
 }
@@ -107,8 +106,8 @@ fn a_failed_recovery_explains_failed_final_reads_but_hides_no_rate_limit() {
 fn the_samples_count_and_not_the_stored_judgement() {
     let mut passed = recovery(&Signal::Requests, SampleResult::Ok, |_| {});
     let mut missed = recovery(&Signal::Requests, SampleResult::Error, |_| {});
-    assert!(matches!(passed.outcome(), Outcome::Passed));
+    assert!(matches!(passed.outcome(false), Outcome::Passed));
     std::mem::swap(&mut passed.judgement, &mut missed.judgement);
-    assert!(matches!(passed.outcome(), Outcome::Inconclusive(Incident::UnconfirmedOutage)));
-    assert!(matches!(missed.outcome(), Outcome::Missed(_)));
+    assert!(matches!(passed.outcome(false), Outcome::Inconclusive(Incident::UnconfirmedOutage)));
+    assert!(matches!(missed.outcome(false), Outcome::Missed(_)));
 }

@@ -318,9 +318,10 @@ impl Interpreter<'_> {
     /// Decides how the run goes on after a failed recovery. The trials end, since another fault could repair
     /// the system or make its work reappear, and so hide the failure.
     fn go_on_after(&mut self, facts: &RecoveryFacts) {
-        let outcome = facts.outcome();
+        let is_starved = self.reporter.is_starved(facts);
+        let outcome = facts.outcome(is_starved);
         self.reporter.show_outcome(&outcome);
-        self.recovery.observe_outcome(&outcome, &mut self.clients);
+        self.recovery.observe_outcome(&outcome, is_starved, &mut self.clients);
         match outcome {
             Outcome::Passed | Outcome::Consequence => {}
             Outcome::MissingWork(_) => {

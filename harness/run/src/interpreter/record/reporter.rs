@@ -14,7 +14,7 @@ use rashomon_core::{
 use rashomon_plan::Plan;
 use rashomon_results::Note;
 use rashomon_results::measurement::min_outage;
-use rashomon_verdict::recovery::Outcome;
+use rashomon_verdict::recovery::{Outcome, RecoveryFacts};
 use rashomon_verdict::{
     BrokenInvariant, CheckResult, DeadlineKind, Failure, Guarantees, Incident, Late, MAX_KEPT, Observation,
     OtherCause, Record, Rules, Symptom, tolerate,
@@ -201,8 +201,10 @@ impl<'a> Reporter<'a> {
             return true;
         }
         // Merge repeated observations, since a program may exit several times a second. Violations stay
-        // separate, because each must be matched with the `[[known]]` entries.
-        let used = self.tolerance(&observation.symptom);
+        // separate, because each must be matched with the `[[known]]` entries. So do the failures on a
+        // starved machine, which a control run may turn into violations.
+        let used =
+            self.tolerance(&observation.symptom).filter(|(rule, _)| *rule != ToleranceRule::Starvation);
         let is_same = |other: &Observation| {
             used.is_some()
                 && other.anomaly.because == observation.anomaly.because
@@ -234,18 +236,30 @@ impl<'a> Reporter<'a> {
         }
     }
 
+    /// Whether the judge will say that the machine may have caused a failure of this recovery.
+    pub(crate) fn is_starved(&mut self, recovery: &RecoveryFacts) -> bool {
+        self.update_stalls();
+        recovery.is_starved(self.guarantees, &self.record)
+    }
+
     pub(crate) fn update_stalls(&mut self) {
         self.record.stalls = self.clock.stalls();
     }
 
-    /// Shows a failure unless it is allowed. Returns whether it is tolerated or may be known.
+    /// Shows a failure unless it is allowed. Returns whether the run can continue.
     fn show_observation(&mut self, Observation { symptom, anomaly, .. }: &Observation) -> bool {
         let used = self.tolerance(symptom);
-        let goes_on = used.is_some() || self.goes_on_after(&anomaly.name, symptom);
+        let goes_on = match (used, symptom) {
+            // Endless restarts would starve the machine further, and end as another anomaly.
+            (Some((ToleranceRule::Starvation, _)), Symptom::Exit(exit)) => !self.cannot_start(exit),
+            (Some(_), _) => true,
+            (None, _) => self.goes_on_after(&anomaly.name, symptom),
+        };
         if used.is_none_or(|(tolerance, _)| !tolerance.spec().allows) {
             self.record.has_failed = true;
             let text = format!("{}: {}", anomaly.name, anomaly.because);
-            self.observer.event(&if goes_on { Event::Problem(&text) } else { Event::Violation(&text) });
+            let is_violation = used.is_none() && !goes_on;
+            self.observer.event(&if is_violation { Event::Violation(&text) } else { Event::Problem(&text) });
         }
         goes_on
     }

@@ -31,7 +31,7 @@ use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
 use rashomon_verdict::recovery::Outcome;
-use rashomon_verdict::{Incident, Symptom};
+use rashomon_verdict::Incident;
 
 use super::baseline::Baseline;
 use super::clients::{Clients, Request};
@@ -195,7 +195,12 @@ impl<'a> Recovery<'a> {
     }
 
     /// Handles what the judge makes of a timeline that has ended with an outage.
-    pub(super) fn observe_outcome(&mut self, outcome: &Outcome, clients: &mut Clients<'_>) {
+    pub(super) fn observe_outcome(
+        &mut self,
+        outcome: &Outcome,
+        was_starved: bool,
+        clients: &mut Clients<'_>,
+    ) {
         match outcome {
             // After a failure under a mild fault, the system may still recover once that fault is healed.
             Outcome::Passed
@@ -206,11 +211,7 @@ impl<'a> Recovery<'a> {
                 self.status = Status::Undecided;
             }
             Outcome::Inconclusive(_) => self.status = Status::Failed { was_starved: false },
-            Outcome::Missed(observation) => {
-                let stalls = self.clock.stalls();
-                let was_starved = matches!(&observation.symptom, Symptom::Late(late) if stalls.may_explain(late.from..late.until));
-                self.status = Status::Failed { was_starved };
-            }
+            Outcome::Missed(_) => self.status = Status::Failed { was_starved },
         }
     }
 
