@@ -7,7 +7,7 @@ use rashomon_checkers::custom::MODEL;
 use rashomon_checkers::registry::{find, is_builtin};
 use rashomon_core::{Cause, Class, Validity, Value, Verdict};
 
-use crate::Record;
+use crate::{Guarantees, Record, starvation};
 
 /// Whether this checker's anomaly of that name may be undone.
 fn is_provisional(row: &Verdict, anomaly: &str) -> bool {
@@ -36,11 +36,12 @@ pub fn firm_part(mut row: Verdict) -> Verdict {
 }
 
 /// The result of a checker, without the anomalies that the end of this run does not prove.
-pub(crate) fn proven_part(row: Verdict, record: &Record) -> Verdict {
+pub(crate) fn proven_part(row: Verdict, guarantees: Guarantees, record: &Record) -> Verdict {
     if record.lacks_final_reads {
         return firm_part(row);
     }
-    let has_stalled = record.settling.clone().is_some_and(|span| record.stalls.may_explain(span));
+    let has_stalled =
+        record.settling.clone().is_some_and(|span| starvation::may_delay(span, guarantees, record));
     let may_be_late = row.valid == Validity::Invalid
         && row.class == Class::Safety
         && is_builtin(&row.checker)

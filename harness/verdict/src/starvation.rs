@@ -58,6 +58,12 @@ pub(crate) fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) 
         .or_else(|| weak_start(guarantees, record).map(str::to_owned))
 }
 
+/// Whether stalls may be the reason why the system had not finished its work by the end of this span.
+pub(crate) fn may_delay(span: Range<Time>, guarantees: Guarantees, record: &Record) -> bool {
+    record.stalls.has_long_stall(span.clone())
+        || record.stalls.is_starved(span.clone()) && !works_despite_stalls(span, guarantees, record)
+}
+
 /// Whether this run repeats a failure of a program, whose baseline has passed while it lost at least half as
 /// much of its time as in this span. Without this rule, a program that spins could never be invalid on a busy
 /// machine, since it always waits for a CPU.

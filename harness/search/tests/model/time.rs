@@ -55,10 +55,11 @@ fn a_known_crash_at_each_start_does_not_become_another_anomaly_on_a_busy_machine
 }
 
 #[test]
-fn a_dropped_job_is_the_same_anomaly_on_a_busy_machine() {
-    let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::DropsJob) };
+fn lost_work_is_the_same_anomaly_on_a_busy_machine() {
+    let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::LosesWrites) };
     let calm = Scenario::new(program, KILL).run().assert_invalid("lost-element");
-    assert_eq!(run(program, KILL, BUSY).anomalies(), calm.anomalies());
+    let busy = run(program, KILL, BUSY);
+    assert_eq!(busy.anomalies(), calm.anomalies(), "{busy}");
 }
 
 #[test]

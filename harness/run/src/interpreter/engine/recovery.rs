@@ -208,6 +208,8 @@ impl Interpreter<'_> {
             self.reporter.incident_once(self.now(), Incident::StalledBaseline);
         }
         self.baseline.close();
+        // Whether stalls may explain a later failure depends on this, and decides how the run goes on.
+        self.reporter.record.baseline = self.baseline.errors();
     }
 
     /// Records whether the faults have ended, and which nodes are ready.

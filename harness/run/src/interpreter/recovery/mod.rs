@@ -30,8 +30,8 @@ use rashomon_checkers::recovery::{Judgement, Signal, Timeline};
 use rashomon_core::{ActiveClock, FaultId, NodeId, Time};
 use rashomon_plan::{Plan, SystemKind};
 use rashomon_results::measurement;
-use rashomon_verdict::recovery::Outcome;
 use rashomon_verdict::Incident;
+use rashomon_verdict::recovery::Outcome;
 
 use super::baseline::Baseline;
 use super::clients::{Clients, Request};
