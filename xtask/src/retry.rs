@@ -59,8 +59,9 @@ impl Outcome {
     }
 
     fn was_starved(&self) -> bool {
-        let problems = self.verdicts.iter().filter_map(|(_, verdict)| verdict["problems"].as_array());
-        problems.flatten().any(|problem| problem["cause"] == "starved")
+        let lists =
+            self.verdicts.iter().flat_map(|(_, verdict)| [&verdict["problems"], &verdict["checkers"]]);
+        lists.filter_map(Value::as_array).flatten().any(|entry| entry["cause"] == "starved")
     }
 }
 

@@ -388,9 +388,11 @@ fn onto_own_plans(
 }
 
 impl Plan {
-    /// The mean time between two requests of one client. Zero if the rate has no limit.
-    pub fn client_interval(&self) -> Duration {
-        Duration::from_secs(self.concurrency as u64).checked_div(self.rate).unwrap_or_default()
+    /// The longest pause between the retries of a client at a program. It is the mean time between two
+    /// requests of that client, but at most 250 ms, since the pause counts as latency and as time to recover.
+    pub fn retry_interval(&self) -> Duration {
+        let interval = Duration::from_secs(self.concurrency as u64).checked_div(self.rate);
+        interval.unwrap_or_default().min(Duration::from_millis(250))
     }
 
     /// Builds a plan from flags and an optional file with its name and text. `fresh_seed` is the default

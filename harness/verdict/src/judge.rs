@@ -212,7 +212,12 @@ fn settle(
 ) -> Option<(String, Option<FaultKind>)> {
     let similar = (control_run.checkers.iter())
         .filter(|row| row.valid == Validity::Invalid && row.class == symptom.class());
-    let fails_again = similar.clone().flat_map(|row| &row.anomalies).any(|other| other.name == anomaly.name);
+    // A known failure of the control run must not confirm another failure that only has the same name.
+    let is_same = |other: &Anomaly| {
+        other.name == anomaly.name
+            && (control_run.status == Status::Invalid || other.because == anomaly.because)
+    };
+    let fails_again = similar.clone().flat_map(|row| &row.anomalies).any(is_same);
     let passes = control_run.status <= Status::Known && similar.count() == 0;
     let hangs =
         matches!(symptom, Symptom::Late(Late { deadline: DeadlineKind::Start(_), may_refuse: false, .. }));

@@ -36,7 +36,7 @@ fn of_exit(exit: &ProcessExit, guarantees: Guarantees, record: &Record) -> Optio
         .or_else(|| (is_starved && !is_proven).then(|| describe(stalls, end)))
 }
 
-pub(crate) fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<String> {
+fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<String> {
     let stalls = &record.stalls;
     let span = late.from..late.until;
     let is_starved = match late.deadline {

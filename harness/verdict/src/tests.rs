@@ -240,6 +240,18 @@ fn a_control_run_has_no_excuse_if_its_baseline_has_passed_on_the_same_busy_machi
 }
 
 #[test]
+fn a_known_crash_of_the_control_run_confirms_no_other_exit() {
+    for (because, is_confirmed) in [("it failed", true), ("its log is corrupt", false)] {
+        let mut control = record(&[Kill], Some(Symptom::Exit(EXIT)));
+        control.observations[0].anomaly.because = because.to_owned();
+        let control = RunVerdict { status: rashomon_results::Status::Known, ..verdict(control, None) };
+        let mut run = record(&[Kill], Some(Symptom::Exit(EXIT)));
+        run.stalls.add(stall(2, 4, 100));
+        assert_eq!(verdict(run, Some(&control)).tolerated_failures.is_empty(), is_confirmed, "{because}");
+    }
+}
+
+#[test]
 fn a_reference_system_that_never_served_in_real_time_has_not_failed_to_recover() {
     for (is_in_real_time, first_ok, valid) in [(true, 9, Invalid), (true, 11, Unknown), (false, 11, Invalid)]
     {

@@ -86,7 +86,7 @@ pub(super) fn run(
             let config = Config::named(name, parse_probe, plan.nodes, plan.seed, run, folder);
             let policy = Policy { sessions: plan.system.sessions, ..Policy::default() };
             let (policy, ready_timeout) = program.map_or((policy, config.ready_timeout), |program| {
-                (Policy::for_program(program.timeout, plan.client_interval()), program.start_timeout)
+                (Policy::for_program(program.timeout, plan.retry_interval()), program.start_timeout)
             });
             let disk = (program.is_some() && needs_own_disk(plan, &kinds)).then_some(plan.disk);
             let config = Config {

@@ -76,7 +76,11 @@ fn has_hidden_service(program: &Program, outcome: &Outcome) -> bool {
 fn has_untested_fault(outcome: &Outcome) -> bool {
     let Outcome { plan, oracle, runs, .. } = outcome;
     let is_untested = |kind| kind != FaultKind::SlowDisk && !oracle.effective_faults.contains(&kind);
-    let steps = if let Nemesis::Script(script) = &plan.nemesis { script.steps.len() } else { 0 };
+    // Each run of a search must inject this many faults.
+    let steps = match &plan.nemesis {
+        Nemesis::Script(script) => script.steps.len(),
+        _ => plan.kinds().into_iter().filter(|kind| *kind != FaultKind::SlowDisk).count(),
+    };
     plan.kinds().into_iter().any(is_untested) || oracle.injections < steps * runs.len()
 }
 

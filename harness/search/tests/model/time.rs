@@ -72,6 +72,14 @@ fn an_exit_after_a_freeze_is_no_evidence() {
 }
 
 #[test]
+fn a_node_is_not_restarted_after_an_exit_that_a_freeze_has_caused() {
+    let program = with_traits(Traits { lease: seconds(3), ..Traits::default() });
+    let freeze = Disturbance::Freeze { at: seconds(12), length: seconds(4) };
+    let outcome = run(program, "time-limit = '30s'\nnemesis.kinds = []", freeze);
+    assert_eq!(outcome.verdict().totals.restarts, Some(0), "{outcome}");
+}
+
+#[test]
 fn a_restart_after_a_freeze_does_not_hide_a_failure() {
     let traits = Traits { lease: seconds(2), restart_policy: true, ..Traits::default() };
     let program = Program { traits, ..Program::with_flaw(Flaw::NeverReconnects) };

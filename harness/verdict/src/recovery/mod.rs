@@ -92,10 +92,10 @@ pub enum Outcome {
 }
 
 impl RecoveryFacts {
-    /// Whether the machine may have caused a failure of this recovery.
+    /// Whether stalls may have delayed this recovery.
     pub fn is_starved(&self, guarantees: Guarantees, record: &Record) -> bool {
-        let explanation = |run: &Circumstances| starvation::of_deadline(&run.late, guarantees, record);
-        self.circumstances.as_ref().and_then(explanation).is_some()
+        let late = self.circumstances.as_ref().map(|circumstances| &circumstances.late);
+        late.is_some_and(|late| starvation::may_delay(late.from..late.until, guarantees, record))
     }
 
     /// Judges the samples, and applies the exemptions in their order. If the recovery

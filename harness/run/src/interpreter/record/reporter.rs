@@ -201,10 +201,8 @@ impl<'a> Reporter<'a> {
             return true;
         }
         // Merge repeated observations, since a program may exit several times a second. Violations stay
-        // separate, because each must be matched with the `[[known]]` entries. So do the failures on a
-        // starved machine, which a control run may turn into violations.
-        let used =
-            self.tolerance(&observation.symptom).filter(|(rule, _)| *rule != ToleranceRule::Starvation);
+        // separate, because each must be matched with the `[[known]]` entries.
+        let used = self.tolerance(&observation.symptom);
         let is_same = |other: &Observation| {
             used.is_some()
                 && other.anomaly.because == observation.anomaly.because
@@ -236,7 +234,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Whether the judge will say that the machine may have caused a failure of this recovery.
+    /// Whether the judge will say that stalls may have delayed this recovery.
     pub(crate) fn is_starved(&mut self, recovery: &RecoveryFacts) -> bool {
         self.update_stalls();
         recovery.is_starved(self.guarantees, &self.record)
@@ -250,8 +248,8 @@ impl<'a> Reporter<'a> {
     fn show_observation(&mut self, Observation { symptom, anomaly, .. }: &Observation) -> bool {
         let used = self.tolerance(symptom);
         let goes_on = match (used, symptom) {
-            // Endless restarts would starve the machine further, and end as another anomaly.
-            (Some((ToleranceRule::Starvation, _)), Symptom::Exit(exit)) => !self.cannot_start(exit),
+            // A restart would be a fault that nobody planned. It could lose data, or hide a failure.
+            (Some((ToleranceRule::Starvation, _)), Symptom::Exit(_)) => false,
             (Some(_), _) => true,
             (None, _) => self.goes_on_after(&anomaly.name, symptom),
         };

@@ -77,7 +77,7 @@ impl VirtualHost for ModelHost {
         self.clusters.fetch_add(1, Ordering::Relaxed);
         let mut cluster = Cluster::new(&self.program, plan, Arc::clone(&self.oracle));
         cluster.interceptor = self.interceptor;
-        let policy = Policy::for_program(REQUEST_TIMEOUT, plan.client_interval());
+        let policy = Policy::for_program(REQUEST_TIMEOUT, plan.retry_interval());
         let mut world = ModelWorld::new(cluster, policy, Arc::clone(&self.machine));
         world.verify_healed()?;
         Ok(Box::new(world))
