@@ -248,7 +248,7 @@ impl<'a> Reporter<'a> {
     fn show_observation(&mut self, Observation { symptom, anomaly, .. }: &Observation) -> bool {
         let used = self.tolerance(symptom);
         let goes_on = match (used, symptom) {
-            // A restart would be a fault that nobody planned. It could lose data, or hide a failure.
+            // A restart would be an unplanned fault. It could lose data, or hide a failure.
             (Some((ToleranceRule::Starvation, _)), Symptom::Exit(_)) => false,
             (Some(_), _) => true,
             (None, _) => self.goes_on_after(&anomaly.name, symptom),
