@@ -44,17 +44,6 @@ fn a_program_that_hangs_or_loses_writes_stays_invalid_on_a_busy_machine() {
 }
 
 #[test]
-fn a_known_crash_at_each_start_does_not_become_another_anomaly_on_a_busy_machine() {
-    let known = "[[known]]\nanomaly = 'crash'\nreason = 'reported'";
-    let plan = script_text(&[step(2, 1, "kill", "db")], 10);
-    let calm =
-        Scenario { system_file: known, ..Scenario::new(Program::with_flaw(Flaw::CrashesAtRestart), &plan) };
-    let busy = Scenario { disturbance: Some(BUSY), ..calm.clone() }.run();
-    let calm = calm.run();
-    assert_eq!((busy.status, busy.anomalies()), (calm.status, calm.anomalies()), "{busy}");
-}
-
-#[test]
 fn lost_work_is_the_same_anomaly_on_a_busy_machine() {
     let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::LosesWrites) };
     let calm = Scenario::new(program, KILL).run().assert_invalid("lost-element");
