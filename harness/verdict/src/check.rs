@@ -31,6 +31,8 @@ pub struct Limits {
     pub in_memory: u64,
     /// How many anomalies of one name a checker describes, for a history in memory.
     pub described: usize,
+    /// Whether checkers may use all CPUs, for a history in memory. Otherwise they use the calling thread.
+    pub is_parallel: bool,
 }
 
 impl Default for Limits {
@@ -40,6 +42,7 @@ impl Default for Limits {
             bytes: 2 << 30,
             in_memory: 64 << 20,
             described: Budget::unlimited().described,
+            is_parallel: true,
         }
     }
 }
@@ -157,8 +160,8 @@ pub fn ask(
 ) -> Vec<Verdict> {
     let end = Instant::now() + limits.time;
     let expired = || Instant::now() >= end;
-    let budget =
-        Budget { described: limits.described, ..Budget::new(limits.bytes, &expired).with_workers(&Threads) };
+    let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &expired) };
+    let budget = if limits.is_parallel { budget.with_workers(&Threads) } else { budget };
     let verdict = |name| match checker(name, own, facts) {
         Some(checker) => ask_one(checker.as_ref(), history, &budget),
         None => stored_result(name, facts),
