@@ -111,7 +111,7 @@ pub(crate) fn decide(
                     tolerated_failures.push(used);
                     continue;
                 };
-                anomaly.because = format!("{}. {finding}", anomaly.because);
+                anomaly.because.extend(finding.map(|finding| format!(". {finding}")));
                 anomaly.details.extend(needed.map(|fault| ("needs_fault".to_owned(), fault.name().into())));
             }
             None => explain_violation(&symptom, &mut anomaly),
@@ -202,14 +202,15 @@ fn observe_stuck_work(checkers: &mut Vec<Verdict>, record: &mut Record, guarante
     });
 }
 
-/// Returns a sentence for the report if the control run shows that an inconclusive failure is a violation.
-/// Also returns the fault, if the system fails only with it.
+/// `None` unless the control run shows that an inconclusive failure is a violation. Returns a sentence about
+/// the suspected fault, and that fault if the system fails only with it. Stalls get no sentence, so that a
+/// violation reads the same on a busy machine.
 fn settle(
     used: &ToleratedFailure,
     symptom: &Symptom,
     anomaly: &Anomaly,
     control_run: &RunVerdict,
-) -> Option<(String, Option<FaultKind>)> {
+) -> Option<(Option<String>, Option<FaultKind>)> {
     let similar = (control_run.checkers.iter())
         .filter(|row| row.valid == Validity::Invalid && row.class == symptom.class());
     // A known failure of the control run must not confirm another failure that only has the same name.
@@ -222,13 +223,14 @@ fn settle(
     let hangs =
         matches!(symptom, Symptom::Late(Late { deadline: DeadlineKind::Start(_), may_refuse: false, .. }));
     match used.fault {
-        Some(fault) if fails_again => Some((format!("It also fails without `{fault}`"), None)),
-        None if fails_again => Some(("It also fails when the run is repeated".to_owned(), None)),
+        fault if fails_again => Some((fault.map(|fault| format!("It also fails without `{fault}`")), None)),
         // A system need not recover from a fault that has never ended.
         Some(_) if used.tolerance == ToleranceRule::FailedHeal => None,
         // Refusing to serve from a damaged file is correct, so that case stays unknown.
         Some(fault) if passes && (hangs || used.tolerance != ToleranceRule::DamagedFile) => Some((
-            format!("The system does not recover from `{fault}`: a control run passes without that fault"),
+            Some(format!(
+                "The system does not recover from `{fault}`: a control run passes without that fault"
+            )),
             Some(fault),
         )),
         Some(_) | None => None,

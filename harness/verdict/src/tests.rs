@@ -323,7 +323,7 @@ fn control_runs() {
         (late(Clock, 0), &starves, Unknown, "set back"),
         (late(BitFlip, 0), &fails, Invalid, "also fails without `bit-flip`"),
         (late(BitFlip, 0), &passes, Unknown, "may refuse"),
-        (late(Kill, 70), &fails, Invalid, "also fails when the run is repeated"),
+        (late(Kill, 70), &fails, Invalid, "repeated without the suspected cause"),
         (late(Clock, 70), &passes, Unknown, "too busy"),
         (late(Kill, 70), &loses, Invalid, "lost, found by control-run"),
     ] {

@@ -263,10 +263,11 @@ fn run_with_damage(behaviour: &str, node: &str, script: &[Value]) -> Outcome {
 fn a_start_that_hangs_on_a_damaged_file_is_a_violation() {
     let outcome = run_with_damage("hangs-on-damage", "", &[fault("1s", "bit-flip", "n3")]);
     outcome.ended.exits(1);
-    let checkers = outcome.verdicts[0]["checkers"].to_string();
-    // On a busy machine, the first control run repeats the fault too.
-    let reasons = ["does not recover from `bit-flip`", "also fails when the run is repeated"];
-    assert!(reasons.iter().any(|reason| checkers.contains(reason)), "{checkers}");
+    let verdict = &outcome.verdicts[0];
+    // After stalls, the first control run repeats the fault too, and only its own control run names it.
+    let is_repeated = verdict["notes"].to_string().contains("and was invalid");
+    let checkers = verdict["checkers"].to_string();
+    assert!(is_repeated || checkers.contains("does not recover from `bit-flip`"), "{checkers}");
 }
 
 #[test]

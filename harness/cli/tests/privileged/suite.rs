@@ -43,7 +43,7 @@ pub(crate) fn a_failed_test_is_a_finding_whose_entry_accepts_no_other() {
     let Outcome { ended, verdicts } = test(&folder);
     ended.exits(1).prints("after `kill n1`").prints("FAILED e2e.py::read - lost");
     // On a busy machine, the run goes on, and a control run confirms the failure.
-    let is_repeated = verdicts[0]["checkers"].to_string().contains("when the run is repeated");
+    let is_repeated = verdicts[0]["notes"].to_string().contains("control-run");
     assert!(is_repeated || verdicts[0]["ended"] == "violation", "a recovery check shows it");
     fs::write(&plan, KILL).unwrap();
     let entry = verdicts[0]["findings"][0]["entry"].as_str().unwrap();
