@@ -104,9 +104,11 @@ fn a_program_that_goes_to_the_background_is_reported() {
 }
 
 fn progress_extends_only_a_default_timeout() {
-    let script =
-        "for step in 1 2 3 4 5 6 7 8; do echo migration $step; sleep 0.3; done; echo serving; sleep 1000";
-    for (line, starts) in [("", true), ("timeout = '2s'", false)] {
+    // The start that must fail is much longer than its timeout, which stalls would lengthen.
+    for (line, steps, starts) in [("", 8, true), ("timeout = '2s'", 30, false)] {
+        let script = &format!(
+            "for step in $(seq {steps}); do echo migration $step; sleep 0.3; done; echo serving; sleep 1000"
+        );
         let dir = tempfile::tempdir().unwrap();
         let rest = format!("{line}\n[client.http]\nbase = 'http://{{ip}}:8000'\nread.get = '/'");
         let config = support::program("sh script.sh", &rest, script, dir.path());
