@@ -10,7 +10,7 @@ use proptest::sample::{select, subsequence};
 use crate::disturbance::Disturbance;
 use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
-use crate::system_file::roles;
+use crate::system_file::{REQUEST_TIMEOUT, roles};
 
 /// A scenario for a program with this flaw, or for a correct one.
 pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
@@ -19,7 +19,7 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
         let command = (sometimes((20..120_u64).prop_map(|time| Some(seconds(time)))), sometimes(Just(true)));
         (traits(rate).boxed(), faults(layout, flaw).boxed(), load, command).prop_map(
             move |(traits, faults, (seed, clients), (budget, keep_going))| Scenario {
-                program: Program { layout, workload, traits, flaw },
+                program: Program { layout, workload, traits: without_overload(traits, clients), flaw },
                 plan: format!("seed = {seed}\nrate = {rate}\nconcurrency = {clients}\n{faults}"),
                 budget,
                 keep_going,
@@ -27,6 +27,14 @@ pub(crate) fn scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Scenario> {
             },
         )
     })
+}
+
+/// Makes a program fast enough to answer all its clients at once within their timeout. A slower one has
+/// bursts of timeouts without any fault. If the baseline has none, two bursts can fail a recovery check, as
+/// `docs/reference/recovery.md` says.
+fn without_overload(traits: Traits, clients: u32) -> Traits {
+    let available = REQUEST_TIMEOUT.saturating_sub(traits.latency + millis(25));
+    Traits { service_time: traits.service_time.min(available / clients), ..traits }
 }
 
 /// Such a scenario with a disturbance.
