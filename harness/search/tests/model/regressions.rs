@@ -84,3 +84,14 @@ fn a_worker_that_is_recycled_during_a_check_does_not_hide_a_loss() {
         .run()
         .assert_invalid("lost-record");
 }
+
+#[test]
+fn a_few_errors_of_a_late_start_do_not_excuse_a_broken_node() {
+    let traits = Traits { cold_start: millis(3204), refuses_cleanly: true, ..Traits::default() };
+    let flaw = Some(Flaw::NeverReconnects);
+    let program = Program { layout: Layout::Balanced, workload: Workload::Set, traits, flaw };
+    let script = script_text(&[step(2, 1, "kill", "db"), step(15, 2, "kill", "api")], 20);
+    Scenario::new(program, &format!("seed = 983\nrate = 20\nconcurrency = 2\n{script}"))
+        .run()
+        .assert_invalid("slow-recovery");
+}

@@ -71,6 +71,9 @@ enum Stage {
         since: Time,
         /// The results of the first attempts of requests, in their order.
         results: Vec<SampleResult>,
+        /// For each request, whether its first node has executed it. A retry at another node hides most errors
+        /// of a start from `results`.
+        at_first_node: Vec<SampleResult>,
         /// Whether stalls may have caused one of their errors.
         has_stalled: bool,
     },
@@ -135,7 +138,12 @@ impl Baseline {
     /// Begins to take samples.
     pub(super) fn open(&mut self, now: Time) {
         self.stage = match self.attempts {
-            Some(_) => Stage::Provisional { since: now, results: Vec::new(), has_stalled: false },
+            Some(_) => Stage::Provisional {
+                since: now,
+                results: Vec::new(),
+                at_first_node: Vec::new(),
+                has_stalled: false,
+            },
             None => Stage::Open,
         };
     }
@@ -173,9 +181,15 @@ impl Baseline {
     }
 
     pub(super) fn add_sample(&mut self, signal: Signal, result: SampleResult) {
-        if self.takes_samples() {
-            self.signals.add(signal, result);
+        if !self.takes_samples() {
+            return;
         }
+        if let (Stage::Provisional { at_first_node, .. }, Signal::OperationAt(..)) =
+            (&mut self.stage, &signal)
+        {
+            at_first_node.push(SampleResult::of(result == SampleResult::Ok));
+        }
+        self.signals.add(signal, result);
     }
 
     /// Counts a request of the workload. `may_block` says whether a healthy system may let it wait.
@@ -221,7 +235,7 @@ impl Baseline {
 
     /// Decides whether a provisional baseline begins again, goes on, or stands.
     pub(super) fn review(&mut self, now: Time) {
-        let (Stage::Provisional { since, results, has_stalled }, Some(attempts)) =
+        let (Stage::Provisional { since, results, at_first_node, has_stalled }, Some(attempts)) =
             (&mut self.stage, &mut self.attempts)
         else {
             return;
@@ -235,9 +249,11 @@ impl Baseline {
         }
         let elapsed = self.clock.active(*since..now);
         let has_time = elapsed < self.warm_up_timeout;
-        let stays_provisional = if is_stalled || has_start_errors(results) {
+        let stays_provisional = if is_stalled || has_start_errors(results) || has_start_errors(at_first_node)
+        {
             // Discard the later results too. They were selected for having few errors.
             results.clear();
+            at_first_node.clear();
             *attempts = Attempts::default();
             self.signals.forget_requests();
             self.restarts += 1;
