@@ -79,6 +79,15 @@ pub fn judge(timeline: &Timeline) -> Judgement {
     }
 }
 
+/// Whether a signal has missed its recovery without a single success since the faults were healed. Otherwise
+/// the errors of a system come and go.
+pub fn has_hung(timeline: &Timeline) -> bool {
+    let is_success = |sample: &Sample| sample.start >= timeline.healed && sample.result == SampleResult::Ok;
+    let mut failing = timeline.clone();
+    failing.series.retain(|series| !series.samples.iter().any(is_success));
+    matches!(judge(&failing), Judgement::Missed(_))
+}
+
 fn apply_rules(timeline: &Timeline) -> Judgement {
     let mut recovered = timeline.healed;
     let mut first_open = None;

@@ -62,6 +62,9 @@ pub struct Late {
     /// nodes may wait for it.
     #[serde(default)]
     pub may_refuse: bool,
+    /// Whether the system has worked at times, as opposed to a hang. The judge finds that in the samples.
+    #[serde(skip)]
+    pub is_intermittent: bool,
     /// Another failure that may have caused this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_cause: Option<OtherCause>,

@@ -49,8 +49,9 @@ fn of_deadline(late: &Late, guarantees: Guarantees, record: &Record) -> Option<S
             // In a black box, a short stall can begin a long outage, as when it opens a circuit breaker.
             let began_starved =
                 guarantees.is_black_box && has_starved_second(stalls, late.from - SECOND..late.from + SECOND);
-            (began_starved || stalls.is_starved(span.clone()))
-                && !works_despite_stalls(span.clone(), guarantees, record)
+            // Errors that come and go may have spared the baseline by luck.
+            let is_proven = !late.is_intermittent && works_despite_stalls(span.clone(), guarantees, record);
+            (began_starved || stalls.is_starved(span.clone())) && !is_proven
         }
     };
     standstill(stalls, span.clone())

@@ -62,6 +62,7 @@ fn timeout(from: u64) -> Late {
         until: time(from + 30),
         damaged: Vec::new(),
         may_refuse: false,
+        is_intermittent: false,
     }
 }
 

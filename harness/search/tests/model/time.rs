@@ -127,3 +127,13 @@ fn verify_runs_before_a_timed_fault_can_repair_a_worker() {
     let plan = script_text(&[step(2, 1, "kill", "db"), step(16, 1, "kill", "worker")], 20);
     Scenario::new(program, &plan).run().assert_invalid("verify-failed");
 }
+
+#[test]
+fn errors_that_come_and_go_on_a_busy_machine_are_no_hang() {
+    let traits =
+        Traits { latency: millis(188), breaker: millis(3501), has_short_timeouts: true, ..Traits::default() };
+    let program = Program { layout: Layout::Queue, workload: Workload::Set, traits, flaw: None };
+    let plan = "seed = 511\nrate = 3\nconcurrency = 4\nnemesis.kinds = ['pause']";
+    let busy = Disturbance::Busy { at: millis(36_331), length: seconds(900), factor: 9 };
+    assert_unknown(&run(program, plan, busy), Cause::Starved);
+}

@@ -1,11 +1,11 @@
 //! Describes a failed recovery.
 
-use rashomon_checkers::recovery::{Outage, Signal, Timeline};
+use rashomon_checkers::recovery::{Outage, Signal, Timeline, has_hung};
 use rashomon_core::Class;
 use rashomon_results::{VERIFY_FAILED, counted};
 
 use super::{BacklogFacts, Circumstances, Evidence, TESTS_CHECK};
-use crate::{Failure, Observation, RECOVERY_CHECK, Symptom};
+use crate::{Failure, Late, Observation, RECOVERY_CHECK, Symptom};
 
 /// The missed deadline of a signal, with its anomaly.
 pub(super) fn missed(
@@ -30,7 +30,8 @@ pub(super) fn missed(
     if let Signal::Ready(node) | Signal::Health(node) | Signal::BacklogAt(node) = signal {
         anomaly.details.insert("seen_at".to_owned(), node.to_string().into());
     }
-    Observation { check: check.to_owned(), symptom: Symptom::Late(late.clone()), anomaly, count: 1 }
+    let late = Late { is_intermittent: !has_hung(timeline), ..late.clone() };
+    Observation { check: check.to_owned(), symptom: Symptom::Late(late), anomaly, count: 1 }
 }
 
 /// Describes how a signal has failed, for the verdict.

@@ -24,6 +24,7 @@ fn recovery(signal: &Signal, result: SampleResult, change: fn(&mut Circumstances
         until: timeline.until,
         damaged: Vec::new(),
         may_refuse: false,
+        is_intermittent: false,
         other_cause: None,
         samples: None,
     };

@@ -181,7 +181,16 @@ impl<'a> Reporter<'a> {
         let damaged = world.diagnostics().map(Diagnostics::damaged).unwrap_or_default();
         let may_refuse =
             world.diagnostics().is_ok_and(|nodes| damaged.iter().any(|node| !nodes.is_stuck_in_start(*node)));
-        Late { deadline, from, until, damaged, may_refuse, other_cause: None, samples: None }
+        Late {
+            deadline,
+            from,
+            until,
+            damaged,
+            may_refuse,
+            is_intermittent: false,
+            other_cause: None,
+            samples: None,
+        }
     }
 
     /// Records an exit or a missed deadline. Returns whether the run can continue, because the failure is
