@@ -68,6 +68,12 @@ impl Oracle {
         self.broken.remove(&node);
     }
 
+    /// Records the start of a fault. A restart is over before any time passes, but also ends a calm period.
+    pub(crate) fn record_injection(&mut self) {
+        self.injections += 1;
+        self.pass_time(Duration::ZERO, true);
+    }
+
     pub(crate) fn pass_time(&mut self, time: Duration, has_fault: bool) {
         for (visibility, calm) in self.broken.values_mut() {
             *calm = if has_fault { Duration::ZERO } else { *calm + time };

@@ -117,7 +117,7 @@ impl World for ModelWorld {
 
     fn inject(&mut self, id: FaultId, disruption: &Disruption) -> Result<(), WorldError> {
         self.cluster.had_fault = true;
-        self.cluster.oracle().injections += 1;
+        self.cluster.oracle().record_injection();
         let has_other = self.cluster.faults.active().any(|(_, kind)| kind != FaultKind::SlowDisk);
         self.cluster.oracle().has_overlap |= has_other || self.ready() != self.cluster.ids;
         FaultRecord::inject(self, id, disruption)?;
