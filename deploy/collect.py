@@ -12,7 +12,7 @@ import json, os, pathlib, re, shutil, sys
 ALLOWED = {
     "runs": (
         r"index\.html junit\.xml summary\.md suite(-.+)?\.json comparison\.(html|json|csv|md) shrunk-plan\.json bug-report\.md",
-        {r".+-\d{8}T\d{6}Z(-\d+)*": "run", "plots": "plots"},
+        {r"comparison-\d{8}T\d{6}Z(-\d+)*": "runs", r".+-\d{8}T\d{6}Z(-\d+)*": "run", "plots": "plots"},
     ),
     "run": (
         r"""(plan|facts|verdict|network|state|system|shrunk)\.json (history|schedule|recovery|trace)\.jsonl

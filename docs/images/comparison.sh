@@ -11,9 +11,9 @@ systems=(raft paxos zab etcd zookeeper --workload register --nodes 3 --rate 100)
 flags=(--nemesis kill,partition --target leader --steady-time 4s --fault-time 4s --seeds 5)
 rashomon compare "${systems[@]}" "${flags[@]}" --out "$runs"
 
-cat "$runs/comparison.html" - >"$work/picture.html" <<'END'
+cat "$runs/latest/comparison.html" - >"$work/picture.html" <<'END'
 <style>
-  .top, footer, main > :not([id^=fault]), .distributions, #fault-0 .legend { display: none }
+  .top, footer, main > :not([id^=fault]), #fault-0 .legend { display: none }
   section { margin: 14px 0 }
 </style>
 END

@@ -21,9 +21,8 @@ use rashomon_core::{History, Time, Value, Verdict};
 
 use accesses::{Accesses, Read};
 
-const STALE: Figure = of_run("stale reads", Unit::Number, Statistic::Sum);
-const STALE_SHARE: Figure = of_run("share of stale reads", Unit::Percent, Statistic::Mean);
-const AGE: Figure = of_run("age of stale reads", Unit::Milliseconds, Statistic::Max);
+const STALE_SHARE: Figure = Figure::new("share of stale reads", Unit::Percent, Statistic::Mean);
+const AGE: Figure = Figure::new("age of stale reads", Unit::Milliseconds, Statistic::Max);
 const LOST: Figure = of_run("lost writes", Unit::Number, Statistic::Sum);
 const DUPLICATED: Figure = of_run("duplicated writes", Unit::Number, Statistic::Sum);
 
@@ -91,15 +90,16 @@ impl Data {
             for read in &key.reads {
                 let lacking = if self == Data::Sets { key.not_in(read) } else { key.newer_than(read) };
                 let began = read.invoke.time;
-                figures.add(&STALE, began, f64::from(!lacking.is_empty()));
-                figures.add_share(&STALE_SHARE, began, !lacking.is_empty());
-                if let Some(earliest) = lacking.values().min() {
-                    figures.add_span(&AGE, *earliest..began);
-                }
                 if final_reads.contains(&read.invoke.index) {
                     never_shown
                         .get_or_insert_with(|| lacking.clone())
                         .retain(|write, _| lacking.contains_key(write));
+                    // Final reads come after the settle time, and would dilute the share of stale reads.
+                    continue;
+                }
+                figures.add_share(&STALE_SHARE, began, !lacking.is_empty());
+                if let Some(earliest) = lacking.values().min() {
+                    figures.add_span(&AGE, *earliest..began);
                 }
             }
             if let Some(writes) = never_shown {

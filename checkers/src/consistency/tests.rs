@@ -28,22 +28,24 @@ fn measure(checker: &str, text: &str) -> Figures {
 #[track_caller]
 fn check(checker: &str, text: &str, expected: [&[u8]; 4]) {
     let figures = measure(checker, text);
-    let expected = expected.map(|values| values.iter().copied().map(f64::from).collect::<Vec<_>>());
-    assert_eq!([STALE, AGE, LOST, DUPLICATED].map(|figure| figures.values(&figure.name)), expected);
+    let mut expected = expected.map(|values| values.iter().copied().map(f64::from).collect::<Vec<_>>());
+    expected[0].iter_mut().for_each(|is_stale| *is_stale *= 100.0);
+    assert_eq!([STALE_SHARE, AGE, LOST, DUPLICATED].map(|figure| figures.values(&figure.name)), expected);
 }
 
 #[test]
 fn a_set_lacks_only_what_was_acknowledged_before_the_read() {
     check("set", "ok add 1; ok add 2; ok read []; ok read [1]", [&[1, 1], &[3, 3], &[], &[0]]);
     check("set", "info add 1; fail add 2; 0 invoke add 3; ok read []; 0 ok add 3", [&[0], &[], &[], &[0]]);
-    check("set", "ok add 1; ok add 2; end; ok read [1,1]; ok read []", [&[1, 1], &[1, 5], &[1], &[1]]);
-    check("or-set", "ok add 1; ok read []; info remove 1; end; ok read []", [&[1, 0], &[1], &[0], &[0]]);
+    check("set", "ok add 1; ok add 2; end; ok read [1,1]; ok read []", [&[], &[], &[1], &[1]]);
+    check("or-set", "ok add 1; ok read []; info remove 1; end; ok read []", [&[1], &[1], &[0], &[0]]);
 }
 
 #[test]
 fn a_register_is_stale_only_if_its_value_is_certainly_older() {
-    check("register", "ok write 1; ok cas [1,2]; ok write 3; end; ok read 1", [&[1], &[3], &[2], &[]]);
-    check("register", "ok write 1; ok read null; end; ok read 1", [&[1, 0], &[1], &[0], &[]]);
+    check("register", "ok write 1; ok cas [1,2]; ok write 3; end; ok read 1", [&[], &[], &[2], &[]]);
+    check("register", "ok write 1; ok cas [1,2]; ok write 3; ok read 1", [&[1], &[3], &[], &[]]);
+    check("register", "ok write 1; ok read null; end; ok read 1", [&[1], &[1], &[0], &[]]);
     for fresh in [
         "info write 1; ok write 2; ok read 1",
         "0 invoke write 1; ok write 2; 0 ok write 1; ok read 2",
@@ -89,6 +91,6 @@ fn what_was_not_observed_is_absent() {
 
 #[test]
 fn a_record_is_stale_while_it_is_missing() {
-    check("records", "ok create 1; ok fetch {'missing':''}; end; ok fetch 1", [&[1, 0], &[1], &[0], &[]]);
-    check("records", "ok create 1; ok fetch 1; end; ok fetch {'missing':''}", [&[0, 1], &[3], &[1], &[]]);
+    check("records", "ok create 1; ok fetch {'missing':''}; end; ok fetch 1", [&[1], &[1], &[0], &[]]);
+    check("records", "ok create 1; ok fetch 1; end; ok fetch {'missing':''}", [&[0], &[], &[1], &[]]);
 }

@@ -60,12 +60,10 @@ pub enum Statistic {
 /// The spans of time for which a figure has a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Period {
-    /// One value for the steady state, and one from the first fault to the end of the run.
-    Phases,
+    /// One value each for the steady state, the time during the fault, and the time after it.
+    Windows,
     /// One value from the first fault to the end of the run.
     SinceFault,
-    /// One value while faults are active: from the first injection to the last healing.
-    DuringFault,
     /// One value for all samples, including those of the warm-up and the final reads.
     WholeRun,
 }
@@ -86,9 +84,9 @@ pub struct Figure {
 }
 
 impl Figure {
-    /// A figure for each of the [phases](Period::Phases), whose lower values are better.
+    /// A figure for each of the [windows](Period::Windows), whose lower values are better.
     pub const fn new(name: &'static str, unit: Unit, statistic: Statistic) -> Figure {
-        Figure { name: Cow::Borrowed(name), unit, statistic, better: Better::Lower, period: Period::Phases }
+        Figure { name: Cow::Borrowed(name), unit, statistic, better: Better::Lower, period: Period::Windows }
     }
 
     /// Sets which values are better.

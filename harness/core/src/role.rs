@@ -136,6 +136,8 @@ pub struct Roles {
     assigned: Arc<[(Role, Vec<NodeId>)]>,
     /// The nodes that count towards [`Role::survives_wipes`], because they have lost data in this run.
     lost: Vec<NodeId>,
+    /// Whether more nodes may lose their data than the system promises to survive.
+    allows_any_loss: bool,
 }
 
 impl Roles {
@@ -164,7 +166,28 @@ impl Roles {
             left = rest;
             (role, mine.to_vec())
         });
-        Ok(Roles { assigned: assigned.collect(), lost: Vec::new() })
+        Ok(Roles { assigned: assigned.collect(), lost: Vec::new(), allows_any_loss: false })
+    }
+
+    /// Lets any node lose its data, for an experiment that goes beyond the promises of the system.
+    #[doc(hidden)]
+    pub fn allow_any_loss(&mut self) {
+        self.allows_any_loss = true;
+    }
+
+    /// Whether [`Self::allow_any_loss`] was called.
+    pub(crate) fn allows_any_loss(&self) -> bool {
+        self.allows_any_loss
+    }
+
+    /// Whether more nodes of a role have lost their data than the system promises to survive.
+    #[doc(hidden)]
+    pub fn has_too_many_losses(&self) -> bool {
+        self.iter().any(|(role, nodes)| self.losses(nodes) > role.survives_wipes.among(nodes.len()))
+    }
+
+    fn losses(&self, nodes: &[NodeId]) -> usize {
+        nodes.iter().filter(|node| self.lost.contains(node)).count()
     }
 
     /// The nodes that play a role, in order; none if there is no such role.
@@ -207,23 +230,25 @@ impl Roles {
     /// How many more nodes of a role may lose their data.
     fn losses_left(&self, role: &Role) -> usize {
         let nodes = self.nodes(&role.name);
-        role.survives_wipes.among(nodes.len()) - nodes.iter().filter(|node| self.lost.contains(node)).count()
+        role.survives_wipes.among(nodes.len()).saturating_sub(self.losses(nodes))
     }
 
-    /// Whether the system promises to survive if this node loses its data next.
+    /// Whether this node may lose its data next.
     #[doc(hidden)]
-    pub fn survives_loss(&self, node: NodeId) -> bool {
-        self.lost.contains(&node) || self.of(node).is_some_and(|role| self.losses_left(role) > 0)
+    pub fn may_lose_data(&self, node: NodeId) -> bool {
+        self.allows_any_loss
+            || self.lost.contains(&node)
+            || self.of(node).is_some_and(|role| self.losses_left(role) > 0)
     }
 
     /// Records that a node loses data. Returns false, and records nothing, if the system need not survive it.
     #[doc(hidden)]
     pub fn record_loss(&mut self, node: NodeId) -> bool {
-        let survives = self.survives_loss(node);
-        if survives && !self.lost.contains(&node) {
+        let is_allowed = self.may_lose_data(node);
+        if is_allowed && !self.lost.contains(&node) {
             self.lost.push(node);
         }
-        survives
+        is_allowed
     }
 
     /// The nodes among which a random fault chooses the next one to lose data.

@@ -171,6 +171,7 @@ pub struct Lanes {
     /// The samples so far, if the run is measured.
     figures: Option<Figures>,
     down: BTreeMap<NodeId, Time>,
+    wiped: Vec<NodeId>,
     /// The start of each open span, by the name of its figure and its subject.
     spans: BTreeMap<(String, String), (Figure, Time)>,
 }
@@ -185,6 +186,12 @@ impl Lanes {
     /// that in a probe. Empty unless the run is measured.
     pub fn down(&self) -> &BTreeMap<NodeId, Time> {
         &self.down
+    }
+
+    /// The nodes whose disks a fault has wiped since the last call. Empty unless the run is measured.
+    #[doc(hidden)]
+    pub fn take_wiped(&mut self) -> Vec<NodeId> {
+        std::mem::take(&mut self.wiped)
     }
 
     /// The samples so far; `None` if the run is not measured, so that a view can skip costly work.
@@ -310,6 +317,12 @@ impl<P> StateView<P> {
         } else {
             self.lanes.down.remove(&node);
         }
+    }
+
+    /// Records that the disk of a node is [wiped](Lanes::take_wiped). The view sees that with the next probe.
+    #[doc(hidden)]
+    pub fn set_wiped(&mut self, node: NodeId) {
+        self.lanes.wiped.push(node);
     }
 
     /// Ends the measurement, and returns its samples. A span that is still open at `end` is a lower bound.

@@ -1,5 +1,9 @@
 //! Suggestions for misspelt names.
 
+/// Common names that are no typos, each with the name that Rashomon uses.
+const SYNONYMS: [(&str, &str); 3] =
+    [("2pc", "two_phase_commit"), ("crash", "kill"), ("multi-paxos", "paxos")];
+
 /// An error message for an unknown `name`. It suggests the closest known name, or else lists all of them.
 pub fn unknown<'a>(kind: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     with_suggestion(&format!("unknown {kind} `{name}`"), name, &Vec::from_iter(known))
@@ -23,7 +27,9 @@ pub fn closest_name<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) ->
 }
 
 fn with_suggestion(message: &str, name: &str, known: &[&str]) -> String {
-    match closest_name(name, known.iter().copied()) {
+    let synonym =
+        SYNONYMS.iter().find(|(other, own)| name.eq_ignore_ascii_case(other) && known.contains(own));
+    match synonym.map(|(_, own)| *own).or_else(|| closest_name(name, known.iter().copied())) {
         Some(closest) => format!("{message}; did you mean `{closest}`?"),
         None if known.is_empty() => format!("{message}: there is none"),
         None => format!("{message}; there are: {}", known.join(", ")),

@@ -171,7 +171,7 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
-/// A fault, workload or scenario that must not be used with the chosen options of a system.
+/// A fault, workload, scenario or value of an option that must not be used with the chosen options of a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuledOut {
     /// A kind of fault that the system does not survive with these options.
@@ -180,6 +180,10 @@ pub enum RuledOut {
     Workload(&'static str),
     /// The scenarios that require the system to keep up with its clients.
     Load,
+    /// Any progress. A comparison reports the damage, and calls it no bug.
+    Progress,
+    /// The option of this name, whose value cannot take effect as it is. Only a user's value is refused.
+    Option(&'static str),
 }
 
 /// Returns what the options of a cluster rule out, each with the reason.
@@ -370,6 +374,17 @@ impl Setup {
         let value = self.positive(info)?;
         let count = usize::try_from(value).ok().filter(|count| *count <= most);
         count.ok_or_else(|| BootError(format!("option `{}` is {value}; it can be at most {most}", info.name)))
+    }
+
+    /// Rules an option out if it asks for more replicas than these nodes can hold.
+    #[doc(hidden)]
+    pub fn rule_out_above(
+        &self,
+        info: &OptionInfo,
+        nodes: &[NodeId],
+    ) -> Result<Option<(RuledOut, &'static str)>, BootError> {
+        let reason = "the cluster has fewer nodes that store data, so raise --nodes";
+        Ok((self.option(info)? > nodes.len() as u64).then_some((RuledOut::Option(info.name), reason)))
     }
 
     /// The duration that an option gives in milliseconds. It must not be below its range, and at most

@@ -43,6 +43,8 @@ pub(crate) struct Capabilities {
     pub crash_points: Result<(), Unsupported>,
     /// The faults that pods or hosts cannot get.
     refusals: BTreeMap<FaultKind, String>,
+    /// See [`Measure::experiment`](crate::Measure::experiment).
+    pub is_experiment: bool,
 }
 
 impl Capabilities {
@@ -59,6 +61,7 @@ impl Capabilities {
         threads: Err(Cow::Borrowed("only the threads of a program can be held; a reference system has none")),
         crash_points: Err(Cow::Borrowed("only the disk of a program has them")),
         refusals: BTreeMap::new(),
+        is_experiment: false,
     };
 
     /// The capabilities of this environment and fabric. `disk` is set if the nodes run a program that a

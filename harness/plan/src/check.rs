@@ -4,23 +4,27 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_core::{
-    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, Shape, Target,
-    unknown_of,
+    DataLoss, Disruption, Family, Fault, FaultKind, NodeId, ProbeKind, Reconfiguration, Roles, RuledOut,
+    Shape, Target, unknown_of,
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{Nemesis, Pacing, ProbeMatch, RecordedFault, Timed, points, programs};
+use super::{Environment, Nemesis, Pacing, ProbeMatch, RecordedFault, Timed, points, programs};
 use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
 pub const LEAST_LATE: Duration = Duration::from_millis(100);
 const MAX_NODES: u16 = 32;
+const MAX_SIMULATED_NODES: u16 = 128;
 const MAX_CONCURRENCY: usize = 1000;
 
 /// Checks that the number of nodes is within the limits, and enough for the roles of the system.
-pub(super) fn cluster_size(nodes: u16, system: &System) -> Result<(), String> {
-    if !(1..=MAX_NODES).contains(&nodes) {
-        return Err(format!("{nodes} nodes; from 1 to {MAX_NODES} can be run"));
+pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment) -> Result<(), String> {
+    let most = if environment == Environment::Simulation { MAX_SIMULATED_NODES } else { MAX_NODES };
+    if !(1..=most).contains(&nodes) {
+        return Err(format!(
+            "{nodes} nodes; from 1 to {MAX_NODES} can be run, and up to {MAX_SIMULATED_NODES} can be simulated"
+        ));
     }
     let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
     roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
@@ -70,7 +74,10 @@ pub(super) fn nemesis(
             random.kinds.iter().try_for_each(|kind| {
                 kind_fits(*kind, false)?;
                 // Random faults may hit every node at once.
-                survives_on_every_node(*kind, system)?;
+                if !world.is_experiment {
+                    survives_on_every_node(*kind, system)
+                        .map_err(|reason| (format!("\"{kind}\""), reason))?;
+                }
                 if random.clients && kind.changes_messages() { kind_fits(*kind, true) } else { Ok(()) }
             })
         }
@@ -161,7 +168,7 @@ pub(super) fn fault_fits(
     world: &Capabilities,
 ) -> Result<(), String> {
     kind_fits(fault.kind(), names_clients(fault), system, nodes, world).map_err(|(_, reason)| reason)?;
-    names_exist(fault, system, nodes)?;
+    names_exist(fault, system, nodes, world)?;
     programs::supports_at(fault.kind(), fault.target(), system, nodes)
 }
 
@@ -218,7 +225,7 @@ pub(crate) fn recorded(
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Wipe { nodes: wiped } => {
-            wipeable(wiped, system, nodes)?;
+            wipeable(wiped, system, nodes, world)?;
             ([Duration::ZERO; 4], [0; 4])
         }
         Disruption::Clock { skew, .. } => {
@@ -251,22 +258,12 @@ pub(super) fn kind_fits(
 ) -> Result<(), (String, String)> {
     let token = format!("\"{kind}\"");
     programs::supports(kind, system).map_err(|reason| (token.clone(), reason))?;
-    if let Some((_, reason)) =
-        system.ruled_out.iter().find(|(other, _)| *other == rashomon_core::RuledOut::Fault(kind))
-    {
-        return Err((token, format!("{} does not promise to survive `{kind}`: {reason}", system.name)));
-    }
     if let Err(reason) = world.supports(kind, of_clients) {
         let what = if of_clients { format!("{kind} on links of clients") } else { kind.to_string() };
         return Err((token, format!("{what} cannot be injected: {reason}")));
     }
     if kind.is_link() && !of_clients && nodes < system.min_nodes(kind) {
         return Err((token, format!("{kind} needs at least two nodes")));
-    }
-    if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
-        let hint =
-            if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
-        return Err((token, format!("no role of {} promises to survive a wipe{hint}", system.name)));
     }
     if kind == FaultKind::Membership {
         if !system.membership {
@@ -289,20 +286,36 @@ pub(super) fn kind_fits(
             format!("{kind} needs a system that stores its state on disk; {} does not", system.name),
         ));
     }
+    if world.is_experiment {
+        Ok(())
+    } else {
+        is_promised(kind, system, nodes).map_err(|reason| (token, reason))
+    }
+}
+
+/// Checks that the system promises to survive this kind of fault.
+pub(super) fn is_promised(kind: FaultKind, system: &System, nodes: u16) -> Result<(), String> {
+    if let Some((_, reason)) = system.ruled_out.iter().find(|(other, _)| *other == RuledOut::Fault(kind)) {
+        return Err(format!("{} does not promise to survive `{kind}`: {reason}", system.name));
+    }
+    if kind.spec().destroys == DataLoss::Everything && !super::is_applicable(kind, system, nodes) {
+        let hint =
+            if system.kind.is_program() { " with this number of nodes; see `survives-wipes`" } else { "" };
+        return Err(format!("no role of {} promises to survive a wipe{hint}", system.name));
+    }
     if nodes == 1 { survives_on_every_node(kind, system) } else { Ok(()) }
 }
 
 /// Refuses faults that could end all processes of a program that keeps its state only in memory. Such a fault
 /// would always lose the data, which is no bug.
-fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), (String, String)> {
+fn survives_on_every_node(kind: FaultKind, system: &System) -> Result<(), String> {
     if system.durable || !system.kind.is_program() || !kind.ends_process() {
         return Ok(());
     }
-    let reason = format!(
+    Err(format!(
         "{kind} would lose the data of {}, which has `durable = false`; a script can target a part of a cluster",
         system.name
-    );
-    Err((format!("\"{kind}\""), reason))
+    ))
 }
 
 /// Checks that the nodes of a recorded fault exist: its run may have had more nodes.
@@ -351,9 +364,9 @@ fn slowdown(factor: u8) -> Result<(), String> {
 }
 
 /// Checks that the system promises to survive a wipe of these nodes.
-fn wipeable(wiped: &[NodeId], system: &System, nodes: u16) -> Result<(), String> {
+fn wipeable(wiped: &[NodeId], system: &System, nodes: u16, world: &Capabilities) -> Result<(), String> {
     let mut roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
-    if wiped.iter().all(|node| roles.record_loss(*node)) {
+    if world.is_experiment || wiped.iter().all(|node| roles.record_loss(*node)) {
         return Ok(());
     }
     let names: Vec<String> = wiped.iter().map(NodeId::to_string).collect();
@@ -397,7 +410,7 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
 }
 
 /// Checks that every node and role that a fault names exists, and that percentages are in their range.
-fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String> {
+fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities) -> Result<(), String> {
     let role_exists = |name: &String| {
         if system.roles.iter().any(|role| role.name == *name) {
             return Ok(());
@@ -425,10 +438,12 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
         | Target::Clients => Ok(()),
     };
     let share = |percent: u8| {
-        if (1..=100).contains(&percent) {
+        // A comparison may need a column without the fault.
+        let least = u8::from(!world.is_experiment);
+        if (least..=100).contains(&percent) {
             Ok(())
         } else {
-            Err(format!("{percent} percent; it must be from 1 to 100"))
+            Err(format!("{percent} percent; it must be from {least} to 100"))
         }
     };
     match fault {
@@ -448,7 +463,9 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16) -> Result<(), String>
         Fault::Bandwidth { bytes_per_second: 0, .. } => {
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
         }
-        Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes),
+        Fault::Wipe { target: Target::Nodes(wiped) } => {
+            wiped.iter().try_for_each(exists).and_then(|()| wipeable(wiped, system, nodes, world))
+        }
         Fault::Preempt { target: nodes, calls } => target(nodes).and_then(|()| programs::can_hold(calls)),
         Fault::SlowNode { target: nodes, factor } => target(nodes).and_then(|()| slowdown(*factor)),
         Fault::Isolate { target: nodes, .. }

@@ -473,10 +473,12 @@ impl Plan {
         }
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
-        check::cluster_size(nodes, &system).map_err(|reason| wrong("\"nodes\"", reason))?;
+        check::cluster_size(nodes, &system, faults.environment)
+            .map_err(|reason| wrong("\"nodes\"", reason))?;
         let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
-        let world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
+        let mut world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
+        world.is_experiment = asked.measure.is_some_and(|measure| measure.experiment);
         let seed = Seed(asked.seed.unwrap_or(fresh_seed));
         if is_search && let Some(pool) = &mut faults.kinds {
             pool.draw(seed, &system, nodes, &world);
@@ -519,6 +521,47 @@ impl Plan {
         let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
         Ok(Plan { scenarios, ..plan })
+    }
+
+    /// Whether the faults may be more than the system promises to survive. See [`Measure::experiment`].
+    pub fn is_experiment(&self) -> bool {
+        self.measure.is_some_and(|measure| measure.experiment)
+    }
+
+    /// Whether this is a measurement of a kill after which the nodes are not started again.
+    pub fn leaves_nodes_down(&self) -> bool {
+        let Nemesis::Script(Script { steps }) = &self.nemesis else { return false };
+        let is_lasting_kill = |step: &ScriptStep| {
+            step.lasts.is_none() && step.fault.as_ref().is_some_and(|fault| fault.kind() == FaultKind::Kill)
+        };
+        self.measure.is_some_and(|measure| measure.steady.is_some())
+            && matches!(&steps[..], [step] if is_lasting_kill(step))
+    }
+
+    /// Why the system need not survive the options or the kinds of fault in this experiment, if it need not.
+    pub fn beyond_promises(&self) -> Option<String> {
+        if self.leaves_nodes_down() {
+            return Some(format!("{} keeps nothing on disk, so a killed node stays down", self.system.name));
+        }
+        let of_options = self.system.ruled_out.iter().find(|(what, _)| *what == RuledOut::Progress);
+        let of_options =
+            of_options.map(|(_, reason)| format!("{} promises no progress {reason}", self.system.name));
+        let of_fault = |kind| check::is_promised(kind, &self.system, self.nodes).err();
+        of_options.or_else(|| self.kinds().into_iter().find_map(of_fault)).filter(|_| self.is_experiment())
+    }
+
+    /// Refuses the option of this name if its value cannot take effect as it is, such as more replicas than
+    /// nodes.
+    pub fn check_option(&self, name: &str) -> Result<(), PlanError> {
+        let setup = self.system.setup(self.nodes, &self.options);
+        let ruled_out = setup.and_then(|setup| (self.system.rules_out)(&setup).ok()).unwrap_or_default();
+        match ruled_out.iter().find(|(what, _)| matches!(what, RuledOut::Option(other) if *other == name)) {
+            Some((_, reason)) => Err(PlanError::of_flags(format!(
+                "{}: option `{name}` is {}; {reason}",
+                self.system.name, self.options[name]
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Whether both the system and the workload tolerate the permanent failure of a node.
@@ -583,7 +626,10 @@ impl Plan {
             bugs: self.bugs.clone(),
             control: self.control.clone(),
             options: self.options.clone(),
-            simulation: Some(self.simulation).filter(|simulation| *simulation != Simulation::default()),
+            // Without this field, the plan of a bug would supply it.
+            simulation: Some(self.simulation).filter(|simulation| {
+                *simulation != Simulation::default() || !self.bugs.is_empty() && self.is_experiment()
+            }),
             nemesis: Some(self.nemesis.clone()),
             scenarios: self.scenario_names().into_iter().map(str::to_owned).collect(),
             liveness: None,

@@ -21,6 +21,11 @@ pub struct Measure {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub sides: Option<bool>,
+    /// Whether faults may be more than the system promises to survive, or too weak to have an effect.
+    /// `compare` turns this on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "live", arg(skip))]
+    pub experiment: bool,
     /// Fail if reads or writes are not served for longer than this.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Range;
 
-use crate::model::comparison::summary::{Cell, LEGEND, Summary, verdict};
+use crate::model::comparison::summary::{Cell, Summary, verdict};
 use crate::model::comparison::{Comparison, MeasuredRun};
 use crate::model::measurement::joined;
 use crate::text::describe;
@@ -57,10 +57,11 @@ impl Comparison {
     }
 
     fn text(&self, paragraph: impl Fn(&str) -> String, table: impl Fn(&Summary<'_>) -> String) -> String {
+        let summary = self.summary();
         let mut parts = vec![paragraph(&self.setup)];
-        parts.extend(self.summaries().iter().map(table));
-        parts.push(paragraph(LEGEND));
-        parts.extend(self.warnings().iter().map(|warning| paragraph(warning)));
+        parts.extend(self.remarks().iter().map(|remark| paragraph(remark)));
+        parts.push(table(&summary));
+        parts.extend(summary.footnotes.iter().map(|footnote| paragraph(footnote)));
         parts.join("\n\n")
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_core::{BootError, OptionInfo, Rng, Setup, Unit};
+use rashomon_core::{BootError, OptionInfo, Rng, RuledOut, Setup, Unit};
 
 /// The option for [`Timing::heartbeat`].
 pub const HEARTBEAT: OptionInfo = OptionInfo {
@@ -24,10 +24,12 @@ pub const ELECTION_MIN: OptionInfo = OptionInfo {
 /// The option for [`Timing::election_max`].
 pub const ELECTION_MAX: OptionInfo = OptionInfo {
     name: "election-max",
-    summary: "longest election timeout, in milliseconds; at least 5/4 of the shortest is used",
+    summary: "longest election timeout, in milliseconds",
     unit: Unit::Milliseconds,
     default: 600,
-    range: (400, 1600),
+    // Sweeps keep some spread: with equal timeouts, candidates split the vote again and again (Ongaro and
+    // Ousterhout, 9.3).
+    range: (500, 1600),
 };
 
 /// The time between heartbeats, and the range of election timeouts.
@@ -64,14 +66,19 @@ impl Timing {
         Ok(timing)
     }
 
+    /// Rules out progress if the election timeouts are too similar to end split votes.
+    pub fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
+        let Timing { election_min, election_max, .. } = Timing::new(setup)?;
+        let is_narrow = election_max < election_min + election_min / 10;
+        let reason = "if its election timeouts differ by less than a tenth";
+        Ok(Vec::from_iter(is_narrow.then_some((RuledOut::Progress, reason))))
+    }
+
     /// A random election timeout, so that nodes rarely start elections at the same time. `factor` stretches
     /// the range.
     pub fn election_timeout(&self, factor: u64, rng: &mut Rng) -> Duration {
         let shortest = self.election_min.as_nanos() as u64;
         let longest = (self.election_max.as_nanos() as u64).saturating_mul(factor);
-        // Keep some spread: with equal timeouts, candidates split the vote again and again (Ongaro and
-        // Ousterhout, 9.3).
-        let longest = longest.max(shortest.saturating_add(shortest / 4));
         Duration::from_nanos(rng.random_range(shortest..=longest))
     }
 }

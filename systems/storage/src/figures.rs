@@ -7,7 +7,7 @@ use rashomon_core::figure::{Better, Figure, Period, Statistic, Unit};
 use rashomon_core::{Lanes, NodeId, Time};
 use rashomon_kit::remember;
 
-/// The part of the keys that get another owner when a node or a group joins.
+/// The part of the keys that get another owner when a node joins.
 pub(crate) const KEYS_MOVED: Figure = Figure::new("keys moved by a join", Unit::Percent, Statistic::Mean)
     .over(Period::WholeRun)
     .better(Better::Neither);
@@ -17,6 +17,9 @@ pub(crate) const PEAK_LOAD: Figure =
 /// The time from the death of a node until all its data has enough current replicas on running nodes.
 const SHORT: Figure =
     Figure::new("short of replicas", Unit::Milliseconds, Statistic::Max).over(Period::SinceFault);
+/// The chunks or blocks whose latest version was only on disks that a fault has wiped.
+pub(crate) const LOST: Figure =
+    Figure::new("lost blocks", Unit::Number, Statistic::Sum).over(Period::SinceFault);
 
 /// Times the repair of the parts of a store, such as chunks, whose replicas have versions.
 pub(crate) struct Repairs<Part, Version> {
@@ -31,8 +34,24 @@ impl<Part: Copy + Ord + Display, Version: Ord> Repairs<Part, Version> {
         Repairs { copies, replicas: BTreeMap::new(), down: BTreeMap::new() }
     }
 
-    /// Notices the nodes that have died or returned. Call it for every probe.
-    pub(crate) fn follow_nodes(&mut self, lanes: &mut Lanes) {
+    /// Notices the nodes that have died, returned or lost their disks. Call it for every probe. After a wipe,
+    /// returns the number of parts whose latest version is gone.
+    pub(crate) fn follow_nodes(&mut self, lanes: &mut Lanes) -> Option<usize> {
+        self.follow_deaths(lanes);
+        let wiped = lanes.take_wiped();
+        if wiped.is_empty() {
+            return None;
+        }
+        let mut lost = 0;
+        for replicas in self.replicas.values_mut() {
+            let gone =
+                replicas.extract_if(.., |node, _| wiped.contains(node)).map(|(_, version)| version).max();
+            lost += usize::from(gone.as_ref() > replicas.values().max());
+        }
+        Some(lost)
+    }
+
+    fn follow_deaths(&mut self, lanes: &mut Lanes) {
         if self.down == *lanes.down() {
             return;
         }
@@ -72,7 +91,9 @@ mod tests {
         let at = |millis: u64| Time(millis * 1_000_000);
         let mut repairs = Repairs::new(2);
         let mut view = StateView::of_figures(move |node, &(part, version): &(char, u8), lanes| {
-            repairs.follow_nodes(lanes);
+            if let Some(lost) = repairs.follow_nodes(lanes) {
+                lanes.sample(&LOST, lost as f64);
+            }
             repairs.store(part, node, version, lanes);
         });
         view.measure();
@@ -83,7 +104,12 @@ mod tests {
         for (millis, node, version) in [(20, 2, 2), (30, 3, 1), (40, 3, 2)] {
             view.observe(at(millis), NodeId(node), &('a', version));
         }
-        // Part b has lost nothing, and part c is never repaired.
-        assert_eq!(view.take_figures(at(100)).values("short of replicas"), [30.0, 90.0]);
+        view.set_wiped(NodeId(2));
+        view.set_wiped(NodeId(3));
+        view.observe(at(50), NodeId(4), &('d', 1));
+        let figures = view.take_figures(at(100));
+        // Part b has lost nothing by the death, and part c is never repaired.
+        assert_eq!(figures.values("short of replicas"), [30.0, 90.0]);
+        assert_eq!(figures.values("lost blocks"), [2.0], "only part c is on another disk");
     }
 }

@@ -57,7 +57,9 @@ const URGENT_TASKS: usize = 7;
 const WAITING_TASKS: usize = 9;
 
 /// The apps of `busy-cluster` with their replicas: a service, and the tasks of each tenant.
-const BUSY_DEMAND: &[(usize, u64)] = &[(4, 4), (WAITING_TASKS, 36), (3, 12)];
+const BUSY_DEMAND: &[(usize, u64)] = &[(4, 4), (2, 18), (MEMORY_TASKS, 6)];
+/// In `busy-cluster`, the tasks of this app need much memory, while those of the other tenant need much CPU.
+const MEMORY_TASKS: usize = 3;
 
 /// What an operation changes or reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,16 +189,19 @@ impl Cluster {
         name: "busy-cluster",
         summary: "keep a service running, while two tenants want more tasks than fit",
         notes: "The demand is constant, so that placement and fairness can be measured. Tenant 0 wants a \
-                service with 4 replicas, and 36 tasks of a lower priority. Tenant 1 wants 12 such tasks. \
-                Each needs one CPU. The rest is as in `cluster`.",
+                service with 4 replicas of 1 CPU and 1 GB, and 18 tasks of 2 CPUs and 1 GB with a lower \
+                priority. Tenant 1 wants 6 tasks of 1 CPU and 3 GB. The rest is as in `cluster`.",
         make: || Box::new(Cluster::new(&[NodeId(1)], BUSY_DEMAND)),
         implies: &[],
         ..Cluster::INFO
     };
 
     fn new(workers: &[NodeId], demand: &'static [(usize, u64)]) -> Cluster {
-        let knowledge =
+        let mut knowledge =
             Knowledge { apps: APPS, generation: 0, workers: workers.iter().map(|node| (*node, 0)).collect() };
+        if !demand.is_empty() {
+            knowledge.apps[MEMORY_TASKS].size = [1, 3];
+        }
         let apps: Vec<usize> = match demand {
             [] => (0..APPS.len()).filter(|app| APPS[*app].most > 0).collect(),
             _ => demand.iter().map(|(app, _)| *app).collect(),

@@ -63,7 +63,8 @@ struct Experiment {
     /// The flags that take the place of `--sim` for real processes.
     #[serde(default)]
     live: Vec<String>,
-    /// The headings of the columns whose runs must be invalid. All other runs must be valid.
+    /// The headings of the columns whose runs must be invalid. All other runs must be valid, unless they go
+    /// beyond the promises of their system.
     #[serde(default)]
     invalid: Vec<String>,
     rows: Vec<Claim>,
@@ -144,7 +145,7 @@ impl Experiment {
         for row in table.plotted() {
             let plot = row.plot.as_ref().with_context(|| format!("`{}` has no plot", row.key))?;
             let copy = format!("plots/{}.{}.svg", self.name, row.key);
-            fs::copy(out.join(plot), format!("{CHAPTER}/{copy}")).context(plot.clone())?;
+            fs::copy(out.join("latest").join(plot), format!("{CHAPTER}/{copy}")).context(plot.clone())?;
             write!(text, "![Plot: {}]({copy})\n\n", row.name)?;
         }
         self.replace(&format!("{CHAPTER}/{}", self.page), &(text + &table.markdown(true)))?;

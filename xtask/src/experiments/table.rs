@@ -11,6 +11,8 @@ use super::expected::{Expected, Reading};
 #[derive(Deserialize)]
 pub(super) struct Comparison {
     varied: Option<String>,
+    /// How the columns differ in what was not varied.
+    differences: Vec<String>,
     runs: Vec<Run>,
     rows: Vec<Row>,
 }
@@ -26,6 +28,8 @@ struct Run {
     #[serde(flatten)]
     column: Column,
     valid: String,
+    beyond_promises: Option<String>,
+    damaged: bool,
     seed: Value,
     measurement: Value,
 }
@@ -36,6 +40,7 @@ pub(super) struct Row {
     pub(super) name: String,
     pub(super) plot: Option<String>,
     unit: String,
+    window: String,
     cells: Vec<Cell>,
 }
 
@@ -67,6 +72,14 @@ impl Cell {
 impl Row {
     fn cell(&self, column: &Column) -> Option<&Cell> {
         self.cells.iter().find(|cell| cell.column == *column)
+    }
+
+    /// The name, with the window if that belongs to the fault.
+    fn label(&self) -> String {
+        match self.window.as_str() {
+            window @ ("during" | "after") => format!("{}, {window} the fault", self.name),
+            _ => self.name.clone(),
+        }
     }
 
     fn suffix(&self) -> &'static str {
@@ -126,8 +139,16 @@ impl<'a> Table<'a> {
         self.comparison.runs.iter().filter(move |run| run.column == *column)
     }
 
+    fn is_beyond_promises(&self, column: &Column) -> bool {
+        self.runs(column).all(|run| run.beyond_promises.is_some())
+    }
+
     /// The different verdicts of the runs in a column.
     fn verdicts(&self, column: &Column) -> String {
+        if self.is_beyond_promises(column) {
+            let damaged = self.runs(column).filter(|run| run.damaged).count();
+            return format!("{damaged}/{} damaged", self.runs(column).count());
+        }
         let mut verdicts: Vec<&str> = self.runs(column).map(|run| run.valid.as_str()).collect();
         verdicts.sort_unstable();
         verdicts.dedup();
@@ -137,7 +158,7 @@ impl<'a> Table<'a> {
     /// Describes each result that is not as expected. The columns named in `invalid` must be invalid.
     pub(super) fn misses(&self, invalid: &[String]) -> Vec<String> {
         let mut misses = Vec::new();
-        for column in &self.columns {
+        for column in self.columns.iter().filter(|column| !self.is_beyond_promises(column)) {
             let (heading, verdicts) = (self.heading(column), self.verdicts(column));
             if verdicts != if invalid.contains(&heading) { "invalid" } else { "valid" } {
                 misses.push(format!("the runs of `{heading}` are {verdicts}"));
@@ -175,7 +196,7 @@ impl<'a> Table<'a> {
         let mut table =
             line(varied, &|_, column| self.heading(column)) + &line("---", &|_, _| "---".to_owned());
         for (row, claim) in &self.rows {
-            table += &line(&row.name, &|_, column| match row.cell(column) {
+            table += &line(&row.label(), &|_, column| match row.cell(column) {
                 Some(cell) => cell.show(self.runs(column).count(), is_full),
                 None => "-".to_owned(),
             });
@@ -189,6 +210,9 @@ impl<'a> Table<'a> {
         }
         if is_full {
             table += &line("verdict", &|_, column| self.verdicts(column));
+        }
+        for difference in self.comparison.differences.iter().filter(|_| is_full) {
+            table.extend(["\n", difference, "\n"]);
         }
         if self.rows.iter().flat_map(|(row, _)| &row.cells).any(|cell| cell.starved) {
             table += "\n\\* Measured on a starved machine.\n";

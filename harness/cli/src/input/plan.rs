@@ -50,6 +50,9 @@ impl PlanRequest {
         let mut flags = arguments.fields.clone();
         let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
         let is_program = system.is_some_and(registry::is_program);
+        if let Some(name) = system.filter(|_| is_program && environment == Environment::Simulation) {
+            return Err(cannot_simulate(name));
+        }
         for text in &arguments.set {
             let (name, value) =
                 text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
@@ -94,7 +97,13 @@ impl PlanRequest {
         let file =
             self.file.as_ref().map(|(file, origin, text)| (file.clone(), origin.as_str(), text.as_str()));
         let flags = PlanFile { seed: Some(seed), ..self.flags.clone() };
-        Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)
+        // A search draws the number of nodes, and so cannot keep to an option that depends on it.
+        let is_drawn = base.is_some();
+        let plan = Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)?;
+        if !is_drawn {
+            self.flags.options.keys().try_for_each(|name| plan.check_option(name))?;
+        }
+        Ok(plan)
     }
 
     /// Builds the plan for one seed of a search. Fields that the flags and the plan file leave unset are
@@ -157,6 +166,21 @@ impl PlanRequest {
     pub(crate) fn time_limit(&self) -> Option<Duration> {
         self.flags.time_limit.or_else(|| self.file.as_ref().and_then(|(file, ..)| file.time_limit))
     }
+}
+
+/// The error for a program in a simulation. It names the reference system that is a model of the program.
+fn cannot_simulate(program: &str) -> PlanError {
+    let name = program.split(':').next().unwrap_or(program);
+    let model = match name {
+        "etcd" => Some("raft"),
+        "zookeeper" => Some("zab"),
+        "nats" => Some("queue"),
+        "haproxy" | "nginx" => Some("load_balancer"),
+        _ => name.strip_prefix("real-").filter(|model| registry::system(model).is_ok()),
+    };
+    let advice =
+        model.map(|model| format!("; did you mean `{model}`, which is a model of it?")).unwrap_or_default();
+    PlanError::of_flags(format!("{program} is a program; only reference systems can be simulated{advice}"))
 }
 
 /// Loads the system that the flags or the plan file name, if it is an external program. Returns `None`

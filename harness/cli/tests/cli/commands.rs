@@ -317,12 +317,13 @@ fn an_interrupted_comparison_starts_no_further_system() {
     let folder = folder();
     let arguments = "compare raft paxos --time-limit 1h --nemesis none --rate 200";
     let child = command(&folder, arguments).spawn().unwrap();
-    wait_for(|| (ok_ops(&folder) > 0).then_some(()));
+    let history = || std::fs::read_to_string(folder.path().join("runs/latest/latest/history.jsonl")).ok();
+    wait_for(|| history().filter(|history| history.contains(r#""type":"ok""#)));
     let output = interrupt(child).exits(2);
     let (stdout, stderr) = (output.stdout, output.stderr);
     assert!(stderr.contains("interrupted after 1 of 2 runs"), "{stderr}");
     assert!(stdout.contains("raft") && !stdout.contains("paxos"), "{stdout}");
-    assert!(folder.path().join("runs/comparison.csv").exists());
+    assert!(folder.path().join("runs/latest/comparison.csv").exists());
 }
 
 #[test]

@@ -36,7 +36,8 @@ fn a_known_outage_and_latency_are_measured() {
         assert_within(run, "outage_ms", outage, outage + 60.0);
         assert_within(run, "recovery_ms", 700.0, 750.0);
         assert_within(run, "p99_ms", outage - 150.0, outage + 60.0);
-        assert_within(run, "p99_sent_ms", 20.0, 1000.0);
+        assert_within(run, "during_ok_per_second", 0.0, 5.0);
+        assert_within(run, "during_p99_ms", outage - 150.0, outage + 60.0);
     }
 }
 
@@ -118,6 +119,13 @@ fn mistakes_are_refused_before_the_first_run() {
         ("gfs --target chunkservr", "chunkserver"),
         ("gfs hdfs --target chunkserver", "hdfs must have exactly one"),
         ("raft paxos --set zab.heartbeat=20", "zab.heartbeat"),
+        ("gfs --vary copies=3,5", "`copies` is 5"),
+        ("ceph --set grace=310", "multiple of the tick"),
+        ("raft --vary bug=none,local-reed", "`local-read`"),
+        ("raft --vary rate=1,1 --vary nodes=3,3", "`1/3` is named twice"),
+        ("zookeeper", "`zab`"),
+        ("2pc", "`two_phase_commit`"),
+        ("raft --nemesis crash", "`kill`"),
         ("echo --target follower", "does not report its leader"),
     ] {
         let (code, runs, stderr) = compare(arguments);
@@ -132,4 +140,61 @@ fn a_partition_shows_the_outage_of_the_majority() {
     for (target, code) in [("follower", 0), ("leader", 1)] {
         crate::support::run(&folder, &format!("{compare} --target {target}")).exits(code);
     }
+}
+
+#[test]
+fn a_fault_has_its_own_median_and_may_be_too_weak_to_matter() {
+    let (code, runs, stderr) =
+        compare("echo --nodes 2 --nemesis delay --target clients -t 3s --vary fault.by=0ms,15ms");
+    assert_eq!(code, 0, "{stderr}");
+    for (run, median) in runs.iter().zip([20.0, 50.0]) {
+        assert_within(run, "steady_median_ms", 20.0, 20.0);
+        assert_within(run, "during_median_ms", median, median);
+        assert_within(run, "after_median_ms", 20.0, 20.0);
+    }
+}
+
+#[test]
+fn election_timeouts_are_as_narrow_as_asked() {
+    let options = "--set election-min=150 --vary election-max=155,175";
+    let (code, runs, stderr) = compare(&format!("raft --nodes 3 --nemesis kill -t 3s {options}"));
+    assert_eq!(code, 0, "{stderr}");
+    assert_ne!(runs[0]["measurement"], runs[1]["measurement"]);
+}
+
+#[test]
+fn damage_beyond_the_promises_is_a_figure_and_no_bug() {
+    let (code, runs, stderr) = compare("gfs --nemesis wipe --rate 20 --fault-time 1s --vary copies=1,3");
+    assert_eq!(code, 0, "{stderr}");
+    assert_within(&runs[0], "lost_blocks", 1.0, 100.0);
+    assert_within(&runs[1], "lost_blocks", 0.0, 0.0);
+    assert_eq!([&runs[0]["damaged"], &runs[1]["damaged"]], [true, false]);
+    // Ceph promises to survive the wipe of one OSD, so its verdict counts.
+    for (target, is_beyond) in [("osd", false), ("all", true)] {
+        let (_, runs, stderr) =
+            compare(&format!("ceph --nemesis wipe --target {target} --rate 20 --fault-time 1s"));
+        assert_eq!(runs[0]["beyond_promises"].is_string(), is_beyond, "{stderr}");
+    }
+}
+
+#[test]
+fn the_table_says_how_its_columns_differ() {
+    let folder = tempfile::tempdir().unwrap();
+    let compare = |arguments: &str| {
+        let ended = crate::support::run(&folder, &format!("compare {arguments} --sim --rate 20 -t 3s"));
+        ended.exits(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    assert!(compare("raft ceph --nemesis none").contains("`nodes` is 5 for raft, 10 for ceph"));
+    assert!(compare("raft dynamo --nemesis kill").contains("target leader node"));
+    assert!(compare("raft zab --nemesis kill --target one --seeds 5").contains("has hit different roles"));
+    assert!(compare("raft --nemesis none --vary nodes=3,5").contains("10 clients"));
+    assert!(compare("echo --nemesis none --vary concurrency=1,2").contains("no cost of CPU"));
+    assert!(
+        compare("raft --nemesis none --vary snapshot-every=1000,2000")
+            .contains("the same numbers in every run")
+    );
+    assert!(!compare("spark --workload batch-iterative --nemesis none").contains("growing queue"));
+    assert!(compare("echo --nemesis none --concurrency 1 --vary rate=100000").contains("growing queue"));
+    let pages = std::fs::read_dir(folder.path().join("runs")).unwrap().map(|entry| entry.unwrap().path());
+    assert_eq!(pages.filter(|path| !path.is_symlink() && path.join("comparison.html").exists()).count(), 8);
 }

@@ -1,6 +1,7 @@
 //! The figures of comparisons, against a second computation from the stored histories.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -21,7 +22,7 @@ fn figure(run: &Value, key: &str) -> Option<f64> {
 }
 
 fn folder_of(run: &Value) -> PathBuf {
-    Path::new("runs").join(run["report"].as_str().unwrap()).parent().unwrap().to_owned()
+    Path::new("runs/latest").join(run["report"].as_str().unwrap()).parent().unwrap().to_owned()
 }
 
 /// A successful operation. Times are in milliseconds.
@@ -45,10 +46,24 @@ fn successes(run: &Path) -> Vec<Success> {
     successes
 }
 
-/// Compares every read with every write of its key, and returns the number of stale reads.
+/// When the fault of a run began, and when it had been healed, in milliseconds.
+fn fault_span(run: &Path) -> Range<f64> {
+    let history = std::fs::read_to_string(run.join("history.jsonl")).unwrap();
+    let events = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let times: Vec<f64> = events
+        .filter(|event| event["process"] == "nemesis")
+        .map(|event| event["time"].as_f64().unwrap() / 1e6)
+        .collect();
+    times[0]..times[times.len() - 1]
+}
+
+/// Compares every read during the fault with every write of its key, and returns the number of stale reads.
 fn check_staleness(folder: &Path, run: &Value) -> usize {
     let all = successes(&folder.join(folder_of(run)));
-    let (reads, writes): (Vec<_>, Vec<_>) = all.iter().partition(|op| op.reply["f"] == "read");
+    let (mut reads, writes): (Vec<_>, Vec<_>) = all.iter().partition(|op| op.reply["f"] == "read");
+    let fault = fault_span(&folder.join(folder_of(run)));
+    reads.retain(|read| fault.contains(&read.began));
+    let served = all.iter().filter(|op| fault.contains(&op.ended)).count() as f64;
     let age = |read: &&Success| {
         let own = || writes.iter().filter(|write| write.reply["key"] == read.reply["key"]);
         let lacks = |write: &Success| match &read.reply["value"] {
@@ -61,9 +76,9 @@ fn check_staleness(folder: &Path, run: &Value) -> usize {
     };
     let ages: Vec<f64> = reads.iter().filter_map(age).collect();
     for (key, expected) in [
-        ("stale_reads", Some(ages.len() as f64)),
-        ("share_of_stale_reads_percent", Some(100.0 * ages.len() as f64 / reads.len() as f64)),
-        ("age_of_stale_reads_ms", ages.iter().copied().reduce(f64::max)),
+        ("during_ok_per_second", Some(1e3 * served / (fault.end - fault.start))),
+        ("during_share_of_stale_reads_percent", Some(100.0 * ages.len() as f64 / reads.len() as f64)),
+        ("during_age_of_stale_reads_ms", ages.iter().copied().reduce(f64::max)),
     ] {
         let error = figure(run, key).unwrap_or(-1.0) - expected.unwrap_or(-1.0);
         assert!(error.abs() < 0.001, "{key} is not {expected:?}: {run}");
@@ -78,11 +93,11 @@ fn a_partition_costs_raft_its_minority_and_dynamo_fresh_reads() {
     let [raft, dynamo] = &runs[..] else { panic!("{runs:?}") };
     for run in &runs {
         assert_eq!((run["workload"].as_str(), figure(run, "lost_writes")), (Some("set"), Some(0.0)));
-        assert_eq!(figure(run, "majority_writes_served_percent"), Some(100.0), "{run}");
+        assert_eq!(figure(run, "during_majority_writes_served_percent"), Some(100.0), "{run}");
     }
-    assert_eq!(figure(raft, "minority_writes_served_percent"), Some(0.0));
+    assert_eq!(figure(raft, "during_minority_writes_served_percent"), Some(0.0));
     // Dynamo refuses a write if its key has no replica on that side.
-    assert!(figure(dynamo, "minority_writes_served_percent") > Some(50.0), "{dynamo}");
+    assert!(figure(dynamo, "during_minority_writes_served_percent") > Some(50.0), "{dynamo}");
     assert!(figure(raft, "errors") > figure(dynamo, "errors"), "{runs:?}");
     assert_eq!(check_staleness(folder.path(), raft), 0);
     assert!(check_staleness(folder.path(), dynamo) > 0);

@@ -15,6 +15,7 @@ mod crash_reports;
 mod embedded;
 mod events;
 mod expectations;
+mod fairness;
 mod formats;
 mod figures;
 mod functions;

@@ -281,7 +281,7 @@ pub enum Fault {
     /// See [`FaultKind::Wipe`].
     Wipe {
         /// The nodes that lose their disks, as far as the system [survives
-        /// that](crate::Roles::survives_loss).
+        /// that](crate::Roles::may_lose_data).
         #[serde(default)]
         target: Target,
     },

@@ -144,9 +144,10 @@ impl Fault {
             Fault::Wipe { target } => {
                 let mut wipeable = match target {
                     Target::Leader | Target::Nodes(_) => cluster.nodes.to_vec(),
+                    _ if cluster.roles.allows_any_loss() => cluster.nodes.to_vec(),
                     _ => cluster.roles.wipeable(),
                 };
-                wipeable.retain(|node| cluster.running.contains(node) && cluster.roles.survives_loss(*node));
+                wipeable.retain(|node| cluster.running.contains(node) && cluster.roles.may_lose_data(*node));
                 let nodes = target.pick(cluster, &wipeable, rng);
                 (!nodes.is_empty()).then_some(Disruption::Wipe { nodes })
             }

@@ -82,7 +82,7 @@ impl Simulation {
         self
     }
 
-    /// Sets the number of nodes, from 1 to 32.
+    /// Sets the number of nodes, from 1 to 128.
     pub fn nodes(mut self, nodes: u16) -> Simulation {
         self.fields.nodes = Some(nodes);
         self

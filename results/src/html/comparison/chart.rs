@@ -57,8 +57,13 @@ pub(super) struct Chart {
 }
 
 impl Chart {
+    /// The part of this width that is left beside the labels.
+    pub(super) fn inner_width(width: f64) -> f64 {
+        width - LEFT - RIGHT
+    }
+
     pub(super) fn x(&self, value: f64) -> f64 {
-        rounded(LEFT + self.x.share(value) * (self.width - LEFT - RIGHT))
+        rounded(LEFT + self.x.share(value) * Chart::inner_width(self.width))
     }
 
     pub(super) fn y(&self, value: f64) -> f64 {

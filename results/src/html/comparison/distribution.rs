@@ -10,6 +10,8 @@ use crate::text::describe;
 
 /// Maximum number of runs with the same configuration that are drawn as dots.
 const MAX_DOTS: usize = 100;
+/// The number of letters that fit into the title of a file.
+const MAX_TITLE: usize = 70;
 /// The height of a line of text, and the approximate width of a letter, in pixels.
 const LINE: f64 = 18.0;
 const LETTER: f64 = 7.0;
@@ -28,7 +30,7 @@ pub(super) fn inline(comparison: &Comparison, row: &Row<'_>) -> Markup {
 /// The plot as an SVG file, with its own title, legend and styles.
 pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
     let (chart, content) = plot(comparison, row, 560.0, 230.0);
-    let title = format!("{}: {}", row.section, title(comparison, row));
+    let title = format!("{}: {}", row.heading(), title(comparison, row));
     // Without a varied value, the axis names the systems.
     let mut systems = grouped(&comparison.runs, |condition| &condition.system);
     systems.retain(|_| comparison.varied.is_some());
@@ -45,7 +47,7 @@ pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
             title { (title) }
             style { (PreEscaped(include_str!("plot.css"))) }
             rect.ground width="100%" height="100%" rx="6" {}
-            text.title x="12" y="22" { (title) }
+            text.title x="12" y="22" { (describe::shortened(&title, MAX_TITLE)) }
             g transform={ "translate(0 " (2.0 * LINE) ")" } { (chart.axes()) (content) }
             @for (line, (class, text)) in legend.iter().enumerate() {
                 text class=(class) x="58" y=(below(line)) { (text) }
@@ -71,15 +73,19 @@ fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Cha
     let runs = row.cells.iter().flat_map(|cell| &cell.complete);
     let highest = runs.filter_map(|run| Some(run.readings.get(&row.quantity.key)?.value)).fold(0.0, f64::max);
     let places = grouped(&comparison.runs, place);
-    let letters = (width / LETTER) as usize / places.len();
-    let x = Axis::named(places.iter().map(|(name, _)| describe::shortened(name, letters.max(4))));
-    let chart = Chart { width, height, x, y: Axis::linear(0.0, highest * 1.15, 5.0, tick(&row.quantity)) };
+    let letters = (Chart::inner_width(width) / LETTER) as usize / places.len();
+    let x = Axis::named(places.iter().map(|(name, _)| describe::shortened(name, letters.max(2))));
+    let chart = Chart { width, height, x, y: Axis::linear(0.0, highest * 1.2, 5.0, tick(&row.quantity)) };
     let has_lines = comparison.varied.is_some()
-        && places.iter().all(|(name, _)| name.starts_with(|first: char| first.is_ascii_digit()));
+        && places
+            .iter()
+            .all(|(name, _)| name.starts_with(|first: char| first.is_ascii_digit()) && !name.contains('/'));
     let systems = grouped(&comparison.runs, |condition| condition.system.as_str());
     let side_by_side = if comparison.varied.is_some() { systems.len() } else { 1 };
     let slot = 0.7 / side_by_side as f64;
-    let has_texts = letters / side_by_side >= 10;
+    let spacing = if side_by_side == 1 { 1.0 } else { slot };
+    let has_texts =
+        row.cells.iter().all(|cell| (cell.marked_text().chars().count() as f64) < letters as f64 * spacing);
     let content = html! {
         @for (number, (system, _)) in systems.iter().enumerate() {
             @let shift = slot * ((number % side_by_side) as f64 + 0.5) - 0.35;
@@ -95,7 +101,9 @@ fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Cha
                     @if !has_lines { (chart.bar(x, slot * 0.9, cell.estimate.median.value)) }
                     (marks(comparison, row, &chart, x, cell))
                     @if has_texts {
-                        text x=(chart.x(x)) y=(chart.y(cell.estimate.median.value)) dx="8" dy="-6" {
+                        @let readings = cell.complete.iter().filter_map(|run| run.readings.get(&row.quantity.key));
+                        @let top = readings.map(|reading| reading.value).fold(0.0, f64::max);
+                        text x=(chart.x(x)) y=(chart.y(top)) dy="-8" text-anchor="middle" {
                             (cell.marked_text())
                         }
                     }

@@ -1,4 +1,4 @@
-//! A comparison as one page that works offline: the summary, the plots of each fault, and every run.
+//! A comparison as one page that works offline: a timeline, the table, the other plots, and every run.
 
 mod chart;
 mod distribution;
@@ -8,8 +8,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use rashomon_core::Validity;
 
 use crate::html::report::{POLICY, STYLE};
-use crate::model::comparison::rows::{Row, STEADY};
-use crate::model::comparison::summary::{Cell, LEGEND, Summary, verdict};
+use crate::model::comparison::rows::Row;
+use crate::model::comparison::summary::{Cell, Summary, verdict};
 use crate::model::comparison::{Comparison, MeasuredRun, grouped};
 use crate::model::measurement::Metric;
 use crate::text::describe;
@@ -24,8 +24,21 @@ pub(crate) fn render(comparison: &Comparison) -> String {
     title.extend(comparison.varied.as_ref().map(|varied| format!(" by {varied}")));
     let complete: Vec<&MeasuredRun> = comparison.runs.iter().filter(|run| run.complete).collect();
     let faults = grouped(complete.iter().copied(), |condition| &condition.fault);
-    let rows = comparison.rows();
-    let has_steady_state = rows.iter().any(|row| row.section == STEADY);
+    let (rows, _) = comparison.shown_rows();
+    let summary = comparison.summary();
+    let is_damaged =
+        comparison.valid() == Validity::Valid && comparison.runs.iter().any(|run| run.is_damaged);
+    let (class, heading) = if is_damaged {
+        (Validity::Unknown, "DAMAGED".to_owned())
+    } else {
+        (comparison.valid(), comparison.valid().to_string().to_uppercase())
+    };
+    let timeline = |number: usize| {
+        let (fault, runs) = faults.get(number)?;
+        Some(
+            html! { section id={ "fault-" (number) } { h2 { (fault) } (plots::over_time(comparison, runs)) } },
+        )
+    };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -40,33 +53,28 @@ pub(crate) fn render(comparison: &Comparison) -> String {
                 header.top {
                     div.title { span.brand { "Rashomon" } " " span.run { "comparison" } }
                     nav {
-                        a href="#summary" { "summary" }
+                        a href="#table" { "table" }
                         @for (number, (fault, _)) in faults.iter().enumerate() { a href={ "#fault-" (number) } { (fault) } }
-                        @if has_steady_state { a href="#steady" { (STEADY) } }
+                        a href="#plots" { "plots" }
                         a href="#runs" { "runs" }
                     }
                 }
                 main {
-                    section #summary .verdict.(comparison.valid()) {
+                    section #summary .verdict.(class) {
                         div.banner {
-                            h1 { (comparison.valid().to_string().to_uppercase()) }
+                            h1 { (heading) }
                             div { p.summary { (title) } p.subject { (comparison.setup) } }
                         }
-                        @for warning in comparison.warnings() { p.note { (warning) } }
-                        @for summary in comparison.summaries() { (table(&summary)) }
-                        p.details { (LEGEND) }
+                        @for remark in comparison.remarks() { p.note { (remark) } }
+                    }
+                    (timeline(0).unwrap_or_default())
+                    section #table {
+                        (table(&summary))
+                        @for footnote in &summary.footnotes { p.details { (footnote) } }
                         p.command { code { (comparison.command) } }
                     }
-                    @for (number, (fault, runs)) in faults.iter().enumerate() {
-                        section id={ "fault-" (number) } {
-                            h2 { (fault) }
-                            (distributions(comparison, &rows, fault))
-                            div.over-time { (plots::over_time(comparison, runs)) }
-                        }
-                    }
-                    @if has_steady_state {
-                        section #steady { h2 { (STEADY) } (distributions(comparison, &rows, STEADY)) }
-                    }
+                    @for number in 1..faults.len() { (timeline(number).unwrap_or_default()) }
+                    (distributions(comparison, &rows))
                     (runs(comparison))
                 }
                 footer { "Made by Rashomon. This page works offline and without other files." }
@@ -112,11 +120,13 @@ fn cell(cell: &Cell) -> Markup {
     html! { td { span class=[class] { (cell.median) } " " small { (cell.interval) } } }
 }
 
-fn distributions(comparison: &Comparison, rows: &[Row<'_>], section: &str) -> Markup {
-    let rows = rows.iter().filter(|row| row.section == section);
+fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Markup {
     html! {
-        div.distributions {
-            div.plots { @for row in rows { (distribution::inline(comparison, row)) } }
+        section #plots {
+            @for rows in rows.chunk_by(|one, next| one.heading() == next.heading()) {
+                h2 { (rows[0].heading()) }
+                div.plots { @for row in rows { (distribution::inline(comparison, row)) } }
+            }
             ul.legend {
                 @for (system, _) in grouped(&comparison.runs, |condition| &condition.system) {
                     li class=(plots::colour(comparison, system)) { (system) }
@@ -128,7 +138,7 @@ fn distributions(comparison: &Comparison, rows: &[Row<'_>], section: &str) -> Ma
 }
 
 fn runs(comparison: &Comparison) -> Markup {
-    let metrics = [Metric::Outage, Metric::Recovery, Metric::P99, Metric::Errors];
+    let metrics = [Metric::Outage, Metric::Recovery, Metric::Errors];
     let mut runs: Vec<&MeasuredRun> = comparison.runs.iter().collect();
     runs.sort_by_key(|run| std::cmp::Reverse(run.valid));
     html! {

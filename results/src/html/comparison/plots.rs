@@ -25,7 +25,7 @@ pub(super) fn tick(quantity: &Quantity) -> impl Fn(f64) -> String {
 pub(super) fn over_time(comparison: &Comparison, runs: &[&MeasuredRun]) -> Markup {
     let buckets = || runs.iter().flat_map(|run| &run.measurement.curve.buckets);
     let times = || buckets().map(|bucket| bucket.at);
-    let x = Axis::linear(times().fold(0.0, f64::min), times().fold(0.0, f64::max), 12.0, |time| {
+    let x = Axis::linear(times().fold(0.0, f64::min), times().fold(0.0, f64::max), 8.0, |time| {
         format!("{time} s")
     });
     let fastest = buckets().map(|bucket| bucket.rate).fold(0.0, f64::max);

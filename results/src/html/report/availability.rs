@@ -162,7 +162,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Opera
                 dl.statistics {
                     @for Measured { quantity, reading } in measurement.all() {
                         div {
-                            dt { (quantity.name) @if quantity.steady { ", steady state" } }
+                            dt { (quantity.name) (quantity.window.suffix()) }
                             dd { (quantity.show(reading)) }
                         }
                     }

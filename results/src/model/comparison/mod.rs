@@ -1,5 +1,6 @@
 //! Runs of several systems or configurations under the same load and faults, side by side.
 
+mod remarks;
 pub(crate) mod rows;
 pub(crate) mod statistics;
 pub(crate) mod summary;
@@ -16,7 +17,7 @@ use serde::Serialize;
 use crate::html::comparison::{render, standalone};
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
-use crate::{RunVerdict, StoreError};
+use crate::{NoteKind, RunFolder, RunVerdict, StoreError};
 use rows::{PLOTS, Row};
 
 /// The runs that are compared. Stored as `comparison.json`.
@@ -28,7 +29,7 @@ pub struct Comparison {
     pub command: String,
     /// One sentence that describes the setup of all runs.
     pub setup: String,
-    /// The name of the parameter that `--vary` changes between runs, if any.
+    /// The names of the settings that `--vary` changes between runs, if any.
     pub varied: Option<String>,
     /// How many runs were planned.
     pub planned: u64,
@@ -39,16 +40,22 @@ pub struct Comparison {
 /// The configuration that a run tests. Runs with the same condition differ only in their seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Condition {
-    /// The system, as the command line names it.
+    /// The name of the system.
     pub system: String,
     /// The workload.
     pub workload: String,
-    /// The value of the varied parameter.
+    /// The values of the varied settings.
     pub value: Option<String>,
     /// The fault and its target.
     pub fault: String,
     /// Target rate in requests per second.
     pub rate: u32,
+    /// The settings that the user has not varied, by name. Columns that differ in them are not compared.
+    pub settings: BTreeMap<String, String>,
+    /// Whether the user has said which nodes the fault targets. Otherwise columns are compared only if it hit
+    /// the same roles.
+    #[serde(skip)]
+    pub has_fixed_target: bool,
 }
 
 /// The verdict and the measurements of one run in a comparison.
@@ -60,9 +67,18 @@ pub struct MeasuredRun {
     pub(crate) seed: u64,
     pub(crate) valid: Validity,
     pub(crate) summary: String,
+    /// What the checkers have verified, each as a sentence.
+    pub promises: Vec<String>,
+    /// Why the system need not survive the faults of this run, if it need not.
+    pub beyond_promises: Option<String>,
+    /// Whether clients have seen a violation. That leaves out invariants, which may assume an intact disk.
+    #[serde(rename = "damaged")]
+    pub(crate) is_damaged: bool,
+    /// The role of each node that the first fault has targeted.
+    pub(crate) targets: Vec<String>,
     /// Whether the run finished and its fault was injected. Only such runs count for medians.
     pub(crate) complete: bool,
-    /// Path of the report, relative to the folder of all runs.
+    /// Path of the report, relative to the folder of the comparison.
     pub(crate) report: Option<String>,
     pub(crate) starved: bool,
     /// The metrics and the figures, by their keys.
@@ -80,7 +96,15 @@ impl MeasuredRun {
         let had_fault =
             verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
         let measurement = *verdict.measurement.unwrap_or_default();
+        let beyond_promises = verdict.notes.iter().find(|note| note.kind == NoteKind::BeyondPromises);
         MeasuredRun {
+            promises: Vec::new(),
+            beyond_promises: beyond_promises.map(|note| note.text.clone()),
+            is_damaged: verdict
+                .checkers
+                .iter()
+                .any(|row| row.valid == Validity::Invalid && row.checker != "invariants"),
+            targets: measurement.targets.clone(),
             condition,
             system_version,
             seed,
@@ -94,13 +118,28 @@ impl MeasuredRun {
             measurement,
         }
     }
+
+    /// The verdict that counts for the comparison. Damage beyond the promises of a system is a result of the
+    /// experiment, and no failure.
+    pub(crate) fn validity(&self) -> Validity {
+        let has_result = self.complete || self.valid == Validity::Invalid;
+        if self.beyond_promises.is_some() && has_result { Validity::Valid } else { self.valid }
+    }
 }
 
 impl Comparison {
+    /// Creates a new folder in `out` for a comparison and its runs, and points `latest` to it.
+    pub fn create_folder(out: &Path) -> Result<PathBuf, StoreError> {
+        let folder = RunFolder::create_fresh(out, "comparison")?.path().to_owned();
+        let nodes = folder.join("nodes");
+        std::fs::remove_dir(&nodes).map_err(StoreError::io(&nodes, "removing"))?;
+        Ok(folder)
+    }
+
     /// The worst verdict; unknown at best if runs are missing.
     pub fn valid(&self) -> Validity {
         let missing = (self.planned > self.runs.len() as u64).then_some(Validity::Unknown);
-        self.runs.iter().map(|run| run.valid).chain(missing).max().unwrap_or(Validity::Unknown)
+        self.runs.iter().map(MeasuredRun::validity).chain(missing).max().unwrap_or(Validity::Unknown)
     }
 
     /// The content of `comparison.json`: the runs, and their medians.
@@ -109,9 +148,10 @@ impl Comparison {
         struct Document<'a> {
             #[serde(flatten)]
             comparison: &'a Comparison,
+            differences: Vec<String>,
             rows: Vec<Row<'a>>,
         }
-        Document { comparison: self, rows: self.rows() }
+        Document { comparison: self, differences: self.differences(), rows: self.rows() }
     }
 
     /// Writes `comparison.html`, `.json`, `.csv`, `.md` and the plots into this folder, and returns the path

@@ -1,23 +1,26 @@
 //! The medians of a comparison as data. Tables, plots and `comparison.json` are made from these rows.
 
+use std::collections::BTreeSet;
+
+use rashomon_core::figure::Unit;
 use serde::Serialize;
 
 use super::statistics::Estimate;
 use super::{Comparison, MeasuredRun, grouped};
-use crate::model::measurement::{Metric, Quantity, Reading, joined};
+use crate::model::measurement::{Metric, Quantity, Reading, Window, joined};
 
 /// The title of the section about the time before the fault.
 pub(crate) const STEADY: &str = "steady state";
 /// The folder of the plots, beside `comparison.html`.
 pub(super) const PLOTS: &str = "plots";
 
-/// One quantity under one fault, or in the steady state.
+/// One quantity in the steady state, or in one window of a fault.
 #[derive(Serialize)]
 pub(crate) struct Row<'a> {
     pub(crate) section: &'a str,
     #[serde(flatten)]
     pub(crate) quantity: Quantity,
-    /// The file with the plot, relative to the folder of the runs.
+    /// The file with the plot, relative to the folder of the comparison.
     pub(crate) plot: String,
     /// A median for each system and value for which the quantity was observed.
     pub(crate) cells: Vec<Median<'a>>,
@@ -48,13 +51,17 @@ impl Comparison {
             grouped(self.runs.iter().filter(|run| run.complete), |condition| condition.fault.as_str());
         // In a simulation, runs with the same seed share their steady state. Use the runs of only one
         // fault, so that the samples are independent.
-        let steady = faults.first().map(|(_, runs)| (STEADY, runs, true));
-        let sections = steady.into_iter().chain(faults.iter().map(|(fault, runs)| (*fault, runs, false)));
-        let quantities = self.quantities();
+        let steady = faults.first().map(|(_, runs)| (STEADY, runs, Window::Steady));
+        let of_faults = faults.iter().flat_map(|(fault, runs)| {
+            [Window::Total, Window::During, Window::After].map(|window| (*fault, runs, window))
+        });
+        let mut quantities = self.quantities();
+        // It covers the whole run, and so depends on the length of the steady state.
+        quantities.retain(|quantity| quantity.key != Metric::P99.to_string());
         let mut rows = Vec::new();
-        for (section, runs, is_steady) in sections {
+        for (section, runs, window) in steady.into_iter().chain(of_faults) {
             let groups = grouped(runs.iter().copied(), |condition| (&condition.system, &condition.value));
-            for quantity in quantities.iter().filter(|quantity| quantity.steady == is_steady) {
+            for quantity in quantities.iter().filter(|quantity| quantity.window == window) {
                 let cells = groups.iter().filter_map(|(_, runs)| Median::of(quantity, runs)).collect();
                 let plot = format!("{PLOTS}/{}.{}.svg", joined(section, "-"), quantity.key);
                 rows.push(Row { section, quantity: quantity.clone(), plot, cells });
@@ -78,8 +85,55 @@ impl Comparison {
                 next = known.unwrap_or(next) + 1;
             }
         }
-        let metrics = Metric::STEADY.into_iter().chain(Metric::FAULT).map(Metric::quantity);
-        metrics.chain(figures.into_iter().cloned()).collect()
+        let metrics: BTreeSet<Metric> =
+            self.runs.iter().flat_map(|run| run.measurement.readings.keys().copied()).collect();
+        metrics.into_iter().map(Metric::quantity).chain(figures.into_iter().cloned()).collect()
+    }
+
+    /// The rows that tables and the page show, and a sentence about those that are left out because they are
+    /// zero in every run. Rows that only repeat another one are left out too.
+    pub(crate) fn shown_rows(&self) -> (Vec<Row<'_>>, Option<String>) {
+        let (zero, mut rows): (Vec<Row<'_>>, Vec<Row<'_>>) = self.rows().into_iter().partition(Row::is_zero);
+        rows.dedup_by(|row, previous| row.repeats(previous));
+        let mut names: Vec<String> = Vec::new();
+        for row in &zero {
+            let name = &row.quantity.name;
+            let is_shown_elsewhere = rows.iter().any(|other| other.quantity.name == *name);
+            let text = if is_shown_elsewhere { format!("{name} ({})", row.heading()) } else { name.clone() };
+            if !names.contains(&text) {
+                names.push(text);
+            }
+        }
+        (
+            rows,
+            (!names.is_empty()).then(|| format!("Zero in every run that shows them: {}.", names.join(", "))),
+        )
+    }
+}
+
+impl Row<'_> {
+    /// The heading above the row: `kill leader, during the fault`.
+    pub(crate) fn heading(&self) -> String {
+        match self.quantity.window {
+            Window::Steady => self.section.to_owned(),
+            window => format!("{}{}", self.section, window.suffix()),
+        }
+    }
+
+    fn readings(&self) -> impl Iterator<Item = Option<&Reading>> {
+        let runs = self.cells.iter().flat_map(|cell| &cell.complete);
+        runs.map(|run| run.readings.get(&self.quantity.key))
+    }
+
+    fn is_zero(&self) -> bool {
+        self.readings().flatten().all(|reading| *reading == Reading::exact(0.0))
+    }
+
+    /// Whether both rows have the same times in every run. Counts and shares may be equal by chance.
+    fn repeats(&self, other: &Row<'_>) -> bool {
+        self.heading() == other.heading()
+            && [self, other].iter().all(|row| row.quantity.unit == Unit::Milliseconds)
+            && self.readings().eq(other.readings())
     }
 }
 

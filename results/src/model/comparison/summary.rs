@@ -1,29 +1,28 @@
-//! The tables of medians, as the terminal, Markdown and the page show them.
+//! The table of medians, as the terminal, Markdown and the page show it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::Validity;
 use rashomon_core::figure::Better;
 
-use super::rows::{Median, Row, STEADY};
-use super::statistics::{Difference, Estimate};
+use super::remarks::{have_same_roles, show_targets};
+use super::rows::{Median, Row};
+use super::statistics::Difference;
 use super::{Comparison, Condition, MeasuredRun, grouped};
-use crate::model::measurement::{Metric, Quantity, Reading};
-use crate::text::describe;
+use crate::model::measurement::{Metric, Quantity, Reading, Window};
 
-pub(crate) const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
-    first column: ↑ higher, ↓ lower, ≈ within the noise; no mark if lower bounds or fewer than five runs leave it open. ≥ is a \
-    lower bound: the end was not observed. A dash means that the runs did not show the figure.";
-/// Maximum number of runs whose verdicts are listed.
-const MAX_VERDICTS: usize = 10;
+const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
+    first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within the noise; no mark if that is \
+    open. ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the figure.";
 
-/// A table with a column for each system, or for each value if there is one system.
+/// A table with a column for each system and value.
 pub(crate) struct Summary<'a> {
     pub(crate) title: String,
     pub(crate) columns: Vec<(String, Vec<&'a MeasuredRun>)>,
-    /// The titles and rows of the table's sections: one for the time before the fault, and one for each
-    /// fault.
-    pub(crate) sections: Vec<(&'a str, Vec<Line>)>,
+    /// The headings and rows of the table's sections: the steady state, and each window of each fault.
+    pub(crate) sections: Vec<(String, Vec<Line>)>,
+    /// The paragraphs below the table.
+    pub(crate) footnotes: Vec<String>,
 }
 
 /// The name of a row, and a cell for each column.
@@ -55,133 +54,102 @@ impl Comparison {
         format!("{}{}", condition.system, value.unwrap_or_default())
     }
 
-    pub(crate) fn summaries(&self) -> Vec<Summary<'_>> {
-        let rows = self.rows();
+    /// The runs of each column.
+    pub(super) fn columns(&self) -> Vec<Vec<&MeasuredRun>> {
+        let columns = grouped(&self.runs, |condition| (&condition.system, &condition.value));
+        columns.into_iter().map(|(_, runs)| runs).collect()
+    }
+
+    pub(crate) fn summary(&self) -> Summary<'_> {
         let varied = self.varied.as_deref().unwrap_or_default();
-        if let [(system, _)] = grouped(&self.runs, |condition| &condition.system)[..]
-            && self.varied.is_some()
-        {
-            let columns = grouped(&self.runs, |condition| condition.value.clone().unwrap_or_default());
-            return vec![Summary::new(format!("{system}, {varied}"), columns, &rows)];
-        }
-        let values = grouped(&self.runs, |condition| condition.value.as_ref()).into_iter();
-        values
-            .map(|(value, runs)| {
-                let title = value.map(|value| format!("{varied}={value}")).unwrap_or_default();
-                Summary::new(title, grouped(runs, |condition| condition.system.clone()), &rows)
-            })
-            .collect()
-    }
-
-    /// Caveats to show with the numbers.
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        let complete = self.runs.iter().filter(|run| run.complete).count() as u64;
-        if complete < self.planned {
-            warnings.push(format!(
-                "Only {complete} of {} runs are complete and count for the medians.",
-                self.planned
-            ));
-        }
-        let starved = self.runs.iter().filter(|run| run.starved).count();
-        if starved > 0 {
-            warnings.push(format!(
-                "The machine was starved in {starved} of {} runs. Their numbers have a *, are not compared, and pass \
-                 no limit. Stop other work, and measure again.",
-                self.runs.len()
-            ));
-        }
-        if grouped(&self.runs, |condition| &condition.workload).len() > 1 {
-            let text = "There is no common workload, so each system runs its own. Rows that depend on the workload \
-                are not comparable, and mark no difference.";
-            warnings.push(text.to_owned());
-        }
-        if self.runs.windows(2).all(|pair| pair[0].seed == pair[1].seed) {
-            warnings.push(
-                "Each number is from one run. Use --seeds 5 to see which differences are noise.".to_owned(),
-            );
-        }
-        for ((subject, rate), runs) in
-            grouped(&self.runs, |condition| (self.subject(condition), condition.rate))
-        {
-            if Estimate::of(runs.iter().filter_map(|run| run.reading(Metric::Throughput)))
-                .is_some_and(|served| served.median.value < 0.8 * f64::from(rate))
-            {
-                warnings.push(format!(
-                    "{subject} served well below {rate} requests per second without a fault, so its latencies may be those of a \
-                     growing queue. Try a lower --rate or a higher --concurrency."
-                ));
-            }
-        }
-        let mut failed: Vec<&MeasuredRun> =
-            self.runs.iter().filter(|run| run.valid != Validity::Valid).collect();
-        failed.sort_by_key(|run| std::cmp::Reverse(run.valid));
-        warnings.extend(failed.iter().take(MAX_VERDICTS).map(
-            |MeasuredRun { condition, seed, valid, summary, .. }| {
-                format!(
-                    "{}, {}, seed {seed} is {valid}: {}",
-                    self.subject(condition),
-                    condition.fault,
-                    describe::clean(summary, 300)
-                )
-            },
-        ));
-        warnings
-    }
-}
-
-impl<'a> Summary<'a> {
-    fn new(title: String, columns: Vec<(String, Vec<&'a MeasuredRun>)>, rows: &[Row<'a>]) -> Summary<'a> {
-        let runs: Vec<&[&MeasuredRun]> = columns.iter().map(|(_, runs)| &runs[..]).collect();
+        let systems = grouped(&self.runs, |condition| &condition.system);
+        let title = match &systems[..] {
+            [(system, _)] if self.varied.is_some() => format!("{system}, {varied}"),
+            _ => varied.to_owned(),
+        };
+        let heading = |Condition { system, value, .. }: &Condition| match value {
+            Some(value) if systems.len() == 1 => value.clone(),
+            Some(value) => format!("{system}, {value}"),
+            None => system.clone(),
+        };
+        let columns = self.columns();
+        let base = |runs: &Vec<&MeasuredRun>| {
+            let has_same_value =
+                |other: &Vec<&MeasuredRun>| other[0].condition.value == runs[0].condition.value;
+            columns.iter().position(|other| systems.len() == 1 || has_same_value(other)).unwrap_or(0)
+        };
+        let bases: Vec<usize> = columns.iter().map(base).collect();
+        let (rows, zero) = self.shown_rows();
         let mut sections = Vec::new();
-        for rows in rows.chunk_by(|one, next| one.section == next.section) {
-            let section = rows[0].section;
-            let mut lines: Vec<Line> = rows.iter().filter_map(|row| line(row, &runs)).collect();
-            if section != STEADY {
-                lines.extend(labels(section, &runs));
+        for rows in rows.chunk_by(|one, next| one.heading() == next.heading()) {
+            let mut lines: Vec<Line> = rows.iter().map(|row| line(row, &columns, &bases)).collect();
+            if rows[0].quantity.window == Window::Total {
+                lines.splice(
+                    ..0,
+                    words("target", rows[0].section, &columns, |run| show_targets(&run.targets)),
+                );
+                lines.extend(labels(rows[0].section, &columns));
             }
-            sections.push((section, lines));
+            sections.push((rows[0].heading(), lines));
         }
-        sections.retain(|(_, lines)| !lines.is_empty());
-        Summary { title, columns, sections }
+        Summary {
+            title,
+            columns: columns.into_iter().map(|runs| (heading(&runs[0].condition), runs)).collect(),
+            sections,
+            footnotes: zero.into_iter().chain(self.promises()).chain([LEGEND.to_owned()]).collect(),
+        }
     }
 }
 
 /// The worst verdict, and how many runs have it: `5/5 valid`.
 pub(crate) fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
-    let worst = runs.iter().map(|run| run.valid).max().unwrap_or(Validity::Unknown);
-    let count = runs.iter().filter(|run| run.valid == worst).count();
+    let worst = runs.iter().map(|run| run.validity()).max().unwrap_or(Validity::Unknown);
+    if worst == Validity::Valid && runs.iter().all(|run| run.beyond_promises.is_some()) {
+        let damaged = runs.iter().filter(|run| run.is_damaged).count();
+        let class = if damaged > 0 { Validity::Unknown } else { Validity::Valid };
+        return (class, format!("{damaged}/{} damaged", runs.len()));
+    }
+    let count = runs.iter().filter(|run| run.validity() == worst).count();
     (worst, format!("{count}/{} {worst}", runs.len()))
 }
 
-/// The cells of a row for these columns; `None` if all are empty.
-fn line(row: &Row<'_>, columns: &[&[&MeasuredRun]]) -> Option<Line> {
-    let median = |runs: &&[&MeasuredRun]| {
+/// The cells of a row. `bases` has for each column the position of the column with which it is compared.
+fn line(row: &Row<'_>, columns: &[Vec<&MeasuredRun>], bases: &[usize]) -> Line {
+    let median = |runs: &Vec<&MeasuredRun>| {
         let Condition { system, value, .. } = &runs[0].condition;
         row.cells.iter().find(|cell| cell.system == system && cell.value == value.as_deref())
     };
     let medians: Vec<Option<&Median<'_>>> = columns.iter().map(median).collect();
-    let cells = medians.iter().enumerate().map(|(position, median)| match median {
-        Some(median) => Cell::new(&row.quantity, median, medians[0].filter(|_| position > 0)),
+    let cells = medians.iter().zip(bases).enumerate().map(|(position, (median, base))| match median {
+        Some(median) => Cell::new(&row.quantity, median, medians[*base].filter(|_| position != *base)),
         None => Cell::words(&[]),
     });
-    medians.iter().any(Option::is_some).then(|| (row.quantity.name.clone(), cells.collect()))
+    (row.quantity.name.clone(), cells.collect())
 }
 
-/// The rows of the results that are words.
-fn labels(fault: &str, columns: &[&[&MeasuredRun]]) -> Vec<Line> {
-    let counts = |run: &&&MeasuredRun| run.complete && run.condition.fault == fault;
-    let runs = columns.iter().copied().flatten().filter(counts);
-    let names: BTreeSet<&String> = runs.flat_map(|run| run.labels.keys()).collect();
-    let line = |name: &String| {
-        let cell = |runs: &&[&MeasuredRun]| {
-            Cell::words(
-                &runs.iter().filter(counts).filter_map(|run| run.labels.get(name)).collect::<Vec<_>>(),
-            )
-        };
-        (name.clone(), columns.iter().map(cell).collect())
+/// The rows of the labels that the runs with this fault have.
+fn labels(fault: &str, columns: &[Vec<&MeasuredRun>]) -> Vec<Line> {
+    let names: BTreeSet<&String> = columns.iter().flatten().flat_map(|run| run.labels.keys()).collect();
+    let line = |name: &String| words(name, fault, columns, |run| run.labels.get(name).cloned());
+    names.into_iter().filter_map(line).collect()
+}
+
+/// A row of results that are words. `None` if no run with this fault has one.
+fn words(
+    name: &str,
+    fault: &str,
+    columns: &[Vec<&MeasuredRun>],
+    result: impl Fn(&MeasuredRun) -> Option<String>,
+) -> Option<Line> {
+    let results = |runs: &Vec<&MeasuredRun>| -> Vec<String> {
+        runs.iter()
+            .filter(|run| run.complete && run.condition.fault == fault)
+            .filter_map(|run| result(run))
+            .collect()
     };
-    names.into_iter().map(line).collect()
+    let results: Vec<Vec<String>> = columns.iter().map(results).collect();
+    let cells = results.iter().map(|results| Cell::words(results));
+    results.iter().any(|results| !results.is_empty()).then(|| (name.to_owned(), cells.collect()))
 }
 
 impl Cell {
@@ -204,7 +172,7 @@ impl Cell {
     }
 
     /// The results of some runs in words. If they differ, each has the number of its runs.
-    fn words(results: &[&String]) -> Cell {
+    fn words(results: &[String]) -> Cell {
         let mut counts = BTreeMap::<&str, usize>::new();
         for result in results {
             *counts.entry(result).or_default() += 1;
@@ -222,7 +190,9 @@ impl Cell {
 fn difference(quantity: &Quantity, median: &Median<'_>, base: &Median<'_>) -> Difference {
     let is = |metric: Metric| metric.to_string() == quantity.key;
     let [own, other] = [median, base].map(|median| &median.complete[0].condition);
-    if median.starved || base.starved || own.workload != other.workload && !is(Metric::Election) {
+    let is_fair = own.settings == other.settings
+        && (quantity.window == Window::Steady || have_same_roles(&median.complete, &base.complete));
+    if median.starved || base.starved || !is_fair {
         return Difference::Undecided;
     }
     // Outages and recoveries are seen only through requests, which are up to twice their mean interval apart.

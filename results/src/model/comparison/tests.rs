@@ -17,9 +17,18 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
             RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), Totals::default(), Ended::TimeLimit);
         let measurement = verdict.measurement.get_or_insert_default();
         measurement.starved = system == "busy";
+        measurement.targets = vec![if system == "other-role" { "follower" } else { "leader" }.to_owned()];
         measurement.add(&figures);
         let (system, workload) = (system.to_owned(), workload.to_owned());
-        let condition = Condition { system, workload, value: None, fault: "kill one".to_owned(), rate: 10 };
+        let condition = Condition {
+            settings: [("workload".to_owned(), workload.clone())].into(),
+            system,
+            workload,
+            value: None,
+            fault: "kill one".to_owned(),
+            rate: 10,
+            has_fixed_target: false,
+        };
         runs.extend(
             (0..5).map(|seed| MeasuredRun::new(condition.clone(), String::new(), seed, verdict.clone())),
         );
@@ -28,20 +37,25 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
     Comparison { version: 1, command: String::new(), setup: String::new(), varied: None, planned, runs }
 }
 
-const SYSTEMS: [(&str, &str, f64); 5] = [
+const SYSTEMS: [(&str, &str, f64); 6] = [
     ("base", "set", 1.0),
     ("a<b", "set", 2.0),
     ("busy", "set", 3.0),
     ("own", "bank", 4.0),
     ("none", "set", f64::NAN),
+    ("other-role", "set", 5.0),
 ];
 
 #[test]
 fn only_comparable_cells_mark_a_difference() {
     let text = comparison(&SYSTEMS).markdown();
-    for part in
-        ["| hops | 1 | 2 ↑ | 3 * | 4 | - |", "| level | strict |", "starved in 5 of 25", "no common workload"]
-    {
+    for part in [
+        "| hops | 1 | 2 ↑ | 3 * | 4 | - | 5 |",
+        "| level | strict |",
+        "starved in 5 of 30",
+        "bank for own",
+        "different roles",
+    ] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
@@ -63,12 +77,12 @@ fn a_figure_is_in_every_file() {
     let row = &serde_json::from_str::<serde_json::Value>(&read("comparison.json")).unwrap()["rows"][0];
     assert_eq!(
         (row["cells"].as_array().unwrap().len(), &row["cells"][1]["median"]["value"]),
-        (4, &2.0.into())
+        (5, &2.0.into())
     );
     let plot = read(row["plot"].as_str().unwrap());
     assert!(plot.starts_with("<svg xmlns") && plot.contains("a&lt;b") && plot.contains(">3 *<"), "{plot}");
     assert!(read("comparison.html").contains(r#"<span class="worse">2 ↑"#));
     let csv = read("comparison.csv");
     assert!(csv.contains(",hops,level,lower_bounds\n") && csv.contains(",2,\"strict\",\n"), "{csv}");
-    assert!(csv.ends_with(",,\"strict\",\n"), "{csv}");
+    assert!(csv.contains(",,\"strict\",\n"), "{csv}");
 }

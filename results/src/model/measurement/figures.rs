@@ -1,14 +1,18 @@
 //! The measurement of a run, and how the samples of figures become a part of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use rashomon_core::Time;
 use rashomon_core::figure::{Figures, Period, Sample, Statistic};
 use serde::{Deserialize, Serialize};
 
 use super::observations::Curve;
-use super::{Metric, Quantity, Reading};
+use super::{Metric, Quantity, Reading, Window};
+
+/// The role of the leader in [`Measurement::targets`].
+pub const LEADER: &str = "leader";
 
 /// The measured values of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -23,7 +27,11 @@ pub struct Measurement {
     pub labels: BTreeMap<String, String>,
     /// Whether other work on the machine has delayed the run so much that its times mean little.
     pub starved: bool,
-    pub(super) phases: Phases,
+    /// Whether requests were waiting for a free client at the end of the steady state.
+    pub is_behind: bool,
+    /// The role of each node that the first fault has targeted: `leader`, `follower`, or a role of the system.
+    pub targets: Vec<String>,
+    pub(super) windows: Windows,
     #[serde(skip)]
     pub(crate) curve: Curve,
 }
@@ -39,43 +47,63 @@ pub struct Measured {
     pub reading: Reading,
 }
 
-/// When the phases of a measured run took place.
+/// When the windows of a measured run were.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Phases {
+pub(super) struct Windows {
     /// The steady state, if the run had one.
     pub(super) steady: Option<Range<Time>>,
-    /// From the first injection to the last healing, if the run had a fault.
-    pub(super) faults: Option<Range<Time>>,
+    /// From the injection of each fault to its healing, in the order of the injections.
+    pub(super) faults: Vec<Range<Time>>,
 }
 
-impl Phases {
-    /// The spans of time of a figure's two values: that of the steady state, and the other one.
-    fn spans(&self, period: Period) -> [Option<Range<Time>>; 2] {
-        let since_fault = self.faults.as_ref().map(|faults| faults.start..Time::MAX);
-        match period {
+impl Windows {
+    /// The window of a moment. `None` in the warm-up, and just before the first fault.
+    pub(super) fn at(&self, time: Time) -> Option<Window> {
+        let Some(first) = self.faults.first() else {
             // Without a fault, work that ends after the clients have stopped belongs to the steady state.
-            Period::Phases if self.faults.is_none() => {
-                [Some(self.steady.as_ref().map_or(Time::ZERO, |steady| steady.start)..Time::MAX), None]
+            return self.steady.as_ref().is_none_or(|steady| steady.start <= time).then_some(Window::Steady);
+        };
+        if time < first.start {
+            self.steady.as_ref().is_some_and(|steady| steady.contains(&time)).then_some(Window::Steady)
+        } else if self.faults.iter().any(|fault| fault.contains(&time)) {
+            Some(Window::During)
+        } else {
+            Some(Window::After)
+        }
+    }
+
+    /// How long a window has lasted between the first fault and `end`.
+    pub(super) fn length(&self, window: Window, end: Time) -> Duration {
+        let edges = self.faults.iter().flat_map(|fault| [fault.start, fault.end]);
+        let edges: Vec<Time> =
+            edges.filter(|edge| *edge < end).chain([end]).collect::<BTreeSet<_>>().into_iter().collect();
+        let spans = edges.windows(2).filter(|span| self.at(span[0]) == Some(window));
+        spans.map(|span| span[1].since(span[0])).sum()
+    }
+
+    /// The window for which a sample of a figure counts.
+    fn of_sample(&self, period: Period, time: Time) -> Option<Window> {
+        match period {
+            Period::Windows => self.at(time),
+            Period::SinceFault => {
+                self.faults.first().filter(|first| first.start <= time).map(|_| Window::Total)
             }
-            Period::Phases => [self.steady.clone(), since_fault],
-            Period::SinceFault => [None, since_fault],
-            Period::DuringFault => [None, self.faults.clone()],
-            Period::WholeRun => [None, Some(Time::ZERO..Time::MAX)],
+            Period::WholeRun => Some(Window::Total),
         }
     }
 }
 
 impl Measurement {
-    /// Adds the value of each figure, for each span of time in which it has samples. Of two values with the
+    /// Adds the value of each figure, for each window in which it has samples. Of two values with the
     /// same key, the first one stays.
     pub fn add(&mut self, figures: &Figures) {
         self.labels.extend(figures.labels.clone());
         for (figure, samples) in &figures.series {
-            for (span, is_steady) in self.phases.spans(figure.period).into_iter().zip([true, false]) {
-                let Some(span) = span else { continue };
-                let samples: Vec<&Sample> =
-                    samples.iter().filter(|sample| span.contains(&sample.at)).collect();
-                let quantity = Quantity::of(figure, is_steady);
+            for window in [Window::Steady, Window::During, Window::After, Window::Total] {
+                let counts =
+                    |sample: &&Sample| self.windows.of_sample(figure.period, sample.at) == Some(window);
+                let samples: Vec<&Sample> = samples.iter().filter(counts).collect();
+                let quantity = Quantity::of(figure, window);
                 if let Some(reading) = reduce(figure.statistic, &samples)
                     && self.all().all(|other| other.quantity.key != quantity.key)
                 {

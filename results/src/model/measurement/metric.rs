@@ -3,13 +3,13 @@
 use rashomon_core::figure::{Better, Unit};
 use serde::{Deserialize, Serialize};
 
-use super::{Quantity, Reading};
+use super::{Quantity, Reading, Window};
 
 /// A quantity that the harness itself measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Metric {
     /// Successful operations per second in the steady state.
-    #[serde(rename = "ok_per_second")]
+    #[serde(rename = "steady_ok_per_second")]
     Throughput,
     /// The median latency before the first fault, measured from when each request was scheduled to be sent.
     #[serde(rename = "steady_median_ms")]
@@ -48,55 +48,59 @@ pub enum Metric {
     /// includes the time that a request waited for a free client.
     #[serde(rename = "p99_ms")]
     P99,
-    /// The 99th percentile of the latency of successful requests, from when they were sent.
-    #[serde(rename = "p99_sent_ms")]
-    P99Sent,
-    /// How many operations failed or have an unknown outcome.
+    /// How many operations failed or have an unknown outcome, since the first fault if there is one.
     #[serde(rename = "errors")]
     Errors,
+    /// Successful operations per second while a fault is active.
+    #[serde(rename = "during_ok_per_second")]
+    DuringThroughput,
+    /// The median latency of the requests that were scheduled while a fault was active.
+    #[serde(rename = "during_median_ms")]
+    DuringMedian,
+    /// The 99th percentile of that latency.
+    #[serde(rename = "during_p99_ms")]
+    DuringP99,
+    /// Successful operations per second after a fault.
+    #[serde(rename = "after_ok_per_second")]
+    AfterThroughput,
+    /// The median latency of the requests that were scheduled after a fault.
+    #[serde(rename = "after_median_ms")]
+    AfterMedian,
+    /// The 99th percentile of that latency.
+    #[serde(rename = "after_p99_ms")]
+    AfterP99,
 }
 
 impl Metric {
-    /// The steady-state and cost metrics.
-    pub(crate) const STEADY: [Metric; 8] = [
-        Metric::Throughput,
-        Metric::SteadyMedian,
-        Metric::SteadyP99,
-        Metric::Messages,
-        Metric::Bytes,
-        Metric::Syncs,
-        Metric::Cpu,
-        Metric::Memory,
-    ];
-    /// The metrics that show the effect of faults.
-    pub(crate) const FAULT: [Metric; 7] = [
-        Metric::Outage,
-        Metric::WriteOutage,
-        Metric::Election,
-        Metric::Recovery,
-        Metric::P99,
-        Metric::P99Sent,
-        Metric::Errors,
-    ];
-
     /// The human-readable name.
     pub fn label(self) -> &'static str {
+        self.definition().0
+    }
+
+    fn definition(self) -> (&'static str, Unit, Window) {
+        use Unit::{Bytes, Milliseconds, Number, PerSecond};
+        use Window::{After, During, Steady, Total};
         match self {
-            Metric::Throughput => "throughput",
-            Metric::SteadyMedian => "median latency",
-            Metric::SteadyP99 => "p99 latency",
-            Metric::Messages => "messages per op",
-            Metric::Bytes => "bytes per op",
-            Metric::Syncs => "syncs per op",
-            Metric::Cpu => "CPU time per op",
-            Metric::Memory => "peak memory",
-            Metric::Outage => "outage",
-            Metric::WriteOutage => "outage of writes",
-            Metric::Election => "new leader after",
-            Metric::Recovery => "recovery",
-            Metric::P99 => "p99 since due",
-            Metric::P99Sent => "p99 since sent",
-            Metric::Errors => "failed or unknown",
+            Metric::Throughput => ("throughput", PerSecond, Steady),
+            Metric::SteadyMedian => ("median latency", Milliseconds, Steady),
+            Metric::SteadyP99 => ("p99 latency", Milliseconds, Steady),
+            Metric::Messages => ("messages per op", Number, Steady),
+            Metric::Bytes => ("bytes per op", Bytes, Steady),
+            Metric::Syncs => ("syncs per op", Number, Steady),
+            Metric::Cpu => ("CPU time per op", Milliseconds, Steady),
+            Metric::Memory => ("peak memory", Bytes, Steady),
+            Metric::Outage => ("outage", Milliseconds, Total),
+            Metric::WriteOutage => ("outage of writes", Milliseconds, Total),
+            Metric::Election => ("new leader after", Milliseconds, Total),
+            Metric::Recovery => ("recovery", Milliseconds, Total),
+            Metric::P99 => ("p99 since due", Milliseconds, Total),
+            Metric::Errors => ("failed or unknown", Number, Total),
+            Metric::DuringThroughput => ("throughput", PerSecond, During),
+            Metric::DuringMedian => ("median latency", Milliseconds, During),
+            Metric::DuringP99 => ("p99 latency", Milliseconds, During),
+            Metric::AfterThroughput => ("throughput", PerSecond, After),
+            Metric::AfterMedian => ("median latency", Milliseconds, After),
+            Metric::AfterP99 => ("p99 latency", Milliseconds, After),
         }
     }
 
@@ -106,27 +110,14 @@ impl Metric {
     }
 
     pub(crate) fn quantity(self) -> Quantity {
-        let unit = match self {
-            Metric::Throughput => Unit::PerSecond,
-            Metric::Messages | Metric::Syncs | Metric::Errors => Unit::Number,
-            Metric::Bytes | Metric::Memory => Unit::Bytes,
-            Metric::SteadyMedian
-            | Metric::SteadyP99
-            | Metric::Cpu
-            | Metric::Outage
-            | Metric::WriteOutage
-            | Metric::Election
-            | Metric::Recovery
-            | Metric::P99
-            | Metric::P99Sent => Unit::Milliseconds,
+        let (name, unit, window) = self.definition();
+        let better = match self {
+            Metric::Throughput | Metric::DuringThroughput => Better::Higher,
+            // It is higher after a longer outage, since clients then catch up.
+            Metric::AfterThroughput => Better::Neither,
+            _ => Better::Lower,
         };
-        Quantity {
-            key: self.to_string(),
-            name: self.label().to_owned(),
-            unit,
-            better: if self == Metric::Throughput { Better::Higher } else { Better::Lower },
-            steady: Metric::STEADY.contains(&self),
-        }
+        Quantity { key: self.to_string(), name: name.to_owned(), unit, better, window }
     }
 }
 

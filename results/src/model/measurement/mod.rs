@@ -13,13 +13,13 @@ mod reading;
 mod recovery;
 mod uptime;
 
-pub use figures::{Measured, Measurement};
+pub use figures::{LEADER, Measured, Measurement};
 pub use metric::Metric;
 pub(crate) use observations::Bucket;
 pub use observations::{Observations, Request};
 pub use outages::{Outage, OutageTracker, min_outage};
-pub use quantity::Quantity;
 pub(crate) use quantity::joined;
+pub use quantity::{Quantity, Window};
 pub use reading::Reading;
 pub use recovery::Recovery;
 pub(crate) use uptime::Uptime;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use rashomon_core::{Time, Usage};
 
-use super::figures::Phases;
+use super::figures::Windows;
 use super::uptime::Service;
-use super::{Measurement, Metric, Reading, Recovery, Uptime, min_outage};
+use super::{Measurement, Metric, Reading, Recovery, Uptime, Window, min_outage};
 
 /// Maximum number of buckets in a curve, and the granularity of their width.
 const MAX_BUCKETS: u64 = 400;
@@ -15,6 +15,8 @@ const BUCKET: Duration = Duration::from_millis(100);
 /// Maximum number of scheduled but unsent requests that are included in latencies. Without a limit, a rate
 /// far beyond what clients can send would exhaust the memory.
 const MAX_UNSENT: u32 = 1_000_000;
+/// A request that waits longer than this for a free client is in a queue.
+const MAX_WAIT: Duration = Duration::from_millis(100);
 
 /// A request that was sent.
 #[derive(Clone, Copy, Debug)]
@@ -133,32 +135,66 @@ impl Observations {
     pub fn measure(&self) -> Measurement {
         let uptime = self.uptime();
         let latencies = self.latencies(&uptime.services);
-        let sent = self.successes().map(|(request, end)| Reading::time(end.since(request.sent)));
-        let errors = self.requests.iter().filter(|request| request.ended.is_some() && !request.is_ok).count();
+        let windows = self.windows();
+        let first_fault = self.faults.first().map_or(self.start, |(from, _)| *from);
+        let is_error = |request: &&Request| {
+            !request.is_ok && !request.is_mismatch && request.ended.is_some_and(|ended| ended >= first_fault)
+        };
+        let errors = self.requests.iter().filter(is_error).count();
         let readings = [
             (Metric::Outage, uptime.outage(self.start, self.end)),
             (Metric::WriteOutage, uptime.services[1].outage(self.start, self.end)),
             (Metric::Election, self.election()),
             (Metric::Recovery, Reading::ranked(self.recoveries.iter().map(Recovery::reading)).pop()),
             (Metric::P99, Reading::percentile(latencies.iter().map(|(_, latency)| *latency), 99)),
-            (Metric::P99Sent, Reading::percentile(sent, 99)),
             (Metric::Errors, Some(Reading::exact(errors as f64))),
         ];
-        let readings = readings.into_iter().chain(self.steady_state(&latencies).into_iter().flatten());
+        let during = [Metric::DuringThroughput, Metric::DuringMedian, Metric::DuringP99];
+        let after = [Metric::AfterThroughput, Metric::AfterMedian, Metric::AfterP99];
+        let readings = readings
+            .into_iter()
+            .chain(self.steady_state(&latencies).into_iter().flatten())
+            .chain(during.into_iter().zip(self.speed(&windows, Window::During, &latencies)))
+            .chain(after.into_iter().zip(self.speed(&windows, Window::After, &latencies)));
         Measurement {
             readings: readings.filter_map(|(metric, reading)| Some((metric, reading?))).collect(),
             curve: self.curve(&latencies),
-            phases: self.phases(),
+            is_behind: self.is_behind(),
+            windows,
             ..Measurement::default()
         }
     }
 
-    fn phases(&self) -> Phases {
-        let healed = self.faults.iter().map(|(_, healed)| healed.unwrap_or(self.end)).max();
-        Phases {
+    /// Whether a request had long been due, and was not sent yet, when the steady state ended.
+    fn is_behind(&self) -> bool {
+        let Some((until, ..)) = self.steady else { return false };
+        let unsent = self.requests.iter().filter(|request| request.sent >= until).map(|request| request.due);
+        unsent.chain(self.unsent).any(|due| until.since(due) > MAX_WAIT)
+    }
+
+    fn windows(&self) -> Windows {
+        Windows {
             steady: self.steady.map(|(until, ..)| self.start..until),
-            faults: self.faults.first().zip(healed).map(|((from, _), healed)| *from..healed),
+            faults: self.faults.iter().map(|(from, healed)| *from..healed.unwrap_or(Time::MAX)).collect(),
         }
+    }
+
+    /// The throughput, the median latency and the 99th percentile during or after the faults.
+    fn speed(
+        &self,
+        windows: &Windows,
+        window: Window,
+        latencies: &[(Time, Reading)],
+    ) -> [Option<Reading>; 3] {
+        let is_within = |time: Time| time <= self.end && windows.at(time) == Some(window);
+        let ok = self.successes().filter(|(_, end)| is_within(*end)).count() as f64;
+        let seconds = windows.length(window, self.end).as_secs_f64();
+        let latencies = || latencies.iter().filter(|(due, _)| is_within(*due)).map(|(_, latency)| *latency);
+        [
+            (seconds > 0.0).then(|| Reading::exact(ok / seconds)),
+            Reading::percentile(latencies(), 50),
+            Reading::percentile(latencies(), 99),
+        ]
     }
 
     fn election(&self) -> Option<Reading> {

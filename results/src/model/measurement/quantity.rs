@@ -8,7 +8,33 @@ use serde::{Deserialize, Serialize};
 use super::Reading;
 use crate::text::describe;
 
-/// A [`Metric`](super::Metric), or a figure in one phase of a run. It is a row of a comparison.
+/// The part of a run that a reading describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Window {
+    /// The steady state before the first fault.
+    Steady,
+    /// The time in which a fault is active.
+    During,
+    /// The time since a fault was healed.
+    After,
+    /// No single window: the reading is a result of the fault or of the run, such as an outage or lost writes.
+    Total,
+}
+
+impl Window {
+    /// The words that follow the name of a fault or of a quantity.
+    pub(crate) fn suffix(self) -> &'static str {
+        match self {
+            Window::Steady => ", steady state",
+            Window::During => ", during the fault",
+            Window::After => ", after the fault",
+            Window::Total => "",
+        }
+    }
+}
+
+/// A [`Metric`](super::Metric), or a figure in one window of a run. It is a row of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantity {
     /// The name in files: `steady_job_duration_ms`.
@@ -19,13 +45,18 @@ pub struct Quantity {
     pub unit: Unit,
     /// Which readings are better.
     pub better: Better,
-    /// Whether the readings describe the steady state.
-    pub steady: bool,
+    /// The part of the run that the readings describe.
+    pub window: Window,
 }
 
 impl Quantity {
-    pub(super) fn of(figure: &Figure, steady: bool) -> Quantity {
-        let prefix = if steady { "steady_" } else { "" };
+    pub(super) fn of(figure: &Figure, window: Window) -> Quantity {
+        let prefix = match window {
+            Window::Steady => "steady_",
+            Window::During => "during_",
+            Window::After => "after_",
+            Window::Total => "",
+        };
         let suffix = match figure.unit {
             Unit::Number => "",
             Unit::Percent => "_percent",
@@ -34,7 +65,7 @@ impl Quantity {
             Unit::PerSecond => "_per_second",
         };
         let key = format!("{prefix}{}{suffix}", joined(&figure.name, "_"));
-        Quantity { key, name: figure.name.to_string(), unit: figure.unit, better: figure.better, steady }
+        Quantity { key, name: figure.name.to_string(), unit: figure.unit, better: figure.better, window }
     }
 
     /// A reading with its unit: `1.25 s`, or `≥ 1.25 s` for a lower bound.

@@ -59,7 +59,7 @@ fn what_lasts_to_the_end_is_a_lower_bound() {
 #[test]
 fn neither_blocked_clients_nor_quick_failures_hide_an_outage() {
     let mut run = run(&[(1000, 2000)], &[]);
-    assert_eq!(shown(&run, [Metric::P99, Metric::P99Sent]), ["905 ms", "5.0 ms"]);
+    assert_eq!(shown(&run, [Metric::P99]), ["905 ms"]);
     for request in &mut run.requests[100..200] {
         *request = Request { sent: request.due, ended: Some(request.due), is_ok: false, ..*request };
     }
@@ -114,14 +114,14 @@ fn rare_writes_are_no_outage_unless_they_fail() {
 }
 
 #[test]
-fn a_figure_has_a_value_for_each_span_in_which_it_was_observed() {
+fn a_figure_has_a_value_for_each_window_in_which_it_was_observed() {
     let steady = Some((ms(2000), Usage::default(), Usage::default()));
     let mut measurement = Observations { start: ms(500), steady, ..run(&[], &[(3000, 5000)]) }.measure();
     let mut figures = Figures::default();
     for figure in [
         Figure::new("mean", Unit::Number, Statistic::Mean),
         Figure::new("sum", Unit::Number, Statistic::Sum).over(Period::WholeRun),
-        Figure::new("last", Unit::Percent, Statistic::Last).over(Period::DuringFault),
+        Figure::new("last", Unit::Percent, Statistic::Last),
         Figure::new("max", Unit::Bytes, Statistic::Max).over(Period::SinceFault),
     ] {
         for (at, value) in [(100, 50.0), (1000, 1.0), (4000, 2.0), (3500, 4.0), (11_000, 9.0), (1, f64::NAN)]
@@ -136,8 +136,25 @@ fn a_figure_has_a_value_for_each_span_in_which_it_was_observed() {
         |Measured { quantity, reading }: &Measured| format!("{} {}", quantity.key, quantity.show(*reading));
     assert_eq!(
         measurement.figures.iter().map(show).collect::<Vec<_>>(),
-        ["steady_mean 1", "mean 5", "sum 66", "last_percent 2%", "max_bytes 9 B", "repair_time_ms ≥ 2.00 s"]
+        [
+            "steady_mean 1",
+            "during_mean 3",
+            "after_mean 9",
+            "sum 66",
+            "steady_last_percent 1%",
+            "during_last_percent 2%",
+            "after_last_percent 9%",
+            "max_bytes 9 B",
+            "after_repair_time_ms ≥ 2.00 s"
+        ]
     );
     let stored: Measurement = serde_json::from_str(&serde_json::to_string(&measurement).unwrap()).unwrap();
     assert_eq!(Measurement { curve: measurement.curve.clone(), ..stored }, measurement);
+}
+
+#[test]
+fn each_window_has_its_own_throughput_and_latency() {
+    let run = run(&[(1000, 2000)], &[(1000, 2000)]);
+    assert_eq!(shown(&run, [Metric::DuringThroughput, Metric::DuringMedian]), ["0", "505 ms"]);
+    assert_eq!(shown(&run, [Metric::AfterThroughput, Metric::AfterMedian]), ["113/s", "5.0 ms"]);
 }

@@ -408,7 +408,7 @@ pub(crate) fn is_statistic(row: &Verdict) -> bool {
 }
 
 /// The results of the checkers without those that are only statistics. If all are statistics, returns all.
-pub(crate) fn checks(rows: &[Verdict]) -> impl Iterator<Item = &Verdict> {
+pub fn checks(rows: &[Verdict]) -> impl Iterator<Item = &Verdict> {
     let has_checks = !rows.iter().all(is_statistic);
     rows.iter().filter(move |row| !has_checks || !is_statistic(row))
 }

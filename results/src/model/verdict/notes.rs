@@ -95,6 +95,8 @@ pub enum NoteKind {
     SkippedLines,
     /// Keys of a Compose file, or test templates of an image, had no effect.
     IgnoredKeys,
+    /// The faults of an experiment were more than the system promises to survive.
+    BeyondPromises,
     /// What the workload `recovery` or the commands of `[tests]` have covered.
     Scope,
     /// The command `verify` passed only when it was repeated.
@@ -126,6 +128,7 @@ impl NoteKind {
             | NoteKind::Overlap
             | NoteKind::Reproduction
             | NoteKind::Expectation
+            | NoteKind::BeyondPromises
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.
             NoteKind::Scope

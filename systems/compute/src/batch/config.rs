@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rashomon_core::{
-    BootError, FaultKind, Node, NodeId, OptionInfo, RoleInfo, Scenario, Serves, Setup, SystemInfo, Unit,
-    Wipes,
+    BootError, FaultKind, Node, NodeId, OptionInfo, RoleInfo, RuledOut, Scenario, Serves, Setup, SystemInfo,
+    Unit, Wipes,
 };
 use rashomon_kit::files::FileRecord;
 
@@ -62,8 +62,16 @@ pub(crate) const INFO: SystemInfo = SystemInfo {
         Some(Probe::Leader { epoch }) => Some((*epoch).into()),
         _ => None,
     }),
+    rules_out,
     ..SystemInfo::DEFAULT
 };
+
+/// The timeout is counted in ticks.
+fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
+    let is_rounded = setup.option(&TIMEOUT)? % TICK.as_millis() as u64 != 0;
+    let reason = "it must be a multiple of the tick, 100";
+    Ok(Vec::from_iter(is_rounded.then_some((RuledOut::Option(TIMEOUT.name), reason))))
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Config {

@@ -60,6 +60,13 @@ pub(crate) fn capacity(setup: &Setup) -> Result<Resources, BootError> {
     }
 }
 
+/// The capacity of all workers together. It is empty if the options are wrong, and no worker can start.
+pub(crate) fn total_capacity(setup: &Setup) -> Resources {
+    let Resources { cpu, mem } = capacity(setup).unwrap_or_default();
+    let workers = setup.roles.serving("inspect").len() as u32;
+    Resources { cpu: cpu * workers, mem: mem * workers }
+}
+
 /// The percentage of the cluster that each tenant is promised.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shares(pub(crate) [u64; TENANTS]);

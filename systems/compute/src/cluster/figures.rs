@@ -1,21 +1,25 @@
-//! The figures of a comparison: how soon lost replicas run again, and how the tenants share the CPUs.
+//! The figures of a comparison: how soon lost replicas run again, and how the tenants share the cluster.
 
 use std::time::Duration;
 
 use rashomon_core::figure::{Better, Figure, Period, Statistic, Unit};
 use rashomon_core::{Lanes, NodeId, StateView, Time};
-use rashomon_kit::worker::{Instance, Kind, Run, State};
+use rashomon_kit::worker::{Instance, Kind, Resources, Run, State};
 
+use super::api::TENANTS;
 use super::protocol::Chapter;
 
 /// The time from the death of a worker until each service has started as many replicas as it lost there.
 const REPLACED: Figure =
     Figure::new("placed again after", Unit::Milliseconds, Statistic::Max).over(Period::SinceFault);
-/// The first tenant's part of the CPUs in use.
-const SHARE: Figure =
-    Figure::new("share of tenant 0", Unit::Percent, Statistic::Mean).better(Better::Neither);
+/// For each tenant, the largest part that it uses of any resource of the cluster.
+const SHARES: [Figure; TENANTS] = [share("dominant share of tenant 0"), share("dominant share of tenant 1")];
 /// The time between two samples of the share. Regular samples make its mean a mean over time.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
+
+const fn share(name: &'static str) -> Figure {
+    Figure::new(name, Unit::Percent, Statistic::Mean).better(Better::Neither)
+}
 
 #[derive(Default)]
 struct Placements {
@@ -25,10 +29,11 @@ struct Placements {
     next_sample: Time,
 }
 
-pub(super) fn view<C: Chapter>() -> StateView<C::Probe> {
+/// `total` has the resources of all workers.
+pub(super) fn view<C: Chapter>(total: Resources) -> StateView<C::Probe> {
     let mut placements = Placements::default();
     StateView::of_figures(move |node, probe, lanes| {
-        placements.sample_share(lanes);
+        placements.sample_shares(total, lanes);
         placements.remove_dead(lanes);
         if let Some(run) = C::run(probe) {
             placements.record(node, run, lanes);
@@ -37,14 +42,19 @@ pub(super) fn view<C: Chapter>() -> StateView<C::Probe> {
 }
 
 impl Placements {
-    fn sample_share(&mut self, lanes: &mut Lanes) {
-        let cpus = |(_, instance): &(NodeId, Instance)| f64::from(instance.resources.cpu);
-        let all: f64 = self.running.iter().map(cpus).sum();
-        let first: f64 = self.running.iter().filter(|(_, instance)| instance.tenant == 0).map(cpus).sum();
+    fn sample_shares(&mut self, total: Resources, lanes: &mut Lanes) {
+        let percent = |tenant: usize| {
+            let own = self.running.iter().filter(|(_, instance)| instance.tenant == tenant);
+            let used = own.fold(Resources::default(), |sum, (_, instance)| sum + instance.resources);
+            used.dominant_share(total) as f64 / 1e4
+        };
+        let percents: [f64; TENANTS] = std::array::from_fn(percent);
         let now = lanes.now();
         let Some(figures) = lanes.figures() else { return };
         while self.next_sample < now {
-            figures.add(&SHARE, self.next_sample, 100.0 * first / all);
+            for (figure, percent) in SHARES.iter().zip(percents) {
+                figures.add(figure, self.next_sample, percent);
+            }
             self.next_sample = self.next_sample + SAMPLE_EVERY;
         }
     }

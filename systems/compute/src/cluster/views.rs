@@ -1,9 +1,10 @@
 //! The views that the HTML report shows of a cluster: what runs where, and for which tenant.
 
-use rashomon_core::{Lanes, NodeId, StateView};
+use rashomon_core::{Lanes, NodeId, Setup, StateView};
 use rashomon_kit::names;
 use rashomon_kit::worker::{Instance, Kind, State};
 
+use super::config::total_capacity;
 use super::figures;
 use super::protocol::Chapter;
 
@@ -12,7 +13,7 @@ use super::protocol::Chapter;
 type Draw = fn(NodeId, Instance, &[(NodeId, Instance)], &mut Lanes);
 
 /// All views of a cluster. `per_worker` is the title of the first view, in the words of the system.
-pub(crate) fn all<C: Chapter>(per_worker: &'static str) -> Vec<StateView<C::Probe>> {
+pub(crate) fn all<C: Chapter>(setup: &Setup, per_worker: &'static str) -> Vec<StateView<C::Probe>> {
     vec![
         view::<C>(
             per_worker,
@@ -37,7 +38,7 @@ pub(crate) fn all<C: Chapter>(per_worker: &'static str) -> Vec<StateView<C::Prob
             },
         ),
         view::<C>("Singletons", "The workers of each instance that should exist only once.", singleton),
-        figures::view::<C>(),
+        figures::view::<C>(total_capacity(setup)),
     ]
 }
 

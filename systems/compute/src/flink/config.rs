@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, Seed, Serves, Setup, Unit};
+use rashomon_core::{BootError, NodeId, OptionInfo, RoleInfo, RuledOut, Seed, Serves, Setup, Unit};
 
 use crate::functions::StreamFunctions;
 
@@ -81,6 +81,13 @@ pub(super) struct Config {
     pub(super) timeout: u32,
     pub(super) stops_globally: bool,
     pub(super) functions: Option<StreamFunctions>,
+}
+
+/// The timeout is counted in ticks.
+pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
+    let is_rounded = setup.option(&TIMEOUT)? % TICK.as_millis() as u64 != 0;
+    let reason = "it must be a multiple of the tick, 100";
+    Ok(Vec::from_iter(is_rounded.then_some((RuledOut::Option(TIMEOUT.name), reason))))
 }
 
 impl Config {

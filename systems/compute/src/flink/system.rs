@@ -9,7 +9,7 @@ use rashomon_core::{
 use rashomon_kit::files::FileRecord;
 
 use super::bugs::{BUGS, CONTROLS};
-use super::config::{Config, JOB_MANAGER, LOG, OPTIONS, STORE, TASK_MANAGER};
+use super::config::{Config, JOB_MANAGER, LOG, OPTIONS, STORE, TASK_MANAGER, rules_out};
 use super::job_manager::JobManager;
 use super::protocol::{FlinkProtocol, Probe};
 use super::storage::{Log, Store};
@@ -36,6 +36,7 @@ impl System for Flink {
             roles: &[JOB_MANAGER, LOG, STORE, TASK_MANAGER],
             workloads: &["stream"],
             options: OPTIONS,
+            rules_out,
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,

@@ -70,8 +70,8 @@ impl System for Kubernetes {
         invariants::with::<Kubernetes>(endpoints_ready())
     }
 
-    fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
-        let mut views = views::all::<Kubernetes>("Pods");
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        let mut views = views::all::<Kubernetes>(setup, "Pods");
         views.push(StateView::new(
             "Lease",
             "The manager that runs the scheduler and the controllers.",

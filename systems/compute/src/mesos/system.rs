@@ -96,8 +96,8 @@ impl System for Mesos {
         invariants::with::<Mesos>(ledger_balances())
     }
 
-    fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
-        views::all::<Mesos>("Tasks")
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        views::all::<Mesos>(setup, "Tasks")
     }
 }
 

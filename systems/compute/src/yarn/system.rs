@@ -77,8 +77,8 @@ impl System for Yarn {
         invariants::with::<Yarn>(ids_unique())
     }
 
-    fn state_views(_: &Setup) -> Vec<StateView<Probe>> {
-        views::all::<Yarn>("Containers")
+    fn state_views(setup: &Setup) -> Vec<StateView<Probe>> {
+        views::all::<Yarn>(setup, "Containers")
     }
 }
 

@@ -92,6 +92,7 @@ impl System for Paxos {
             }),
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, WINDOW],
+            rules_out: Timing::rules_out,
             bugs: BUGS,
             always_answers: true,
             scenarios: SCENARIOS,

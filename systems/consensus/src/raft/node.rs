@@ -155,10 +155,13 @@ impl<M: StateMachine> RaftNode<M> {
         if self.is_removed() {
             return;
         }
+        (self.leader, self.leader_is_active) = (None, false);
+        if !self.config.has_pre_vote {
+            return self.start_election(cx);
+        }
         if !matches!(self.role, Role::PreCandidate(_)) {
             info!("election timeout in term {}: asks for pre-votes", self.term);
         }
-        (self.leader, self.leader_is_active) = (None, false);
         self.role = Role::PreCandidate(BTreeSet::from([self.config.me]));
         self.request_votes(cx);
         self.count_votes(cx);

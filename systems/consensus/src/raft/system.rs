@@ -33,6 +33,11 @@ pub const BATCH: OptionInfo = OptionInfo {
     default: 64,
     range: (8, 64),
 };
+const PRE_VOTE: OptionInfo = OptionInfo::choice(
+    "pre-vote",
+    "whether a node asks for pre-votes before it starts an election",
+    &["on", "off"],
+);
 
 /// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
@@ -45,6 +50,8 @@ pub struct Config {
     pub(super) snapshot_every: u64,
     /// Maximum number of entries of one message.
     pub(super) batch: usize,
+    /// Whether an election timeout leads to pre-votes, or else at once to an election.
+    pub(super) has_pre_vote: bool,
 }
 
 impl Config {
@@ -56,6 +63,7 @@ impl Config {
             timing: Timing::new(setup)?,
             snapshot_every: setup.option(&SNAPSHOT_EVERY)?,
             batch: usize::try_from(setup.positive(&BATCH)?).unwrap_or(usize::MAX),
+            has_pre_vote: setup.choice(&PRE_VOTE)? == "on",
         })
     }
 }
@@ -101,7 +109,8 @@ impl System for Raft {
             }),
             membership: true,
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(&setup.nodes)])),
-            options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH],
+            options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH, PRE_VOTE],
+            rules_out: Timing::rules_out,
             bugs: BUGS,
             always_answers: true,
             scenarios: SCENARIOS,

@@ -8,7 +8,8 @@ use rashomon_core::{NodeId, StateView};
 use super::protocol::{Decision, Probe, TransactionId, Vote};
 
 /// The time from a vote for yes to the decision, in which a participant must keep its locks.
-const BLOCKED: Figure = Figure::new("longest time in doubt", Unit::Milliseconds, Statistic::Max);
+const BLOCKED: Figure =
+    Figure::new("longest time in doubt", Unit::Milliseconds, Statistic::Max).over(Period::SinceFault);
 /// The committed transfers that have ended although a participant has not installed its part.
 const PARTIAL: Figure = Figure::new("partial commits", Unit::Number, Statistic::Sum).over(Period::WholeRun);
 

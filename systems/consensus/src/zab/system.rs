@@ -91,6 +91,7 @@ impl System for Zab {
             settle: Duration::from_secs(1),
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(voters(setup)?)])),
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
+            rules_out: Timing::rules_out,
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::figure::{Better, Figure, Period, Statistic, Unit};
+use rashomon_core::figure::{Better, Figure, Statistic, Unit};
 use rashomon_core::{StateView, Time};
 use rashomon_kit::remember;
 
@@ -10,9 +10,8 @@ use super::protocol::Probe;
 
 /// The time from the first choice of a backend until a backend has applied the call.
 /// Lower is not always better, since a system can lower it by losing its slow calls.
-const SERVICE_TIME: Figure = Figure::new("mean service time", Unit::Milliseconds, Statistic::Mean)
-    .over(Period::DuringFault)
-    .better(Better::Neither);
+const SERVICE_TIME: Figure =
+    Figure::new("mean service time", Unit::Milliseconds, Statistic::Mean).better(Better::Neither);
 
 pub(super) fn view() -> StateView<Probe> {
     let mut chosen: BTreeMap<u64, Time> = BTreeMap::new();

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::StateView;
-use rashomon_core::figure::{Figure, Statistic, Unit};
+use rashomon_core::figure::{Figure, Period, Statistic, Unit};
 
 use super::protocol::{Probe, State};
 
 /// The time from the first step to the outcome, in which others can see a part of a saga.
-const UNFINISHED: Figure = Figure::new("longest saga", Unit::Milliseconds, Statistic::Max);
+const UNFINISHED: Figure =
+    Figure::new("longest saga", Unit::Milliseconds, Statistic::Max).over(Period::SinceFault);
 const COMPENSATED: Figure = Figure::new("compensated sagas", Unit::Percent, Statistic::Mean);
 
 pub(super) fn view() -> StateView<Probe> {

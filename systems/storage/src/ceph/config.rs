@@ -99,7 +99,7 @@ impl Config {
     }
 }
 
-/// The faults that break an assumption of these options.
+/// The faults that break an assumption of these options, and the options that cannot take effect.
 pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, BootError> {
     let wipe = (
         RuledOut::Fault(FaultKind::Wipe),
@@ -111,5 +111,14 @@ pub(super) fn rules_out(setup: &Setup) -> Result<Vec<(RuledOut, &'static str)>, 
     );
     let faults =
         [(setup.option(&MIN_SIZE)? == 1, wipe), (setup.option(&MAX_DRIFT)? < Skew::MAX_DRIFT.into(), clock)];
-    Ok(faults.into_iter().filter_map(|(is_fatal, fault)| is_fatal.then_some(fault)).collect())
+    let mut ruled_out: Vec<_> =
+        faults.into_iter().filter_map(|(is_fatal, fault)| is_fatal.then_some(fault)).collect();
+    ruled_out.extend(setup.rule_out_above(&SIZE, setup.roles.nodes(OSD.name))?);
+    for option in [BACKFILL, GRACE, DOWN_OUT] {
+        let is_rounded = setup.option(&option)? % TICK.as_millis() as u64 != 0;
+        ruled_out.extend(
+            is_rounded.then_some((RuledOut::Option(option.name), "it must be a multiple of the tick, 50")),
+        );
+    }
+    Ok(ruled_out)
 }

@@ -9,7 +9,7 @@ use super::protocol::RingProtocol;
 
 pub(super) type Cx<'a> = Context<'a, RingProtocol>;
 
-const REPLICAS: OptionInfo = OptionInfo {
+pub(super) const REPLICAS: OptionInfo = OptionInfo {
     name: "replicas",
     summary: "N: how many nodes store a key",
     unit: Unit::Count,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rashomon_core::{BootError, Invariant, Node, Scenario, Setup, StateView, System, SystemInfo};
 
 use super::bugs::{BUGS, DYNAMO_BUGS, DYNAMO_CONTROLS};
-use super::config::{Config, DYNAMO_OPTIONS, OPTIONS, Promise};
+use super::config::{Config, DYNAMO_OPTIONS, OPTIONS, Promise, REPLICAS};
 use super::invariants;
 use super::node::RingNode;
 use super::protocol::{Probe, Record, RingProtocol};
@@ -38,6 +38,7 @@ impl System for ConsistentHashing {
             membership: true,
             tolerates: Some(|setup| Promise::Strict.tolerates(setup)),
             options: OPTIONS,
+            rules_out: |setup| Ok(Vec::from_iter(setup.rule_out_above(&REPLICAS, &setup.nodes)?)),
             bugs: BUGS,
             always_answers: true,
             scenarios: SCENARIOS,

@@ -118,7 +118,9 @@ impl System for Gfs {
             options: &[COPIES, CHUNK_SIZE, LEASE, HEARTBEAT, SERVER_TIMEOUT, RETRY, CACHE, CHECKPOINT_EVERY],
             rules_out: |setup| {
                 let reason = "with `chunk-size` below 4, since a write then needs many leases in a row";
-                Ok(Vec::from_iter((setup.option(&CHUNK_SIZE)? < 4).then_some((RuledOut::Load, reason))))
+                let load = (setup.option(&CHUNK_SIZE)? < 4).then_some((RuledOut::Load, reason));
+                let copies = setup.rule_out_above(&COPIES, setup.roles.nodes(CHUNKSERVER.name))?;
+                Ok(load.into_iter().chain(copies).collect())
             },
             bugs: BUGS,
             controls: CONTROLS,

@@ -6,7 +6,7 @@ use rashomon_core::{NodeId, StateView};
 use rashomon_kit::{names, remember};
 
 use super::protocol::{Handle, Probe, Version};
-use crate::figures::Repairs;
+use crate::figures::{LOST, Repairs};
 
 /// What is known of a chunk.
 #[derive(Debug, Default)]
@@ -82,11 +82,13 @@ pub(super) fn chunks() -> StateView<Probe> {
     )
 }
 
-/// Measures for how long chunks have fewer than `copies` replicas.
+/// Measures for how long chunks have fewer than `copies` replicas, and how many are lost.
 pub(super) fn figures(copies: usize) -> StateView<Probe> {
     let mut repairs = Repairs::new(copies);
     StateView::of_figures(move |node, probe, lanes| {
-        repairs.follow_nodes(lanes);
+        if let Some(lost) = repairs.follow_nodes(lanes) {
+            lanes.sample(&LOST, lost as f64);
+        }
         if let Probe::Replica { chunk, version, .. } = *probe {
             repairs.store(chunk, node, version, lanes);
         }

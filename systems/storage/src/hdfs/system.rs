@@ -123,6 +123,9 @@ impl System for Hdfs {
                 RETRY,
                 CHECKPOINT_EVERY,
             ],
+            rules_out: |setup| {
+                Ok(Vec::from_iter(setup.rule_out_above(&COPIES, setup.roles.nodes(DATANODE.name))?))
+            },
             bugs: BUGS,
             controls: CONTROLS,
             always_answers: true,

@@ -6,7 +6,7 @@ use rashomon_core::{NodeId, StateView};
 use rashomon_kit::{names, remember};
 
 use super::protocol::{BlockId, Probe, Stamp};
-use crate::figures::Repairs;
+use crate::figures::{LOST, Repairs};
 
 /// What is known of a block.
 #[derive(Debug, Default)]
@@ -64,11 +64,13 @@ pub(super) fn blocks() -> StateView<Probe> {
     )
 }
 
-/// Measures for how long blocks have fewer than `copies` replicas.
+/// Measures for how long blocks have fewer than `copies` replicas, and how many are lost.
 pub(super) fn figures(copies: usize) -> StateView<Probe> {
     let mut repairs = Repairs::new(copies);
     StateView::of_figures(move |node, probe, lanes| {
-        repairs.follow_nodes(lanes);
+        if let Some(lost) = repairs.follow_nodes(lanes) {
+            lanes.sample(&LOST, lost as f64);
+        }
         if let Probe::Replica { block, stamp, .. } = *probe {
             repairs.store(block, node, stamp, lanes);
         }

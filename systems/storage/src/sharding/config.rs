@@ -41,24 +41,10 @@ const REBALANCE_EVERY: OptionInfo = OptionInfo {
     default: 500,
     range: (100, 1000),
 };
-const REBALANCE: OptionInfo = OptionInfo::choice(
-    "rebalance",
-    "whether random shards move, or the last group leaves and joins in turn",
-    &["random", "leave-and-join"],
-);
 
 /// The numbers that a plan may set. The first five are those of `raft`.
-pub(super) const OPTIONS: &[OptionInfo] = &[
-    HEARTBEAT,
-    ELECTION_MIN,
-    ELECTION_MAX,
-    SNAPSHOT_EVERY,
-    BATCH,
-    SHARDS,
-    GROUP_SIZE,
-    REBALANCE_EVERY,
-    REBALANCE,
-];
+pub(super) const OPTIONS: &[OptionInfo] =
+    &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SNAPSHOT_EVERY, BATCH, SHARDS, GROUP_SIZE, REBALANCE_EVERY];
 
 /// The configuration of a node, which is fixed when it starts.
 #[derive(Debug)]
@@ -68,8 +54,6 @@ pub(super) struct Config {
     pub(super) groups: Vec<Vec<NodeId>>,
     pub(super) shards: usize,
     pub(super) rebalance_every: Duration,
-    /// Whether the last group leaves and joins in turn. Otherwise random shards move.
-    pub(super) leaves_and_joins: bool,
     /// The time after which a message without an answer is repeated.
     pub(super) repeat_after: Duration,
 }
@@ -83,19 +67,10 @@ impl Config {
         if !(2..=max_groups).contains(&groups.len()) {
             return Err(BootError(format!("{} groups; there can be 2 to {max_groups}", groups.len())));
         }
-        let shards = setup.count(&SHARDS, max_shards)?;
-        let leaves_and_joins = setup.choice(&REBALANCE)? == "leave-and-join";
-        if leaves_and_joins && shards < groups.len() {
-            return Err(BootError(format!(
-                "`leave-and-join` needs a shard for each of {} groups",
-                groups.len()
-            )));
-        }
         Ok(Config {
             controllers: setup.roles.nodes(CONTROLLER.name).to_vec(),
             groups,
-            shards,
-            leaves_and_joins,
+            shards: setup.count(&SHARDS, max_shards)?,
             rebalance_every: setup.milliseconds(&REBALANCE_EVERY)?,
             repeat_after: setup.milliseconds(&HEARTBEAT)?,
         })

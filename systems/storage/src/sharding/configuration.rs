@@ -73,22 +73,6 @@ impl Configuration {
         Configuration { epoch: self.epoch.next(), owners }
     }
 
-    /// The next configuration, which divides the shards evenly among the first `groups` groups, and moves as
-    /// few as possible.
-    pub(super) fn spread_over(&self, groups: usize) -> Configuration {
-        let (mut owners, last) = (self.owners.clone(), Group(groups as u8));
-        loop {
-            let load = |group: &Group| owners.iter().filter(|owner| *owner == group).count();
-            let emptiest = (1..=last.0).map(Group).min_by_key(load).expect("there is a group");
-            let must_give = |group: &Group| *group > last || load(group) > load(&emptiest) + 1;
-            let movable = (0..owners.len()).filter(|shard| must_give(&owners[*shard]));
-            match movable.max_by_key(|shard| (owners[*shard] > last, load(&owners[*shard]))) {
-                Some(shard) => owners[shard] = emptiest,
-                None => return Configuration { epoch: self.epoch.next(), owners },
-            }
-        }
-    }
-
     /// The shard of a key; none in epoch 0.
     pub(super) fn shard(&self, key: &str) -> Option<Shard> {
         let hash = Hasher::new("shard").text(key).finish().0;
@@ -135,14 +119,6 @@ mod tests {
             assert_eq!(Configuration::from_number(configuration.epoch, number), configuration);
             configuration = configuration.rebalanced(groups, &mut rng);
         }
-    }
-
-    #[test]
-    fn only_the_shards_of_a_group_that_leaves_or_joins_move() {
-        let first = Configuration::first(7, 3);
-        let left = first.spread_over(2);
-        let joined = left.spread_over(3);
-        assert_eq!(format!("{first:?}, {left:?}, {joined:?}"), "1: 1231231, 2: 1211221, 3: 1211233");
     }
 
     #[test]

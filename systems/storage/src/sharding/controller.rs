@@ -63,12 +63,7 @@ impl Controller {
         if *reached == Epoch::default() {
             return Some(Configuration::first(self.config.shards, groups));
         }
-        let latest = self.configuration(*reached)?;
-        if !self.config.leaves_and_joins {
-            return Some(latest.rebalanced(groups, cx.rng()));
-        }
-        let has_last_group = latest.owners.contains(&Group(groups as u8));
-        Some(latest.spread_over(if has_last_group { groups - 1 } else { groups }))
+        Some(self.configuration(*reached)?.rebalanced(groups, cx.rng()))
     }
 
     /// Makes the next configuration if it leads.

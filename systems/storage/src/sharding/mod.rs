@@ -18,8 +18,7 @@
 //! **Configurations** say which group owns which shard. The number of a configuration is its *epoch*. Three
 //! *controllers* keep the configurations in a replicated key-value store, which is the unchanged code of the
 //! system [`raft`](rashomon_consensus::raft). The controllers' leader periodically creates a new
-//! configuration that moves some shards, as a load balancer would. With `rebalance=leave-and-join`, the last
-//! group instead gives up its shards and gets its share back in turn. `configuration.rs`, `controller.rs`
+//! configuration that moves some shards, as a load balancer would. `configuration.rs`, `controller.rs`
 //!
 //! **A group** is a Raft cluster too. Its replicated state consists of its current epoch and its shards. Each
 //! shard is a small key-value store with its own *session table*, which records each client's last request so

@@ -46,6 +46,7 @@ impl System for Sharding {
                 Ok(groups.iter().chain([&controllers]).map(|nodes| Tolerance::minority(nodes)).collect())
             }),
             options: OPTIONS,
+            rules_out: rashomon_kit::Timing::rules_out,
             bugs: BUGS,
             always_answers: true,
             scenarios: SCENARIOS,

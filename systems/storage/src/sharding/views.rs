@@ -7,33 +7,10 @@ use rashomon_core::StateView;
 
 use super::configuration::{Epoch, Group, Shard};
 use super::protocol::Probe;
-use crate::figures::{KEYS_MOVED, PEAK_LOAD};
 
 /// All views of the system.
 pub(super) fn all() -> Vec<StateView<Probe>> {
-    vec![shards(), leaders(), figures()]
-}
-
-/// A group joins when it gets shards after it had none. Each shard has an equal part of all possible keys.
-fn figures() -> StateView<Probe> {
-    let (mut latest, mut before) = (Epoch(0), Vec::new());
-    StateView::of_figures(move |_, probe, lanes| {
-        let Probe::Configure { epoch, owners, .. } = probe else { return };
-        if *epoch <= latest {
-            return;
-        }
-        if !before.is_empty() && owners.iter().any(|owner| !before.contains(owner)) {
-            let mut loads: BTreeMap<Group, usize> = BTreeMap::new();
-            for owner in owners {
-                *loads.entry(*owner).or_default() += 1;
-            }
-            let peak = loads.values().max().copied().unwrap_or_default();
-            let moved = owners.iter().zip(&before).filter(|(new, old)| new != old).count();
-            lanes.sample(&KEYS_MOVED, 100.0 * moved as f64 / owners.len() as f64);
-            lanes.sample(&PEAK_LOAD, (peak * loads.len()) as f64 / owners.len() as f64);
-        }
-        (latest, before) = (*epoch, owners.clone());
-    })
+    vec![shards(), leaders()]
 }
 
 fn shards() -> StateView<Probe> {

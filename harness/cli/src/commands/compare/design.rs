@@ -1,25 +1,42 @@
-//! Builds a plan for every system, value and fault. All plans are validated before the first runs.
+//! Builds a plan for every column and fault. All plans are validated before the first runs.
+//!
+//! A comparison is a controlled experiment. So all columns get the same load, and as far as possible the same
+//! workload, size and network. None of these choices depends on the order of the columns. Each run lists the
+//! settings that it really has, so that the results can name every difference that was not asked for.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{DiskKind, FabricKind, NodeId, Roles, RuledOut};
-use rashomon_plan::{Environment, Plan, PlanError};
+use rashomon_core::{FabricKind, NodeId, Roles, RuledOut, Value};
+use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::Condition;
 use rashomon_results::{counted, untested};
+use serde_json::json;
 
+use super::columns::{Column, is_for_one_system};
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::flags::CompareArguments;
 use super::targets::is_common;
-use super::vary::{Variant, named_once};
-use super::wrong;
 use crate::input::flags::PlanArguments;
-use crate::input::plan::{self, PlanRequest};
+use crate::input::plan;
 
 /// A set is replaced after this many operations, unless the plan has `keys`. A system may limit the size of a
 /// value, and its refusals of a full set would look like an effect of the fault.
 const SMALL_SETS: KeySizes = KeySizes { ops: NonZeroU64::new(64), length: None };
+/// The fields of a plan that describe its system or its fault. Columns may differ in them without a remark.
+const OWN_FIELDS: [&str; 10] = [
+    "system",
+    "black-box",
+    "settings",
+    "disk",
+    "isolation",
+    "bugs",
+    "nemesis",
+    "both-sides",
+    "time-limit",
+    "measure",
+];
 
 /// The planned runs of a comparison, which are repeated for each seed. There is at least one run.
 pub(super) struct Design {
@@ -39,93 +56,83 @@ pub(super) struct Planned {
 
 impl Design {
     pub(super) fn new(arguments: &CompareArguments) -> Result<Design, PlanError> {
-        let systems = arguments.systems();
-        let first = systems.first().ok_or_else(|| {
-            wrong("command line", "name the systems, such as `rashomon compare raft paxos`")
-        })?;
-        named_once("command line", &systems)?;
-        let (mut runs, mut impossible) = (Vec::new(), Vec::new());
-        for mut variant in Variant::all(arguments)? {
-            let request = read(&variant.arguments, &variant.flags(first))?;
-            let plans = equalize(&mut variant, &systems, &request)?;
-            impossible.extend(plans.iter().flat_map(|plan| plan.impossible_faults.clone()));
-            for treatments in treatments(&variant, &request, &plans)? {
-                for ((system, treatment), usual) in systems.iter().zip(&treatments).zip(&plans) {
-                    runs.push(Planned::new(&variant, system, treatment, usual)?);
-                }
+        let mut columns = Column::all(arguments)?;
+        equalize(&mut columns, arguments)?;
+        let usual = plans(&columns, true)?;
+        let mut runs = Vec::new();
+        for treatments in treatments(arguments, &columns, &usual)? {
+            for ((column, treatment), own) in columns.iter().zip(&treatments).zip(&usual) {
+                runs.push(Planned::new(arguments, column, name(column, own, &usual), treatment, own)?);
             }
         }
         let mut facts = runs[0].facts.clone();
         facts.retain(|fact| runs.iter().all(|run| run.facts.contains(fact)));
-        facts.insert(0, workloads(&runs));
-        let mut setup = format!("{}, {}.", facts.join(", "), counted(arguments.seeds, "seed", "seeds"));
+        facts.extend(
+            arguments.plan.set.iter().filter(|text| is_for_one_system(&arguments.systems(), text)).cloned(),
+        );
+        facts.push(counted(arguments.seeds, "seed", "seeds"));
+        let mut setup = format!("Setup: {}.", facts.join(", "));
+        let mut impossible: Vec<_> = usual.iter().flat_map(|plan| plan.impossible_faults.clone()).collect();
         impossible.retain(|fault| arguments.plan.nemesis.is_some() || DEFAULT_KINDS.contains(&fault.kind));
         impossible.sort_unstable();
         impossible.dedup();
         setup.extend(untested::listed(&impossible).iter().map(|(_, text)| format!(" Not possible: {text}.")));
+        if arguments.sim
+            && (arguments.varies("rate") || arguments.varies("concurrency") || runs[0].plan.rate == 0)
+        {
+            setup +=
+                " The simulation has no cost of CPU, so it cannot show at which load a system saturates.";
+        }
         Ok(Design { runs, setup })
     }
 }
 
-pub(super) fn environment(arguments: &CompareArguments) -> Environment {
-    if arguments.sim { Environment::Simulation } else { Environment::Processes }
+/// The plan that `rashomon test` would run for each column, with or without its faults.
+fn plans(columns: &[Column], has_faults: bool) -> Result<Vec<Plan>, PlanError> {
+    let first = columns[0].request(|_| {})?;
+    let plan = |column: &Column| {
+        let request = column.request(|flags| {
+            // A short time limit would drop some of the default faults. That is unnecessary here, because
+            // each fault gets its own run.
+            flags.fields.time_limit = flags.fields.time_limit.filter(|_| first.times_faults());
+            if !has_faults {
+                flags.nemesis = Some("none".to_owned());
+            }
+        })?;
+        request.plan(None, first.seed().unwrap_or(0))
+    };
+    columns.iter().map(plan).collect()
 }
 
-fn read(arguments: &CompareArguments, flags: &PlanArguments) -> Result<PlanRequest, PlanError> {
-    // FUSE would falsify the measurements: its writes are slower, and its syncs are faster.
-    let mut flags = flags.clone();
-    flags.fields.disk.get_or_insert(DiskKind::Ext4);
-    PlanRequest::read(&flags, None, environment(arguments))
-}
-
-/// Makes the systems comparable: all get the load of the first system, the same kind of network, and if
-/// possible the same workload and number of nodes. Returns the plan that `rashomon test` would run for each.
+/// Gives all columns the same value for what the user has left open.
 ///
 /// An external program keeps its own number of nodes. Five copies of a single server are not a cluster, and
 /// would contradict each other. Systems that share no workload, or not the targeted role, keep theirs too.
-fn equalize(
-    variant: &mut Variant,
-    systems: &[&String],
-    request: &PlanRequest,
-) -> Result<Vec<Plan>, PlanError> {
-    let seed = request.seed().unwrap_or(0);
-    let plans = |variant: &Variant, systems: &[&String], has_faults: bool| -> Result<Vec<Plan>, PlanError> {
-        let plan = |system: &&String| {
-            let mut flags = variant.flags(system);
-            // A short time limit would drop some of the default faults. That is unnecessary here, because
-            // each fault gets its own run.
-            flags.fields.time_limit = flags.fields.time_limit.filter(|_| request.times_faults());
-            flags.nemesis = if has_faults { flags.nemesis } else { Some("none".to_owned()) };
-            read(&variant.arguments, &flags)?.plan(None, seed)
-        };
-        systems.iter().map(plan).collect()
-    };
-    let own = plans(variant, systems, false)?;
-    let first = &own[0];
+fn equalize(columns: &mut [Column], arguments: &CompareArguments) -> Result<(), PlanError> {
+    let own = plans(columns, false)?;
     let workload = common_workload(&own);
-    let are_alike =
-        workload.is_some() && variant.arguments.target.iter().all(|target| is_common(target, &own));
-    let flags = &mut variant.arguments.plan.fields;
-    flags.workload = workload;
-    (flags.rate, flags.concurrency) = (Some(first.rate), Some(first.concurrency));
-    let usual = plans(variant, systems, false)?;
-    let nodes = usual.iter().find(|plan| plan.system.kind.is_program()).unwrap_or(first).nodes;
-    for (system, plan) in systems.iter().zip(usual) {
-        let adapts = are_alike
-            && !plan.system.kind.is_program()
-            && Roles::assign(&plan.system.roles, &NodeId::first(nodes)).is_ok();
-        variant.nodes.insert((*system).clone(), if adapts { nodes } else { plan.nodes });
-        if variant.arguments.sim && plan.system.kind.is_program() {
-            return Err(wrong(
-                "--sim",
-                format!("{} is a program; only reference systems can be simulated", plan.system.name),
-            ));
-        }
-        if plan.fabric == FabricKind::Tun {
-            variant.arguments.plan.fields.fabric = Some(FabricKind::Tun);
-        }
+    let are_alike = workload.is_some() && arguments.target.iter().all(|target| is_common(target, &own));
+    let smallest =
+        own.iter().min_by_key(|plan| (!plan.system.kind.is_program(), plan.nodes)).map(|plan| plan.nodes);
+    for (column, plan) in columns.iter_mut().zip(&own) {
+        let fits = |nodes: &u16| Roles::assign(&plan.system.roles, &NodeId::first(*nodes)).is_ok();
+        let nodes = smallest.filter(|nodes| are_alike && !plan.system.kind.is_program() && fits(nodes));
+        let fields = &mut column.flags.fields;
+        fields.nodes = fields.nodes.or(nodes);
+        fields.workload = workload.clone().or(fields.workload.take());
     }
-    plans(variant, systems, true)
+
+    let sized = plans(columns, false)?;
+    // A rate of 0 has no limit.
+    let rate = sized.iter().map(|plan| plan.rate).min_by_key(|rate| (*rate == 0, *rate));
+    let concurrency = sized.iter().map(|plan| plan.concurrency).max();
+    let tun = sized.iter().map(|plan| plan.fabric).find(|fabric| *fabric == FabricKind::Tun);
+    for fields in columns.iter_mut().map(|column| &mut column.flags.fields) {
+        fields.rate = fields.rate.or(rate);
+        fields.concurrency = fields.concurrency.or(concurrency);
+        fields.fabric = fields.fabric.or(tun);
+    }
+    Ok(())
 }
 
 /// The workload that all systems have, and that they list earliest. The order of the systems does not matter.
@@ -151,74 +158,99 @@ fn preferences(plan: &Plan) -> Vec<&str> {
     names
 }
 
-/// `Workload set`, or the workload of each system if they differ.
-fn workloads(runs: &[Planned]) -> String {
-    let first = &runs[0].plan.workload;
-    if runs.iter().all(|run| run.plan.workload == *first) {
-        return format!("Workload {first}");
-    }
-    let each: BTreeSet<String> =
-        runs.iter().map(|run| format!("{} for {}", run.plan.workload, run.condition.system)).collect();
-    format!("Workload {}", Vec::from_iter(each).join(", "))
+/// The `name` of a system. If another system has the same one, this is the word on the command line.
+fn name(column: &Column, own: &Plan, all: &[Plan]) -> String {
+    let is_namesake = |other: &Plan| {
+        other.system.name == own.system.name && other.system.argument() != own.system.argument()
+    };
+    if all.iter().any(is_namesake) { &column.system } else { &own.system.name }.clone()
 }
 
 impl Planned {
     fn new(
-        variant: &Variant,
-        system: &str,
+        arguments: &CompareArguments,
+        column: &Column,
+        system: String,
         treatment: &Treatment,
         usual: &Plan,
     ) -> Result<Planned, PlanError> {
-        let arguments = &variant.arguments;
-        let mut flags = PlanArguments { nemesis: treatment.kinds.clone(), ..variant.flags(system) };
-        flags.fields.seed = None;
-        flags.fields.time_limit = Some(treatment.time_limit);
-        if usual.workload == "set" && usual.key_sizes().is_none() {
-            flags.fields.keys = Some(SMALL_SETS);
+        let complete = |flags: &mut PlanArguments| {
+            flags.nemesis.clone_from(&treatment.kinds);
+            flags.fields.seed = None;
+            flags.fields.time_limit = Some(treatment.time_limit);
+            if usual.workload == "set" && usual.key_sizes().is_none() {
+                flags.fields.keys = Some(SMALL_SETS);
+            }
+            let measure = flags.fields.measure.get_or_insert_default();
+            measure.steady = treatment.steady;
+            measure.sides = usual.measure.and_then(|measure| measure.sides).or(Some(true));
+        };
+        let mut plan = column.request(complete)?.under(treatment.nemesis.clone()).plan(None, usual.seed.0)?;
+        let settings = settings(arguments, column, &plan);
+        if let Some(bug) = &column.bug {
+            let request = column.request(|flags| {
+                complete(flags);
+                flags.fields.bugs.push(bug.clone());
+            })?;
+            let with_bug = request.under(treatment.nemesis.clone()).plan(None, usual.seed.0)?;
+            add_bugs(&mut plan, with_bug);
         }
-        let measure = flags.fields.measure.get_or_insert_default();
-        measure.steady = treatment.steady;
-        measure.sides = usual.measure.and_then(|measure| measure.sides).or(Some(true));
-        let plan = read(arguments, &flags)?.under(treatment.nemesis.clone()).plan(None, usual.seed.0)?;
-        let world = if arguments.sim { "simulated".to_owned() } else { format!("fabric {}", plan.fabric) };
+
+        let mut flags = column.flags.clone();
+        complete(&mut flags);
+        // The default leaves time for a recovery, also if this run needs none.
+        flags.fields.time_limit = flags.fields.time_limit.filter(|_| !plan.leaves_nodes_down());
         flags.fields.fabric = (!arguments.sim).then_some(plan.fabric);
         let mut command = vec![plan::command_as_given("compare", &plan, &flags)];
         command.extend_from_slice(&treatment.flags);
+        command.extend(column.bug.as_ref().map(|bug| format!("--vary bug={bug}")));
         command.extend(arguments.sim.then(|| "--sim".to_owned()));
+
         let mut facts = vec![
-            sizes(variant, plan.nodes),
+            format!("workload {}", plan.workload),
+            counted(plan.nodes.into(), "node", "nodes"),
             counted(plan.concurrency as u64, "client", "clients"),
             if plan.rate == 0 {
                 "unlimited rate".to_owned()
             } else {
                 format!("{} requests per second", plan.rate)
             },
-            world,
+            if arguments.sim { "simulated".to_owned() } else { format!("fabric {}", plan.fabric) },
         ];
-        facts.extend(arguments.plan.set.iter().filter(|text| variant.is_for_one_system(text)).cloned());
         facts.extend(treatment.steady.map(|steady| format!("steady state for {}", time(steady))));
         facts.extend(treatment.fault_time.map(|lasts| format!("each fault for {}", time(lasts))));
-        Ok(Planned {
-            condition: Condition {
-                system: system.to_owned(),
-                workload: plan.workload.clone(),
-                value: variant.value.clone(),
-                fault: treatment.name.clone(),
-                rate: plan.rate,
-            },
-            command: command.join(" "),
-            plan,
-            facts,
-        })
+        let condition = Condition {
+            system,
+            workload: plan.workload.clone(),
+            value: column.value.clone(),
+            fault: treatment.name.clone(),
+            rate: plan.rate,
+            settings,
+            has_fixed_target: treatment.has_fixed_target,
+        };
+        Ok(Planned { condition, command: command.join(" "), plan, facts })
     }
 }
 
-/// `3 nodes`, or the size of each system if the sizes differ.
-fn sizes(variant: &Variant, nodes: u16) -> String {
-    let size = |nodes: u16| counted(nodes.into(), "node", "nodes");
-    if variant.nodes.values().all(|other| *other == nodes) {
-        return size(nodes);
+/// Enables the bugs of `other`, and takes nothing else from that plan.
+fn add_bugs(plan: &mut Plan, other: Plan) {
+    // The stored plan must name the options that the plan of a bug would otherwise supply.
+    for option in plan.system.options.iter().filter(|option| other.options.contains_key(option.name)) {
+        plan.options.entry(option.name).or_insert(option.value(option.default));
     }
-    let sizes = variant.nodes.iter().map(|(system, nodes)| format!("{system} on {}", size(*nodes)));
-    sizes.collect::<Vec<_>>().join(", ")
+    plan.bugs = other.bugs;
+}
+
+/// The fields and options of a plan that should be the same in all columns, by their names.
+fn settings(arguments: &CompareArguments, column: &Column, plan: &Plan) -> BTreeMap<String, String> {
+    let Value::Object(mut fields) = json!(plan.to_file()) else { unreachable!("a plan is a JSON object") };
+    fields.retain(|name, _| {
+        name != "options" && !OWN_FIELDS.contains(&name.as_str()) && !arguments.varies(name)
+    });
+    fields.insert("fabric".to_owned(), json!(plan.fabric));
+    let asked: BTreeSet<&str> =
+        column.flags.set.iter().filter_map(|text| Some(text.split_once('=')?.0)).collect();
+    fields.extend(plan.options.clone().into_iter().filter(|(name, _)| !asked.contains(name.as_str())));
+    let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    fields.into_iter().map(|(name, value)| (name, text(value))).collect()
 }

@@ -7,8 +7,9 @@ use rashomon_plan::{Nemesis, Plan, PlanError, Random, Script, ScriptStep};
 use rashomon_run::interpreter::STEADY_MARGIN;
 use serde_json::json;
 
+use super::columns::Column;
+use super::flags::CompareArguments;
 use super::targets::{Aim, aims};
-use super::vary::Variant;
 use super::wrong;
 use crate::input::plan::{PlanRequest, quoted};
 
@@ -21,6 +22,8 @@ const FAULT_TIME: Duration = Duration::from_secs(5);
 pub(super) struct Treatment {
     pub(super) name: String,
     pub(super) nemesis: Nemesis,
+    /// See [`Aim::is_fixed`].
+    pub(super) has_fixed_target: bool,
     pub(super) steady: Option<Duration>,
     pub(super) fault_time: Option<Duration>,
     pub(super) time_limit: Duration,
@@ -30,71 +33,115 @@ pub(super) struct Treatment {
     pub(super) flags: Vec<String>,
 }
 
-/// Lists the fault configurations under which the systems are compared, each with a treatment for every
-/// system. `plans` has the plan that `rashomon test` would run for each system.
+/// Lists the fault configurations under which the columns are compared, each with a treatment for every
+/// column. `plans` has the plan that `rashomon test` would run for each column.
 pub(super) fn treatments(
-    variant: &Variant,
-    request: &PlanRequest,
+    arguments: &CompareArguments,
+    columns: &[Column],
     plans: &[Plan],
 ) -> Result<Vec<Vec<Treatment>>, PlanError> {
-    let arguments = &variant.arguments;
+    let request = columns[0].request(|_| {})?;
     let kinds = kinds(arguments.plan.nemesis.is_some(), plans);
     if request.times_faults() || kinds.is_empty() {
-        return Ok(vec![vec![whole_run(variant, request, &plans[0])?; plans.len()]]);
+        return Ok(vec![vec![whole_run(arguments, &columns[0], &request, plans)?; plans.len()]]);
     }
     let fifth = request.time_limit().map_or(FAULT_TIME, |limit| limit / 5);
-    let steady = arguments.steady_time.unwrap_or(STEADY_TIME.min(fifth));
-    let lasts = arguments.fault_time.unwrap_or(FAULT_TIME.min(2 * fifth));
-    let at = steady.saturating_add(STEADY_MARGIN);
-    let recovery = plans.iter().map(|plan| plan.system.recovery.timeout).max().unwrap_or_default();
-    let time_limit = request.time_limit().unwrap_or(at.saturating_add(lasts).saturating_add(recovery));
-    if steady.is_zero() || time_limit <= at.saturating_add(lasts) {
-        return Err(wrong(
-            "command line",
-            "a run needs a steady state, a fault and time to recover, all within --time-limit",
-        ));
-    }
-    let treatment = |kind: FaultKind, name: &str, aim: Option<&Aim>| {
-        let fault = Some(fault(kind, aim, &variant.parameters)?);
-        let step = ScriptStep { at: Some(at), fault, lasts: Some(lasts), ..ScriptStep::default() };
-        let mut flags = vec![format!("--steady-time {} --fault-time {}", time(steady), time(lasts))];
-        flags.extend(aim.map(|aim| format!("--target {}", quoted(&aim.name))));
-        for (field, value) in &variant.parameters {
-            flags.push(format!("--vary {}", quoted(&format!("fault.{field}={value}"))));
-        }
-        Ok::<_, PlanError>(Treatment {
-            name: name.to_owned(),
-            nemesis: Nemesis::Script(Script { steps: vec![step] }),
-            steady: Some(steady),
-            fault_time: Some(lasts),
-            time_limit,
-            kinds: Some(kind.to_string()),
-            flags,
-        })
+    let timing = Timing {
+        steady: arguments.steady_time.unwrap_or(STEADY_TIME.min(fifth)),
+        fault: FAULT_TIME.min(2 * fifth),
+        recovery: plans.iter().map(|plan| plan.system.recovery.timeout).max().unwrap_or_default(),
+        limit: request.time_limit(),
     };
-    let is_varied = ["target", "shape"].iter().any(|field| variant.parameters.contains_key(*field));
+    let is_varied = arguments.varies("fault.target") || arguments.varies("fault.shape");
     let mut treatments = Vec::new();
     for kind in kinds {
-        if kind == FaultKind::Membership || is_varied {
-            treatments.push(vec![treatment(kind, kind.name(), None)?; plans.len()]);
-            continue;
-        }
-        for (target, aims) in aims(kind, &arguments.target, plans)? {
-            let name = format!("{kind} {target}");
-            treatments
-                .push(aims.iter().map(|aim| treatment(kind, &name, Some(aim))).collect::<Result<_, _>>()?);
+        let targets = if kind == FaultKind::Membership || is_varied {
+            vec![(kind.to_string(), Vec::new())]
+        } else {
+            let name = |(target, aims)| (format!("{kind} {target}"), aims);
+            aims(kind, &arguments.target, plans)?.into_iter().map(name).collect()
+        };
+        for (name, aims) in targets {
+            let treatment = |position: usize| {
+                one_fault(kind, &name, aims.get(position), timing, &columns[position], &plans[position])
+            };
+            treatments.push((0..columns.len()).map(treatment).collect::<Result<_, _>>()?);
         }
     }
     Ok(treatments)
 }
 
-/// A run without a fault, or with all the faults of the first system's plan.
-fn whole_run(variant: &Variant, request: &PlanRequest, first: &Plan) -> Result<Treatment, PlanError> {
-    let arguments = &variant.arguments;
+/// The lengths of the steps of a run with one fault.
+#[derive(Clone, Copy)]
+struct Timing {
+    steady: Duration,
+    /// The length of the fault, unless a column has its own.
+    fault: Duration,
+    recovery: Duration,
+    /// The time limit that the user has set.
+    limit: Option<Duration>,
+}
+
+/// A run with a steady state, one fault and the recovery from it.
+fn one_fault(
+    kind: FaultKind,
+    name: &str,
+    aim: Option<&Aim>,
+    Timing { steady, fault: usual, recovery, limit }: Timing,
+    column: &Column,
+    plan: &Plan,
+) -> Result<Treatment, PlanError> {
+    let lasts = column.fault_time.unwrap_or(usual);
+    let at = steady.saturating_add(STEADY_MARGIN);
+    let end = at.saturating_add(lasts);
+    let time_limit = limit.unwrap_or(end.saturating_add(recovery));
+    if steady.is_zero() || time_limit <= end {
+        return Err(wrong(
+            "command line",
+            "a run needs a steady state, a fault and time to recover, all within --time-limit",
+        ));
+    }
+    let stays_down = kind == FaultKind::Kill && forgets_its_data(plan);
+    let fault = Some(fault(kind, aim, &column.parameters)?);
+    let step =
+        ScriptStep { at: Some(at), fault, lasts: (!stays_down).then_some(lasts), ..ScriptStep::default() };
+    let mut flags = vec![format!("--steady-time {} --fault-time {}", time(steady), time(lasts))];
+    flags.extend(aim.map(|aim| format!("--target {}", quoted(&aim.name))));
+    for (field, value) in &column.parameters {
+        flags.push(format!("--vary {}", quoted(&format!("fault.{field}={value}"))));
+    }
+    Ok(Treatment {
+        name: name.to_owned(),
+        nemesis: Nemesis::Script(Script { steps: vec![step] }),
+        has_fixed_target: aim.is_none_or(Aim::is_fixed),
+        steady: Some(steady),
+        fault_time: Some(lasts),
+        time_limit: if stays_down { end } else { time_limit },
+        kinds: Some(kind.to_string()),
+        flags,
+    })
+}
+
+/// Whether a killed node would come back to its cluster without the data that it had replicated.
+fn forgets_its_data(plan: &Plan) -> bool {
+    let system = &plan.system;
+    !system.durable && plan.nodes > 1 && (system.kind.is_program() || system.leads.is_some())
+}
+
+/// A run without a fault, or with all the faults of one plan.
+fn whole_run(
+    arguments: &CompareArguments,
+    column: &Column,
+    request: &PlanRequest,
+    plans: &[Plan],
+) -> Result<Treatment, PlanError> {
+    // Any choice would do that does not depend on the order of the columns.
+    let first =
+        plans.iter().min_by_key(|plan| (plan.kinds().len(), plan.system.argument())).unwrap_or(&plans[0]);
     if !arguments.target.is_empty()
-        || arguments.fault_time.is_some()
+        || column.fault_time.is_some()
         || arguments.steady_time.is_some() && request.times_faults()
-        || !variant.parameters.is_empty()
+        || !column.parameters.is_empty()
     {
         let reason = "--target, --steady-time, --fault-time and the parameters of a fault are for runs of one fault. \
             Name faults with --nemesis, and leave out --nemesis-interval";
@@ -112,6 +159,7 @@ fn whole_run(variant: &Variant, request: &PlanRequest, first: &Plan) -> Result<T
     Ok(Treatment {
         name: name.to_owned(),
         nemesis,
+        has_fixed_target: true,
         steady,
         fault_time: None,
         time_limit,

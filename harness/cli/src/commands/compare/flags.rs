@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_plan::Environment;
 
 use crate::input::flags::PlanArguments;
 
@@ -11,8 +12,8 @@ use crate::input::flags::PlanArguments;
 ///
 /// Each kind of fault in --nemesis gets a run on a new cluster: steady state, fault, heal, recovery. The
 /// default kinds are kill, partition and pause. A run ends when the system has recovered, or at
-/// --time-limit. With --nemesis-interval, or the nemesis of a plan file, a run has many faults. The results
-/// are `comparison.html`, `.json`, `.csv` and `.md` in the folder of the runs, and SVG files in its `plots`.
+/// --time-limit. With --nemesis-interval, or the nemesis of a plan file, a run has many faults. Each
+/// comparison gets a folder in --out, with `comparison.html`, `.json`, `.csv`, `.md`, plots, and its runs.
 ///
 /// `--set SYSTEM.NAME=VALUE` changes an option or a setting of only one system.
 #[derive(Clone, Debug, Args)]
@@ -31,8 +32,8 @@ pub(crate) struct CompareArguments {
     /// The targets of faults: leader, follower, one, minority, majority, all, clients, or a role.
     ///
     /// Each target gets separate runs. A role stands for its first node. If the systems have different names
-    /// for a role, list them all. Default: `leader` if every system reports its leader, or else `one`, and
-    /// `minority` for a partition.
+    /// for a role, list them all. Default: `leader` in systems that have one, or else `one`. A partition cuts
+    /// off a `minority` unless all have a leader, and a wipe hits the role that stores data.
     #[arg(long, value_name = "TARGETS", value_delimiter = ',')]
     pub(crate) target: Vec<String>,
     /// How long the steady state lasts [default: 2s, or a fifth of a short time limit; without a fault, the
@@ -54,7 +55,7 @@ pub(crate) struct CompareArguments {
     /// difference from noise.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) seeds: u64,
-    /// The folder for the runs and the comparison.
+    /// The folder in which the comparison gets its folder.
     #[arg(long, value_name = "DIR", default_value = "runs")]
     pub(crate) out: PathBuf,
     /// Print the results as JSON.
@@ -71,5 +72,14 @@ impl CompareArguments {
     /// The systems, as the command line names them.
     pub(super) fn systems(&self) -> Vec<&String> {
         self.plan.fields.system.iter().chain(&self.others).collect()
+    }
+
+    /// Whether `--vary` has a list of this name.
+    pub(super) fn varies(&self, name: &str) -> bool {
+        self.vary.iter().any(|(other, _)| other == name)
+    }
+
+    pub(super) fn environment(&self) -> Environment {
+        if self.sim { Environment::Simulation } else { Environment::Processes }
     }
 }

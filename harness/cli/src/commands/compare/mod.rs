@@ -1,14 +1,15 @@
 //! `rashomon compare`: measures runs of several systems or configurations, one at a time.
 
 pub(crate) mod flags;
+mod columns;
 mod design;
 mod faults;
 mod targets;
-mod vary;
 
 use std::ops::ControlFlow;
 
-use rashomon_core::{Seed, Validity};
+use rashomon_checkers::registry::find;
+use rashomon_core::{Seed, Validity, Verdict};
 use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
@@ -21,31 +22,25 @@ use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::plan;
 use crate::output::{progress, terminal};
-use design::{Design, Planned, environment};
+use design::{Design, Planned};
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     let design = Design::new(arguments)?;
     let plans = design.runs.iter().map(|run| &run.plan);
-    let mut driver = Driver::start(environment(arguments), plans, &arguments.out)?;
+    let mut driver = Driver::start(arguments.environment(), plans, &arguments.out)?;
+    driver.shared.out =
+        Comparison::create_folder(&arguments.out).map_err(|error| CommandError::harness(&error))?;
     driver.shared.full_length = true;
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
     let words = std::env::args_os().skip(1).map(|word| plan::quoted(&word.to_string_lossy()));
-    // The columns show the values of the first list of `--vary`, and the heading shows those that differ.
-    let mut setup = vec![design.setup];
-    let mut varied = Vec::new();
-    for (name, values) in &arguments.vary {
-        if *values == arguments.vary[0].1 {
-            varied.push(name.as_str());
-        } else {
-            setup.push(format!("{name} {}", values.join("/")));
-        }
-    }
+    let varied: Vec<String> =
+        columns::distinct_lists(arguments).into_iter().map(|(names, _)| names).collect();
     let mut comparison = Comparison {
         version: 1,
         command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),
-        setup: setup.join(", "),
-        varied: (!varied.is_empty()).then(|| varied.join(" and ")),
+        setup: design.setup,
+        varied: (!varied.is_empty()).then(|| varied.join("/")),
         planned: arguments.seeds * design.runs.len() as u64,
         runs: Vec::new(),
     };
@@ -57,7 +52,7 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     if comparison.runs.is_empty() {
         return Ok(exit);
     }
-    let page = comparison.write(&arguments.out).map_err(|error| CommandError::harness(&error))?;
+    let page = comparison.write(&driver.shared.out).map_err(|error| CommandError::harness(&error))?;
     if arguments.json {
         outln!(
             "{}",
@@ -118,16 +113,25 @@ fn execute_all(
             let number = comparison.runs.len() + 1;
             bar.suspend(|| errln!("{number}/{}  {name}: {}{outage}", comparison.planned, verdict.valid));
         }
-        comparison.runs.push(MeasuredRun::new(
-            planned.condition.clone(),
-            driver.version(&plan),
-            plan.seed.0,
-            verdict,
-        ));
+        let promises = promises(&verdict);
+        let mut run =
+            MeasuredRun::new(planned.condition.clone(), driver.version(&plan), plan.seed.0, verdict);
+        run.promises = promises;
+        // With a limit, the user asks for a verdict whatever the system promises.
+        if plan.measure.is_some_and(|measure| measure.limits().next().is_some()) {
+            run.beyond_promises = None;
+        }
+        comparison.runs.push(run);
         ControlFlow::Continue(())
     });
     bar.finish_and_clear();
     exit
+}
+
+/// What the checkers of the workload have verified, each as a sentence.
+fn promises(verdict: &RunVerdict) -> Vec<String> {
+    let of_workload = |row: &Verdict| Some(find(&row.checker)?.description().summary.to_owned());
+    rashomon_results::verdict::checks(&verdict.checkers).filter_map(of_workload).collect()
 }
 
 /// Executes one run of the comparison. A simulated run is written to a folder only for the first seed

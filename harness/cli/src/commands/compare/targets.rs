@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{FaultKind, NodeId, Roles, Shape, Target, Value, unknown};
+use rashomon_core::{FaultKind, NodeId, Roles, Shape, Target, Value, Wipes, unknown};
 use rashomon_plan::{Plan, PlanError};
 use serde_json::json;
 
-use super::vary::named_once;
+use super::columns::named_once;
 use super::wrong;
 
 /// The targets that need no role.
@@ -30,6 +30,11 @@ impl Aim {
         let node = *Roles::assign(&plan.system.roles, &others).ok()?.nodes(name).first()?;
         others.retain(|other| *other != node);
         Some(Aim { name: name.to_owned(), nodes: Some((node, others)) })
+    }
+
+    /// Whether the name says which nodes are meant in every system. Otherwise they depend on the run.
+    pub(super) fn is_fixed(&self) -> bool {
+        self.nodes.is_some() || ["all", "clients"].contains(&self.name.as_str())
     }
 
     /// The `target` of a fault, as a plan file would have it.
@@ -68,7 +73,13 @@ pub(super) fn aims(
         let known = GENERAL.iter().chain(&known_roles).copied();
         return Err(wrong("--target", unknown("target", name, known)));
     }
-    let names = asked.iter().map(String::as_str).chain(asked.is_empty().then(|| default(kind, plans)));
+    if asked.is_empty() {
+        let aim = |plan| only_one(&[default(kind, plan, plans)], plan);
+        let aims: Vec<Aim> = plans.iter().map(aim).collect::<Result<_, _>>()?;
+        let names: BTreeSet<&str> = aims.iter().map(|aim| aim.name.as_str()).collect();
+        return Ok(vec![(Vec::from_iter(names).join("/"), aims)]);
+    }
+    let names = asked.iter().map(String::as_str);
     let (common, partial): (Vec<&str>, Vec<&str>) = names.partition(|name| is_common(name, plans));
     let mut targets = Vec::new();
     for names in common.chunks(1).chain([&partial[..]]).filter(|names| !names.is_empty()) {
@@ -78,14 +89,24 @@ pub(super) fn aims(
     Ok(targets)
 }
 
-fn default(kind: FaultKind, plans: &[Plan]) -> &'static str {
+/// The default target in one plan. It is the leader wherever there may be one. Otherwise one system might
+/// lose its leader, and another only a follower.
+fn default<'p>(kind: FaultKind, plan: &'p Plan, plans: &[Plan]) -> &'p str {
+    let may_lead =
+        |plan: &Plan| plan.system.leads.is_some() || plan.system.kind.is_black_box() && plan.nodes > 1;
+    let all_may_lead = plans.iter().all(may_lead);
     if kind.is_rolling() {
         "all"
-    } else if plans.iter().all(|plan| plan.system.leads.is_some()) {
-        "leader"
-    } else if kind == FaultKind::Partition {
+    } else if kind == FaultKind::Wipe {
+        // Roles that keep the data come last.
+        let roles = &plan.system.roles;
+        let wipeable = roles.iter().rfind(|role| role.survives_wipes != Wipes::UpTo(0));
+        wipeable.or(roles.last()).map_or("one", |role| &role.name)
+    } else if kind == FaultKind::Partition && !all_may_lead {
         // Few systems serve from a single node, so cutting off only one would hide their differences.
         "minority"
+    } else if all_may_lead || may_lead(plan) && plans.iter().any(|plan| plan.system.leads.is_some()) {
+        "leader"
     } else {
         "one"
     }

@@ -90,8 +90,11 @@ impl<'a> Interpreter<'a> {
         options: Options<'a>,
     ) -> Interpreter<'a> {
         let nodes = world.nodes().to_vec();
-        let roles =
+        let mut roles =
             Roles::assign(&plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
+        if plan.is_experiment() {
+            roles.allow_any_loss();
+        }
         let timeouts = Timeouts {
             run: plan.time_limit,
             // The default `recovery-timeout` is generous, and says little about how long failure detection
@@ -126,7 +129,7 @@ impl<'a> Interpreter<'a> {
             services: Services::new(plan, &nodes, roles.clone(), clock),
             observation: SystemView::new(plan, options.invariants),
             measurement: Instruments::new(plan, &nodes, options.stand_in),
-            faults: Faults::new(scheduler, nodes, &plan.system, roles, options.recorded_faults),
+            faults: Faults::new(scheduler, nodes, plan, roles, options.recorded_faults),
             history: HistoryLog::new(sink),
             world,
         }

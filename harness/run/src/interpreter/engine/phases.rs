@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rashomon_core::recovery::Signal;
-use rashomon_core::{FaultKind, Point, Scenario, Time};
+use rashomon_core::{FaultKind, NodeId, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
@@ -35,7 +35,9 @@ impl Interpreter<'_> {
         // A failure of the harness may have left a trial open.
         self.end_trial(false);
         self.reporter.update_stalls();
+        let beyond_promises = self.beyond_promises();
         let record = &mut self.reporter.record;
+        record.notes.extend(beyond_promises);
         record.notes.extend(self.tests.and_then(|suite| suite.verify_results().repetitions()));
         record.baseline = self.baseline.errors();
         if let Some(error) = &failure {
@@ -65,6 +67,16 @@ impl Interpreter<'_> {
         self.services.finish(self.world.now(), &mut self.reporter.record);
         self.measurement.finish(self.world.now(), &mut self.reporter.record);
         (self.reporter.record, failure)
+    }
+
+    /// A note if the faults of an experiment were more than the system promises to survive.
+    fn beyond_promises(&self) -> Option<Note> {
+        let has_wiped_too_many =
+            self.plan.kinds().contains(&FaultKind::Wipe) && self.faults.roles.has_too_many_losses();
+        let too_many =
+            || format!("{} does not promise to survive a wipe of these nodes", self.plan.system.name);
+        let reason = self.plan.beyond_promises().or_else(|| has_wiped_too_many.then(too_many))?;
+        Some(Note::new(NoteKind::BeyondPromises, format!("{reason}. Damage in this experiment is no bug")))
     }
 
     fn phases(&mut self, shell: Option<&mut Shell>) -> Fallible {
@@ -197,6 +209,9 @@ impl Interpreter<'_> {
     fn end(&mut self) -> Step<String> {
         assert!(self.faults.is_stopped(), "the final checks begin while the nemesis runs");
         assert!(self.clients.pool.is_idle(), "the final checks begin while an operation is open");
+        if self.plan.leaves_nodes_down() {
+            return self.end_with_nodes_down();
+        }
         self.reporter.enter(Phase::Healing);
         self.heal_all()?;
         self.check_interruption()?;
@@ -208,20 +223,7 @@ impl Interpreter<'_> {
         if !self.has_given_up() {
             self.await_silent_connections()?;
         }
-        let healed = self.now();
-        self.wait(self.plan.system.settle)?;
-        self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
-        self.reporter.enter(Phase::FinalReads);
-        self.close()?;
-        let first = self.history.next_index();
-        let reads = health::final_reads(self, &[]);
-        if reads.is_ok() {
-            self.reporter.record.final_reads = first..self.history.next_index();
-            self.reporter.record.lacks_final_reads = false;
-            // With a backlog, the run has waited for as long as the system made progress.
-            let has_fixed_time = !self.plan.system.settle.is_zero() && self.clients.backlog().is_none();
-            self.reporter.record.settling = has_fixed_time.then_some(healed..self.now());
-        }
+        let reads = self.settle_and_read(&[])?;
         // A run that has dropped trials is not complete. If its failure is known, a fresh cluster then runs
         // those trials, so that the known failure hides no other.
         self.reporter.record.is_complete =
@@ -239,6 +241,37 @@ impl Interpreter<'_> {
         self.end_tests()?;
         self.run_scenarios(Stage::Last)?;
         Ok(summary)
+    }
+
+    /// Reads through the nodes that are left. A node that came back without its data could spoil the result,
+    /// so the faults are healed only afterwards.
+    fn end_with_nodes_down(&mut self) -> Step<String> {
+        let down: Vec<NodeId> =
+            self.faults.nodes.iter().copied().filter(|node| self.faults.keeps_down(*node)).collect();
+        let reads = self.settle_and_read(&down)?;
+        self.reporter.enter(Phase::Healing);
+        self.heal_all()?;
+        Ok(format!("{} final reads succeeded while the killed nodes were down", reads?))
+    }
+
+    /// Waits for the settle time, and does the final reads through all nodes that are not `down`. The inner
+    /// result is their number or their failure, after which the run may go on.
+    fn settle_and_read(&mut self, down: &[NodeId]) -> Step<Step<usize>> {
+        let healed = self.now();
+        self.wait(self.plan.system.settle)?;
+        self.reporter.record.totals.settle = Time::ZERO + self.plan.system.settle;
+        self.reporter.enter(Phase::FinalReads);
+        self.close()?;
+        let first = self.history.next_index();
+        let reads = health::final_reads(self, down);
+        if reads.is_ok() {
+            self.reporter.record.final_reads = first..self.history.next_index();
+            self.reporter.record.lacks_final_reads = false;
+            // With a backlog, the run has waited for as long as the system made progress.
+            let has_fixed_time = !self.plan.system.settle.is_zero() && self.clients.backlog().is_none();
+            self.reporter.record.settling = has_fixed_time.then_some(healed..self.now());
+        }
+        Ok(reads)
     }
 
     /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may

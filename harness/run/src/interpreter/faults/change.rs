@@ -2,6 +2,7 @@
 //!
 //! Only the second step takes time. It needs nothing but the world, so the clients can run beside it.
 
+use rashomon_core::switch::LinkRule;
 use rashomon_core::{
     Counter, Disruption, Downtime, FaultId, FaultKind, Impact, Kind, Op, Point, Process, TestCommand, Time,
     TraceEvent, Value, World, WorldError,
@@ -146,6 +147,9 @@ impl Faults {
         // `verify` tests the restart, even if no request arrived while the node was down.
         impact.took_effect |=
             disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
+        // A loss of 0% does all that an experiment asks of it.
+        impact.took_effect |= plan.is_experiment()
+            && matches!(disruption, Disruption::Links { rule, .. } if *rule == LinkRule::default());
         if let Some(point) = self.at_points.remove(&id)
             && !disruption.kind().is_connection()
         {

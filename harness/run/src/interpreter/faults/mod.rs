@@ -14,7 +14,7 @@ use rashomon_core::{
     Roles, Skew, Stalls, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
-use rashomon_plan::{ExternalProgram, MaxDown, System, is_first_start};
+use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
 use rashomon_results::{ScheduleEntry, Tries, UntestedFault, disruption};
 use rashomon_verdict::{InjectedFault, Record};
@@ -40,6 +40,9 @@ pub(crate) struct Faults {
     all: BTreeSet<NodeId>,
     /// See [`SystemInfo::leads`](rashomon_core::SystemInfo::leads).
     leads: Option<fn(&AnyProbe) -> Option<u64>>,
+    /// Whether any node stands in for a leader that was not inferred. The fault of a comparison has a fixed
+    /// time, and cannot wait for one.
+    has_stand_in_leader: bool,
     pub(super) roles: Roles,
     /// The nodes that use `{shared}`.
     sharing: Vec<NodeId>,
@@ -72,10 +75,11 @@ impl Faults {
     pub(super) fn new(
         scheduler: FaultScheduler,
         nodes: Vec<NodeId>,
-        system: &System,
+        plan: &Plan,
         roles: Roles,
         recorded: Option<Receiver<FaultCommand>>,
     ) -> Faults {
+        let system = &plan.system;
         let sharing = system.kind.external().into_iter().flat_map(ExternalProgram::sharing_services);
         Faults {
             sharing: sharing.flat_map(|role| roles.nodes(role)).copied().collect(),
@@ -88,6 +92,8 @@ impl Faults {
             membership: Membership::new(nodes.clone()),
             nodes,
             leads: system.leads,
+            has_stand_in_leader: system.leads.is_none()
+                && plan.measure.is_some_and(|measure| measure.steady.is_some()),
             roles,
             breakpoints: Breakpoints::default(),
             at_points: BTreeMap::new(),
@@ -329,6 +335,8 @@ impl Faults {
         // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier
         // leader for the successor.
         let leader = self.leader(if self.scheduler.has_trials() { &self.nodes } else { &running });
+        let stand_in = || self.has_stand_in_leader.then(|| self.roles.fault_targets().first().copied())?;
+        let leader = leader.or_else(stand_in);
         let is_settled = self.ending.is_empty() && self.membership.is_settled();
         let ready = if is_settled { world.ready() } else { Vec::new() };
         self.scheduler.observe(now, Observation::Ready(&ready));

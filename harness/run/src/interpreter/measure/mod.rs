@@ -7,11 +7,12 @@
 pub(super) mod limits;
 mod returns;
 mod sides;
+mod targets;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Cluster, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
+use rashomon_core::{AnyProbe, Cluster, Disruption, FaultId, Kind, NodeId, Op, Target, Time, Usage, World};
 use rashomon_nemesis::{FaultCommand, hit};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::{Measurement, Observations, Recovery, Request, min_outage};
@@ -70,6 +71,11 @@ impl<'a> Instruments<'a> {
         for &node in hit {
             self.views.set_down(ops[0].time, node, faults.keeps_down(node));
         }
+        if let FaultCommand::Inject { disruption: Disruption::Wipe { nodes }, .. } = command {
+            for &node in nodes {
+                self.views.set_wiped(ops[0].time, node);
+            }
+        }
         if let Some(meter) = &mut self.meter {
             let nodes = &faults.nodes;
             let cluster = Cluster {
@@ -108,6 +114,8 @@ pub(super) struct Meter {
     active: BTreeMap<FaultId, (usize, Vec<NodeId>)>,
     pub(super) returns: Returns,
     pub(super) sides: Sides,
+    /// The role of each node that the first fault has targeted.
+    targets: Vec<String>,
     leader_changes: Option<u64>,
     last_ok: Time,
     /// Whether the last write that ended has not succeeded. Mismatches are ignored.
@@ -141,6 +149,7 @@ impl Meter {
         let cut_off = self.sides.cut_off(&self.seen.requests);
         let seen = Observations { end, cut_off, unsent, recoveries, memory: used.memory, ..self.seen };
         let mut measurement = seen.measure();
+        measurement.targets = self.targets;
         measurement.add(&self.sides.figures(&seen.requests));
         (seen, measurement)
     }
@@ -200,8 +209,12 @@ impl Meter {
     fn fault(&mut self, command: &FaultCommand, [before, after]: &[Op; 2], cluster: &Cluster<'_>) {
         match command {
             FaultCommand::Inject { id, fault, disruption } => {
-                if self.seen.faults.is_empty() && fault.target() == Some(Target::Leader) {
-                    self.seen.leaders = self.leader_changes.map(|_| Vec::new());
+                if self.seen.faults.is_empty() {
+                    self.targets = targets::roles(fault, disruption, cluster);
+                    // A leader that only loses some messages need not be replaced.
+                    let stops_leader = fault.target() == Some(Target::Leader)
+                        && (fault.kind().is_outage() || fault.kind().ends_process());
+                    self.seen.leaders = self.leader_changes.filter(|_| stops_leader).map(|_| Vec::new());
                 }
                 self.active.insert(*id, (self.seen.faults.len(), hit(disruption, cluster)));
                 self.sides.injected(*id, disruption, self.open.values().copied());

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_core::figure::{Better, Figure, Figures, Period, Statistic, Unit};
+use rashomon_core::figure::{Better, Figure, Figures, Statistic, Unit};
 use rashomon_core::{Disruption, FaultId, FaultKind, Link, NodeId, Time};
 use rashomon_plan::Plan;
 use rashomon_results::measurement::Request;
@@ -20,7 +20,7 @@ const SERVED: [(Figure, bool, bool); 4] = [
 ];
 
 const fn served(name: &'static str) -> Figure {
-    Figure::new(name, Unit::Percent, Statistic::Mean).better(Better::Higher).over(Period::WholeRun)
+    Figure::new(name, Unit::Percent, Statistic::Mean).better(Better::Higher)
 }
 
 #[derive(Default)]

@@ -25,6 +25,7 @@ pub struct StateRecorder {
 enum Input {
     Probe(AnyProbe),
     IsDown(bool),
+    Wiped,
 }
 
 impl StateRecorder {
@@ -64,6 +65,11 @@ impl StateRecorder {
         self.add(at, node, || Input::IsDown(is_down));
     }
 
+    /// Records that a fault has wiped the disk of a node.
+    pub(crate) fn set_wiped(&mut self, at: Time, node: NodeId) {
+        self.add(at, node, || Input::Wiped);
+    }
+
     fn add(&mut self, at: Time, node: NodeId, input: impl FnOnce() -> Input) {
         if self.views.is_empty() {
             return;
@@ -80,6 +86,7 @@ impl StateRecorder {
             self.views.iter_mut().for_each(|view| match &input {
                 Input::Probe(probe) => view.observe(at, node, probe),
                 Input::IsDown(is_down) => view.set_down(at, node, *is_down),
+                Input::Wiped => view.set_wiped(node),
             });
         }
     }

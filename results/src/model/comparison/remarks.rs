@@ -1,0 +1,221 @@
+//! What a reader must know to trust the table: how its columns differ, what was checked, and what went wrong.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rashomon_core::{RoleInfo, Validity};
+
+use super::{Comparison, MeasuredRun, grouped};
+use crate::model::measurement::LEADER;
+use crate::text::describe;
+
+/// Maximum number of runs whose verdicts are listed.
+const MAX_VERDICTS: usize = 10;
+
+impl Comparison {
+    /// The sentences that stand above the table.
+    pub(crate) fn remarks(&self) -> Vec<String> {
+        let mut remarks = self.differences();
+        remarks.extend(self.identical_columns());
+        let beyond: BTreeSet<&String> =
+            self.runs.iter().filter_map(|run| run.beyond_promises.as_ref()).collect();
+        remarks.extend(beyond.into_iter().map(|reason| format!("Beyond the promises: {reason}.")));
+        remarks.extend(self.weak_numbers());
+        remarks.extend(self.growing_queues());
+        remarks.extend(self.failures());
+        remarks
+    }
+
+    /// Says how the columns differ in what the user has not varied.
+    pub(super) fn differences(&self) -> Vec<String> {
+        [self.different_settings(), self.different_targets()].concat()
+    }
+
+    /// Says what `valid` means in each column.
+    pub(super) fn promises(&self) -> Vec<String> {
+        let of_column = |runs: &[&MeasuredRun]| {
+            let longest = runs.iter().map(|run| &run.promises).max_by_key(|promises| promises.len());
+            longest.map(|promises| promises.join("; ")).filter(|text| !text.is_empty())
+        };
+        let sentence = |(promise, names): (Option<String>, String)| {
+            Some(format!("For {names}, valid means that the system recovered, and that {}.", promise?))
+        };
+        self.by_result(&self.columns(), of_column).into_iter().filter_map(sentence).collect()
+    }
+
+    /// Groups columns by a result, and names each group. A system stands for all its columns if they agree.
+    fn by_result<R: PartialEq>(
+        &self,
+        columns: &[Vec<&MeasuredRun>],
+        result: impl Fn(&[&MeasuredRun]) -> R,
+    ) -> Vec<(R, String)> {
+        let mut groups: Vec<(R, Vec<String>)> = Vec::new();
+        for runs in columns {
+            let (own, condition) = (result(runs), &runs[0].condition);
+            let mut of_system = columns.iter().filter(|other| other[0].condition.system == condition.system);
+            let name = if of_system.all(|other| result(other) == own) {
+                condition.system.clone()
+            } else {
+                self.subject(condition)
+            };
+            match groups.iter_mut().find(|(other, _)| *other == own) {
+                Some((_, names)) if names.contains(&name) => {}
+                Some((_, names)) => names.push(name),
+                None => groups.push((own, vec![name])),
+            }
+        }
+        groups.into_iter().map(|(result, names)| (result, listed(&names))).collect()
+    }
+
+    fn different_settings(&self) -> Vec<String> {
+        let columns = self.columns();
+        let names: BTreeSet<&String> =
+            columns.iter().flat_map(|runs| runs[0].condition.settings.keys()).collect();
+        let difference = |name: &String| {
+            let groups = self.by_result(&columns, |runs| runs[0].condition.settings.get(name).cloned());
+            let show = |(value, names): &(Option<String>, String)| {
+                format!("{} for {names}", value.as_deref().unwrap_or("the default"))
+            };
+            (groups.len() > 1)
+                .then(|| format!("`{name}` is {}", Vec::from_iter(groups.iter().map(show)).join(", ")))
+        };
+        let differences: Vec<String> = names.into_iter().filter_map(difference).collect();
+        let sentence = || {
+            format!(
+                "The columns also differ in what you have not varied: {}. Such columns mark no winner.",
+                differences.join("; ")
+            )
+        };
+        Vec::from_iter((!differences.is_empty()).then(sentence))
+    }
+
+    fn different_targets(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for (fault, runs) in
+            grouped(self.runs.iter().filter(|run| run.complete), |condition| &condition.fault)
+        {
+            let columns = grouped(runs, |condition| (&condition.system, &condition.value));
+            if columns.iter().any(|(_, one)| columns.iter().any(|(_, other)| !have_same_roles(one, other))) {
+                remarks.push(format!(
+                    "`{fault}` has hit different roles, as the row `target` shows. Such columns mark no winner. \
+                     Choose a role with --target."
+                ));
+            }
+        }
+        remarks
+    }
+
+    /// Only a simulation can give the same readings twice.
+    fn identical_columns(&self) -> Vec<String> {
+        let Some(varied) = &self.varied else { return Vec::new() };
+        let columns = self.columns();
+        let are_identical = |one: &[&MeasuredRun], other: &[&MeasuredRun]| {
+            one[0].condition.system == other[0].condition.system
+                && one.iter().map(|run| &run.readings).eq(other.iter().map(|run| &run.readings))
+        };
+        let remark = |(position, runs): (usize, &Vec<&MeasuredRun>)| {
+            let twin = columns[..position].iter().find(|other| are_identical(other, runs))?;
+            let [one, other] =
+                [twin, runs].map(|runs| runs[0].condition.value.as_deref().unwrap_or_default());
+            let system = &runs[0].condition.system;
+            Some(format!("For {system}, {varied} {one} and {other} gave the same numbers in every run."))
+        };
+        columns.iter().enumerate().filter_map(remark).collect()
+    }
+
+    fn weak_numbers(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        let complete = self.runs.iter().filter(|run| run.complete).count() as u64;
+        if complete < self.planned {
+            remarks.push(format!(
+                "Only {complete} of {} runs are complete and count for the medians.",
+                self.planned
+            ));
+        }
+        let starved = self.runs.iter().filter(|run| run.starved).count();
+        if starved > 0 {
+            remarks.push(format!(
+                "The machine was starved in {starved} of {} runs. Their numbers have a *, are not compared, and pass \
+                 no limit. Stop other work, and measure again.",
+                self.runs.len()
+            ));
+        }
+        if self.runs.windows(2).all(|pair| pair[0].seed == pair[1].seed) {
+            remarks.push(
+                "Each number is from one run. Use --seeds 5 to see which differences are noise.".to_owned(),
+            );
+        }
+        remarks
+    }
+
+    fn growing_queues(&self) -> Vec<String> {
+        let remark = |runs: Vec<&MeasuredRun>| {
+            let condition = &runs[0].condition;
+            let is_behind = 2 * runs.iter().filter(|run| run.measurement.is_behind).count() > runs.len();
+            is_behind.then(|| {
+                format!(
+                    "{} fell behind {} requests per second without a fault, so its latencies may be those of a \
+                     growing queue. Try a lower --rate or a higher --concurrency.",
+                    self.subject(condition),
+                    condition.rate
+                )
+            })
+        };
+        self.columns().into_iter().filter_map(remark).collect()
+    }
+
+    fn failures(&self) -> Vec<String> {
+        let mut failed: Vec<&MeasuredRun> =
+            self.runs.iter().filter(|run| run.validity() != Validity::Valid).collect();
+        failed.sort_by_key(|run| std::cmp::Reverse(run.valid));
+        let remark = |MeasuredRun { condition, seed, valid, summary, .. }: &MeasuredRun| {
+            let (subject, summary) = (self.subject(condition), describe::clean(summary, 300));
+            format!("{subject}, {}, seed {seed} is {valid}: {summary}", condition.fault)
+        };
+        failed.into_iter().take(MAX_VERDICTS).map(remark).collect()
+    }
+}
+
+/// `a, b and c`.
+fn listed(names: &[String]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Whether a fault has hit the same roles in the runs of two columns, and each as often. Nodes that are all
+/// alike can stand for any role.
+pub(super) fn have_same_roles(one: &[&MeasuredRun], other: &[&MeasuredRun]) -> bool {
+    fn roles<'r>(runs: &[&'r MeasuredRun]) -> Vec<BTreeSet<&'r String>> {
+        // A fault at the leader is the same in a larger cluster, where it takes some followers along.
+        let of_run = |run: &&'r MeasuredRun| match run.targets.iter().find(|role| *role == LEADER) {
+            Some(leader) => BTreeSet::from([leader]),
+            None => run.targets.iter().collect(),
+        };
+        let mut roles: Vec<BTreeSet<&String>> = runs.iter().map(of_run).collect();
+        roles.sort_unstable();
+        // If all runs agree, their number does not matter.
+        if roles.first() == roles.last() {
+            roles.truncate(1);
+        }
+        roles
+    }
+    let are_alike = |runs: &[&MeasuredRun]| {
+        runs.iter().flat_map(|run| &run.targets).all(|role| role == RoleInfo::PEER.name)
+    };
+    one[0].condition.has_fixed_target && other[0].condition.has_fixed_target
+        || are_alike(one)
+        || are_alike(other)
+        || roles(one) == roles(other)
+}
+
+/// The roles that a fault has hit, in words: `leader + 2 followers`.
+pub(super) fn show_targets(targets: &[String]) -> Option<String> {
+    let mut counts = BTreeMap::<&String, usize>::new();
+    for role in targets {
+        *counts.entry(role).or_default() += 1;
+    }
+    let show =
+        |(role, count): (&String, usize)| if count == 1 { role.clone() } else { format!("{count} {role}s") };
+    (!targets.is_empty()).then(|| Vec::from_iter(counts.into_iter().rev().map(show)).join(" + "))
+}
