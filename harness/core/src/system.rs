@@ -171,7 +171,7 @@ impl Tolerance {
 /// The failures that a cluster tolerates, in all its groups at once.
 pub type Tolerates = fn(&Setup) -> Result<Vec<Tolerance>, BootError>;
 
-/// A fault, workload, scenario or value of an option that must not be used with the chosen options of a system.
+/// What must not be used or expected with the chosen options of a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuledOut {
     /// A kind of fault that the system does not survive with these options.

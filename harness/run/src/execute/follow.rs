@@ -130,8 +130,8 @@ impl PrefixCheck {
             return None;
         }
         let history = History::excerpt(self.window.ops.clone()).ok()?;
-        // The idle threads of a pool yield their CPU again and again. On a busy machine, they then wait for it
-        // most of the time, which would count as a stall of the run.
+        // The idle threads of a pool yield their CPU again and again. On a busy machine, they then wait for
+        // it most of the time, which would count as a stall of the run.
         let limits = Limits { time: LONGEST, is_parallel: false, ..Limits::default() };
         let verdicts = check::ask(&self.checkers, &[], &self.facts, &history, limits);
         verdicts

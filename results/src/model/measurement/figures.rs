@@ -29,7 +29,7 @@ pub struct Measurement {
     pub starved: bool,
     /// Whether requests were waiting for a free client at the end of the steady state.
     pub is_behind: bool,
-    /// The role of each node that the first fault has targeted: `leader`, `follower`, or a role of the system.
+    /// The role of each node that the first fault has targeted: `leader`, `follower`, or another role.
     pub targets: Vec<String>,
     pub(super) windows: Windows,
     #[serde(skip)]

@@ -18,7 +18,7 @@ pub enum Window {
     During,
     /// The time since a fault was healed.
     After,
-    /// No single window: the reading is a result of the fault or of the run, such as an outage or lost writes.
+    /// No single window: a result of the fault or of the run, such as an outage or lost writes.
     Total,
 }
 

@@ -71,8 +71,8 @@ enum Stage {
         since: Time,
         /// The results of the first attempts of requests, in their order.
         results: Vec<SampleResult>,
-        /// For each request, whether its first node has executed it. A retry at another node hides most errors
-        /// of a start from `results`.
+        /// For each request, whether its first node has executed it. A retry at another node hides most
+        /// errors of a start from `results`.
         at_first_node: Vec<SampleResult>,
         /// Whether stalls may have caused one of their errors.
         has_stalled: bool,
