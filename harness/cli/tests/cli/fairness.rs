@@ -65,7 +65,7 @@ fn the_order_of_columns_changes_nothing() {
 fn a_bug_changes_nothing_but_itself() {
     for info in systems().into_iter().filter(|info| !info.bugs.is_empty()) {
         let folder = tempfile::tempdir().unwrap();
-        let bugs = Vec::from_iter(info.bugs.iter().map(|bug| bug.name)).join(",");
+        let bugs = info.bugs.iter().map(|bug| bug.name).collect::<Vec<_>>().join(",");
         let steady = "--nemesis none --steady-time 1s --rate 20 --sim";
         let comparison =
             json(folder.path(), &format!("compare {} {steady} --vary bug=none,{bugs}", info.name));

@@ -76,7 +76,7 @@ impl Comparison {
                 format!("{} for {names}", value.as_deref().unwrap_or("the default"))
             };
             (groups.len() > 1)
-                .then(|| format!("`{name}` is {}", Vec::from_iter(groups.iter().map(show)).join(", ")))
+                .then(|| format!("`{name}` is {}", groups.iter().map(show).collect::<Vec<_>>().join(", ")))
         };
         let differences: Vec<String> = names.into_iter().filter_map(difference).collect();
         let sentence = || {
@@ -217,5 +217,5 @@ pub(super) fn show_targets(targets: &[String]) -> Option<String> {
     }
     let show =
         |(role, count): (&String, usize)| if count == 1 { role.clone() } else { format!("{count} {role}s") };
-    (!targets.is_empty()).then(|| Vec::from_iter(counts.into_iter().rev().map(show)).join(" + "))
+    (!targets.is_empty()).then(|| counts.into_iter().rev().map(show).collect::<Vec<_>>().join(" + "))
 }

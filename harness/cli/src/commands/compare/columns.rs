@@ -44,7 +44,7 @@ impl Column {
         named_once("--vary", &arguments.vary.iter().map(|(name, _)| name).collect::<Vec<_>>())?;
         let lists = distinct_lists(arguments);
         let label = |position: usize| {
-            Vec::from_iter(lists.iter().map(|(_, values)| values[position].as_str())).join("/")
+            lists.iter().map(|(_, values)| values[position].as_str()).collect::<Vec<_>>().join("/")
         };
         let labels: Vec<String> = (0..length).map(label).collect();
         named_once("--vary", &labels)?;
