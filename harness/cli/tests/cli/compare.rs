@@ -145,7 +145,7 @@ fn a_partition_shows_the_outage_of_the_majority() {
 #[test]
 fn a_fault_has_its_own_median_and_may_be_too_weak_to_matter() {
     let (code, runs, stderr) =
-        compare("echo --nodes 2 --nemesis delay --target clients -t 3s --vary fault.by=0ms,15ms");
+        compare("echo --concurrency 20 --nodes 2 --nemesis delay --target clients -t 3s --vary fault.by=0ms,15ms");
     assert_eq!(code, 0, "{stderr}");
     for (run, median) in runs.iter().zip([20.0, 50.0]) {
         assert_within(run, "steady_median_ms", 20.0, 20.0);
