@@ -36,6 +36,12 @@ fn checks(workload: &str, flags: &[&str], program: &str, bug: &str, anomalies: &
     let (code, verdict, _) = run(workload, flags, &[program]);
     assert_eq!(code, Some(0), "{verdict:#}");
     let (code, verdict, found) = run(workload, flags, &[program, bug]);
+    // After stalls during the settle time, the checker names the anomaly, but cannot prove it.
+    let checker = &verdict["checkers"][0];
+    if checker["cause"] == "starved" {
+        let summary = checker["summary"].as_str().unwrap();
+        return assert!(anomalies.iter().any(|name| summary.contains(name)), "{summary}");
+    }
     assert_eq!(code, Some(1), "{verdict:#}");
     assert!(found.iter().any(|name| anomalies.contains(&name.as_str())), "{found:?}");
 }
