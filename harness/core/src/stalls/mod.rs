@@ -107,6 +107,10 @@ impl Stalls {
 
     /// Adds the latest stall. The part that overlaps earlier stalls is ignored.
     pub fn add(&mut self, stall: Stall) {
+        self.append(stall, Stall::can_merge);
+    }
+
+    fn append(&mut self, stall: Stall, should_merge: fn(Stall, Stall) -> bool) {
         let from = self.entries().last().map_or(stall.from, |last| last.stall.until.max(stall.from));
         let lost = Duration::from_nanos(stall.lost_ns.saturating_sub(stall.lost_before(from)));
         let stall = Stall::new(from..stall.until, lost);
@@ -116,7 +120,7 @@ impl Stalls {
         let lost_earlier = self.lost_before(from);
         let entries = Arc::make_mut(self.0.get_or_insert_default());
         match entries.last_mut() {
-            Some(Entry { stall: previous, .. }) if previous.can_merge(stall) => {
+            Some(Entry { stall: previous, .. }) if should_merge(*previous, stall) => {
                 previous.until = stall.until;
                 previous.lost_ns += stall.lost_ns;
             }
@@ -228,9 +232,14 @@ impl FromIterator<Stall> for Stalls {
     }
 }
 
+/// Merges no stalls, so that stored stalls give the same times again.
 impl From<Vec<Stall>> for Stalls {
     fn from(list: Vec<Stall>) -> Stalls {
-        list.into_iter().collect()
+        let mut stalls = Stalls::NONE;
+        for stall in list {
+            stalls.append(stall, |_, _| false);
+        }
+        stalls
     }
 }
 

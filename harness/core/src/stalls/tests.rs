@@ -72,3 +72,11 @@ proptest! {
         prop_assert_eq!(stored.total(), stalls.total());
     }
 }
+
+#[test]
+fn stored_stalls_are_read_as_they_were() {
+    // The last two are merged, and their share is then similar to that of the first.
+    let stalls = stalls(&[(0, 100, 50), (100, 200, 62), (200, 300, 54)]);
+    assert_eq!(stalls.iter().count(), 2);
+    assert_eq!(serde_json::from_value::<Stalls>(serde_json::json!(stalls)).unwrap(), stalls);
+}
