@@ -180,9 +180,9 @@ pub enum RuledOut {
     Workload(&'static str),
     /// The scenarios that require the system to keep up with its clients.
     Load,
-    /// Any progress. A comparison reports the damage, and calls it no bug.
+    /// Any progress. Only a comparison may use such options.
     Progress,
-    /// The option of this name, whose value cannot take effect as it is. Only a user's value is refused.
+    /// The option of this name, whose value cannot take effect as it is.
     Option(&'static str),
 }
 
@@ -383,7 +383,7 @@ impl Setup {
         info: &OptionInfo,
         nodes: &[NodeId],
     ) -> Result<Option<(RuledOut, &'static str)>, BootError> {
-        let reason = "the cluster has fewer nodes that store data, so raise --nodes";
+        let reason = "too few nodes store data, so lower it or raise --nodes";
         Ok((self.option(info)? > nodes.len() as u64).then_some((RuledOut::Option(info.name), reason)))
     }
 

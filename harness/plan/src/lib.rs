@@ -534,34 +534,45 @@ impl Plan {
         let is_lasting_kill = |step: &ScriptStep| {
             step.lasts.is_none() && step.fault.as_ref().is_some_and(|fault| fault.kind() == FaultKind::Kill)
         };
-        self.measure.is_some_and(|measure| measure.steady.is_some())
+        !self.system.durable
+            && self.measure.is_some_and(|measure| measure.experiment && measure.steady.is_some())
             && matches!(&steps[..], [step] if is_lasting_kill(step))
     }
 
-    /// Why the system need not survive the options or the kinds of fault in this experiment, if it need not.
-    pub fn beyond_promises(&self) -> Option<String> {
-        if self.leaves_nodes_down() {
-            return Some(format!("{} keeps nothing on disk, so a killed node stays down", self.system.name));
-        }
-        let of_options = self.system.ruled_out.iter().find(|(what, _)| *what == RuledOut::Progress);
-        let of_options =
-            of_options.map(|(_, reason)| format!("{} promises no progress {reason}", self.system.name));
-        let of_fault = |kind| check::is_promised(kind, &self.system, self.nodes).err();
-        of_options.or_else(|| self.kinds().into_iter().find_map(of_fault)).filter(|_| self.is_experiment())
+    /// Why the system need not survive some kind of fault in this experiment, if it need not.
+    pub fn unpromised_fault(&self) -> Option<String> {
+        let mut kinds = self.kinds().into_iter().filter(|_| self.is_experiment());
+        kinds.find_map(|kind| check::is_promised(kind, &self.system, self.nodes).err())
     }
 
-    /// Refuses the option of this name if its value cannot take effect as it is, such as more replicas than
-    /// nodes.
-    pub fn check_option(&self, name: &str) -> Result<(), PlanError> {
-        let setup = self.system.setup(self.nodes, &self.options);
-        let ruled_out = setup.and_then(|setup| (self.system.rules_out)(&setup).ok()).unwrap_or_default();
-        match ruled_out.iter().find(|(what, _)| matches!(what, RuledOut::Option(other) if *other == name)) {
-            Some((_, reason)) => Err(PlanError::of_flags(format!(
-                "{}: option `{name}` is {}; {reason}",
-                self.system.name, self.options[name]
-            ))),
-            None => Ok(()),
+    /// Why the system need not make progress with this plan, if it need not.
+    pub fn unpromised_progress(&self) -> Option<String> {
+        let name = &self.system.name;
+        if self.leaves_nodes_down() {
+            return Some(format!("{name} keeps nothing on disk, so a killed node stays down"));
         }
+        let (_, reason) = self.system.ruled_out.iter().find(|(what, _)| *what == RuledOut::Progress)?;
+        Some(format!("{name} promises no progress {reason}"))
+    }
+
+    /// Refuses options that cannot take effect as they are, such as more replicas than nodes. An experiment
+    /// checks all options, since its columns would differ unnoticed. Other plans check only those that the
+    /// user has `given`, and must also allow progress.
+    pub fn check_options(&self, given: &Map<String, Value>) -> Result<(), PlanError> {
+        let Some(setup) = self.system.setup(self.nodes, &self.options) else { return Ok(()) };
+        for (what, reason) in (self.system.rules_out)(&setup).unwrap_or_default() {
+            let error = match what {
+                RuledOut::Option(name) if self.is_experiment() || given.contains_key(name) => {
+                    format!("{} cannot apply its option `{name}`: {reason}", self.system.name)
+                }
+                RuledOut::Progress if !self.is_experiment() && !given.is_empty() => {
+                    format!("{} promises no progress {reason}; `compare` can measure that", self.system.name)
+                }
+                _ => continue,
+            };
+            return Err(PlanError::of_flags(error));
+        }
+        Ok(())
     }
 
     /// Whether both the system and the workload tolerate the permanent failure of a node.

@@ -101,7 +101,7 @@ impl PlanRequest {
         let is_drawn = base.is_some();
         let plan = Plan::assemble_with(self.program.clone(), flags, file, base, self.faults.clone(), seed)?;
         if !is_drawn {
-            self.flags.options.keys().try_for_each(|name| plan.check_option(name))?;
+            plan.check_options(&self.flags.options)?;
         }
         Ok(plan)
     }

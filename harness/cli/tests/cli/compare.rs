@@ -119,7 +119,8 @@ fn mistakes_are_refused_before_the_first_run() {
         ("gfs --target chunkservr", "chunkserver"),
         ("gfs hdfs --target chunkserver", "hdfs must have exactly one"),
         ("raft paxos --set zab.heartbeat=20", "zab.heartbeat"),
-        ("gfs --vary copies=3,5", "`copies` is 5"),
+        ("gfs --vary copies=3,5", "its option `copies`"),
+        ("gfs --vary nodes=4,7", "its option `copies`"),
         ("ceph --set grace=310", "multiple of the tick"),
         ("raft --vary bug=none,local-reed", "`local-read`"),
         ("raft --vary rate=1,1 --vary nodes=3,3", "`1/3` is named twice"),
@@ -144,8 +145,9 @@ fn a_partition_shows_the_outage_of_the_majority() {
 
 #[test]
 fn a_fault_has_its_own_median_and_may_be_too_weak_to_matter() {
-    let (code, runs, stderr) =
-        compare("echo --concurrency 20 --nodes 2 --nemesis delay --target clients -t 3s --vary fault.by=0ms,15ms");
+    let (code, runs, stderr) = compare(
+        "echo --concurrency 20 --nodes 2 --nemesis delay --target clients -t 3s --vary fault.by=0ms,15ms",
+    );
     assert_eq!(code, 0, "{stderr}");
     for (run, median) in runs.iter().zip([20.0, 50.0]) {
         assert_within(run, "steady_median_ms", 20.0, 20.0);
@@ -197,4 +199,22 @@ fn the_table_says_how_its_columns_differ() {
     assert!(compare("echo --nemesis none --concurrency 1 --vary rate=100000").contains("growing queue"));
     let pages = std::fs::read_dir(folder.path().join("runs")).unwrap().map(|entry| entry.unwrap().path());
     assert_eq!(pages.filter(|path| !path.is_symlink() && path.join("comparison.html").exists()).count(), 8);
+}
+
+#[test]
+fn an_experiment_hides_no_bug_that_it_does_not_explain() {
+    let short = "--nodes 5 --rate 20 --steady-time 500ms --fault-time 1s";
+    for (arguments, code) in [
+        ("--nemesis wipe", 0),
+        ("--nemesis wipe --max-outage 10s", 0),
+        ("--nemesis wipe --max-outage 1ms", 1),
+        ("--nemesis wipe --vary bug=leader-counts-twice", 1),
+        ("--nemesis kill --set election-max=320", 0),
+        ("--nemesis kill --set election-max=320 --vary bug=leader-counts-twice", 1),
+    ] {
+        let (actual, runs, stderr) = compare(&format!("raft {short} {arguments}"));
+        assert!(actual == code && runs[0]["beyond_promises"].is_string(), "{arguments}: {runs:?} {stderr}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    crate::support::run(&folder, "sim raft --set election-max=320").exits(254).logs("no progress");
 }

@@ -1,5 +1,6 @@
 //! Runs of several systems or configurations under the same load and faults, side by side.
 
+mod damage;
 mod remarks;
 pub(crate) mod rows;
 pub(crate) mod statistics;
@@ -17,7 +18,7 @@ use serde::Serialize;
 use crate::html::comparison::{render, standalone};
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
-use crate::{NoteKind, RunFolder, RunVerdict, StoreError};
+use crate::{RunFolder, RunVerdict, StoreError};
 use rows::{PLOTS, Row};
 
 /// The runs that are compared. Stored as `comparison.json`.
@@ -69,8 +70,11 @@ pub struct MeasuredRun {
     pub(crate) summary: String,
     /// What the checkers have verified, each as a sentence.
     pub promises: Vec<String>,
-    /// Why the system need not survive the faults of this run, if it need not.
-    pub beyond_promises: Option<String>,
+    /// Whether all that went wrong is damage beyond the promises of the system.
+    #[serde(skip)]
+    is_excused: bool,
+    /// How this run goes beyond the promises of the system, if it does.
+    pub(crate) beyond_promises: Option<String>,
     /// Whether clients have seen a violation. That leaves out invariants, which may assume an intact disk.
     #[serde(rename = "damaged")]
     pub(crate) is_damaged: bool,
@@ -95,10 +99,13 @@ impl MeasuredRun {
         let folder = verdict.info.run.as_ref().and_then(|run| Path::new(run).file_name());
         let had_fault =
             verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
-        let measurement = *verdict.measurement.unwrap_or_default();
-        let beyond_promises = verdict.notes.iter().find(|note| note.kind == NoteKind::BeyondPromises);
+        let measurement = *verdict.measurement.clone().unwrap_or_default();
+        let beyond_promises = damage::note(&verdict);
+        let complete = had_fault && !verdict.ended.is_aborted();
         MeasuredRun {
             promises: Vec::new(),
+            is_excused: (complete || verdict.valid == Validity::Invalid)
+                && damage::is_excused(&verdict, &measurement),
             beyond_promises: beyond_promises.map(|note| note.text.clone()),
             is_damaged: verdict
                 .checkers
@@ -110,7 +117,7 @@ impl MeasuredRun {
             seed,
             valid: verdict.valid,
             summary: verdict.summary,
-            complete: had_fault && !verdict.ended.is_aborted(),
+            complete,
             report: folder.map(|folder| format!("{}/report.html", folder.display())),
             starved: measurement.starved,
             readings: measurement.all().map(|measured| (measured.quantity.key, measured.reading)).collect(),
@@ -122,8 +129,7 @@ impl MeasuredRun {
     /// The verdict that counts for the comparison. Damage beyond the promises of a system is a result of the
     /// experiment, and no failure.
     pub(crate) fn validity(&self) -> Validity {
-        let has_result = self.complete || self.valid == Validity::Invalid;
-        if self.beyond_promises.is_some() && has_result { Validity::Valid } else { self.valid }
+        if self.is_excused { Validity::Valid } else { self.valid }
     }
 }
 

@@ -37,7 +37,7 @@ impl Comparison {
             longest.map(|promises| promises.join("; ")).filter(|text| !text.is_empty())
         };
         let sentence = |(promise, names): (Option<String>, String)| {
-            Some(format!("For {names}, valid means that the system recovered, and that {}.", promise?))
+            Some(format!("For {names}, valid means that {}.", promise?))
         };
         self.by_result(&self.columns(), of_column).into_iter().filter_map(sentence).collect()
     }
@@ -110,7 +110,10 @@ impl Comparison {
         let columns = self.columns();
         let are_identical = |one: &[&MeasuredRun], other: &[&MeasuredRun]| {
             one[0].condition.system == other[0].condition.system
-                && one.iter().map(|run| &run.readings).eq(other.iter().map(|run| &run.readings))
+                && one
+                    .iter()
+                    .map(|run| (run.valid, &run.readings))
+                    .eq(other.iter().map(|run| (run.valid, &run.readings)))
         };
         let remark = |(position, runs): (usize, &Vec<&MeasuredRun>)| {
             let twin = columns[..position].iter().find(|other| are_identical(other, runs))?;

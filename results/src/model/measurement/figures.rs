@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use rashomon_core::Time;
 use rashomon_core::figure::{Figures, Period, Sample, Statistic};
+use rashomon_core::{Anomaly, Time, Value};
 use serde::{Deserialize, Serialize};
 
 use super::observations::Curve;
@@ -31,6 +31,8 @@ pub struct Measurement {
     pub is_behind: bool,
     /// The role of each node that the first fault has targeted: `leader`, `follower`, or another role.
     pub targets: Vec<String>,
+    /// The index of the event in the history with which the first fault began.
+    pub first_fault_event: Option<u64>,
     pub(super) windows: Windows,
     #[serde(skip)]
     pub(crate) curve: Curve,
@@ -110,6 +112,17 @@ impl Measurement {
                     self.figures.push(Measured { quantity, reading });
                 }
             }
+        }
+    }
+
+    /// Whether an anomaly had happened before the first fault began.
+    pub(crate) fn precedes_faults(&self, anomaly: &Anomaly) -> bool {
+        let Some((event, fault)) = self.first_fault_event.zip(self.windows.faults.first()) else {
+            return true;
+        };
+        match anomaly.details.get("time").and_then(Value::as_u64) {
+            Some(time) => Time(time) < fault.start,
+            None => anomaly.events.iter().max().is_some_and(|last| *last < event),
         }
     }
 

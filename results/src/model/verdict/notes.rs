@@ -97,6 +97,8 @@ pub enum NoteKind {
     IgnoredKeys,
     /// The faults of an experiment were more than the system promises to survive.
     BeyondPromises,
+    /// The system need not make progress in this experiment, but must keep its other promises.
+    ProgressNotPromised,
     /// What the workload `recovery` or the commands of `[tests]` have covered.
     Scope,
     /// The command `verify` passed only when it was repeated.
@@ -129,6 +131,7 @@ impl NoteKind {
             | NoteKind::Reproduction
             | NoteKind::Expectation
             | NoteKind::BeyondPromises
+            | NoteKind::ProgressNotPromised
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.
             NoteKind::Scope

@@ -80,7 +80,7 @@ impl Promise {
         let count = |info| Ok(usize::try_from(setup.positive(info)?).unwrap_or(usize::MAX));
         let (replicas, reads, writes) = (count(&REPLICAS)?, count(&READS)?, count(&WRITES)?);
         if reads.max(writes) > replicas {
-            return Err(BootError("a quorum is larger than the number of replicas".to_owned()));
+            return Err(BootError("`read-quorum` or `write-quorum` is above `replicas`".to_owned()));
         }
         Ok(Promise::Eventual { reads, writes })
     }

@@ -67,9 +67,12 @@ impl Design {
         }
         let mut facts = runs[0].facts.clone();
         facts.retain(|fact| runs.iter().all(|run| run.facts.contains(fact)));
-        facts.extend(
-            arguments.plan.set.iter().filter(|text| is_for_one_system(&arguments.systems(), text)).cloned(),
-        );
+        let is_shown = |text: &&String| {
+            let is_varied = text.split_once('=').is_some_and(|(name, _)| arguments.varies(name));
+            !is_varied && is_for_one_system(&arguments.systems(), text)
+        };
+        facts.extend(arguments.plan.set.iter().filter(is_shown).cloned());
+        facts.extend(arguments.plan.fields.bugs.iter().map(|bug| format!("bug {bug} in all columns")));
         facts.push(counted(arguments.seeds, "seed", "seeds"));
         let mut setup = format!("Setup: {}.", facts.join(", "));
         let mut impossible: Vec<_> = usual.iter().flat_map(|plan| plan.impossible_faults.clone()).collect();

@@ -117,10 +117,6 @@ fn execute_all(
         let mut run =
             MeasuredRun::new(planned.condition.clone(), driver.version(&plan), plan.seed.0, verdict);
         run.promises = promises;
-        // With a limit, the user asks for a verdict whatever the system promises.
-        if plan.measure.is_some_and(|measure| measure.limits().next().is_some()) {
-            run.beyond_promises = None;
-        }
         comparison.runs.push(run);
         ControlFlow::Continue(())
     });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{FaultKind, NodeId, Roles, Shape, Target, Value, Wipes, unknown};
+use rashomon_core::{FaultKind, NodeId, RoleInfo, Roles, Shape, Target, Value, Wipes, unknown};
 use rashomon_plan::{Plan, PlanError};
 use serde_json::json;
 
@@ -34,7 +34,8 @@ impl Aim {
 
     /// Whether the name says which nodes are meant in every system. Otherwise they depend on the run.
     pub(super) fn is_fixed(&self) -> bool {
-        self.nodes.is_some() || ["all", "clients"].contains(&self.name.as_str())
+        self.nodes.is_some() && self.name != RoleInfo::PEER.name
+            || ["all", "clients"].contains(&self.name.as_str())
     }
 
     /// The `target` of a fault, as a plan file would have it.

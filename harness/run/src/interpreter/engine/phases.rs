@@ -69,14 +69,20 @@ impl Interpreter<'_> {
         (self.reporter.record, failure)
     }
 
-    /// A note if the faults of an experiment were more than the system promises to survive.
+    /// A note if an experiment has gone beyond what the system promises.
     fn beyond_promises(&self) -> Option<Note> {
         let has_wiped_too_many =
             self.plan.kinds().contains(&FaultKind::Wipe) && self.faults.roles.has_too_many_losses();
         let too_many =
             || format!("{} does not promise to survive a wipe of these nodes", self.plan.system.name);
-        let reason = self.plan.beyond_promises().or_else(|| has_wiped_too_many.then(too_many))?;
-        Some(Note::new(NoteKind::BeyondPromises, format!("{reason}. Damage in this experiment is no bug")))
+        if let Some(reason) = self.plan.unpromised_fault().or_else(|| has_wiped_too_many.then(too_many)) {
+            return Some(Note::new(
+                NoteKind::BeyondPromises,
+                format!("{reason}. Damage by the fault is no bug"),
+            ));
+        }
+        let reason = self.plan.unpromised_progress().filter(|_| self.plan.is_experiment())?;
+        Some(Note::new(NoteKind::ProgressNotPromised, format!("{reason}. A lack of progress is no bug")))
     }
 
     fn phases(&mut self, shell: Option<&mut Shell>) -> Fallible {

@@ -116,6 +116,7 @@ pub(super) struct Meter {
     pub(super) sides: Sides,
     /// The role of each node that the first fault has targeted.
     targets: Vec<String>,
+    first_fault_event: Option<u64>,
     leader_changes: Option<u64>,
     last_ok: Time,
     /// Whether the last write that ended has not succeeded. Mismatches are ignored.
@@ -150,6 +151,7 @@ impl Meter {
         let seen = Observations { end, cut_off, unsent, recoveries, memory: used.memory, ..self.seen };
         let mut measurement = seen.measure();
         measurement.targets = self.targets;
+        measurement.first_fault_event = self.first_fault_event;
         measurement.add(&self.sides.figures(&seen.requests));
         (seen, measurement)
     }
@@ -210,6 +212,7 @@ impl Meter {
         match command {
             FaultCommand::Inject { id, fault, disruption } => {
                 if self.seen.faults.is_empty() {
+                    self.first_fault_event = Some(before.index);
                     self.targets = targets::roles(fault, disruption, cluster);
                     // A leader that only loses some messages need not be replaced.
                     let stops_leader = fault.target() == Some(Target::Leader)
