@@ -61,6 +61,7 @@ pub struct Condition {
 
 /// The verdict and the measurements of one run in a comparison.
 #[derive(Debug, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct MeasuredRun {
     #[serde(flatten)]
     pub(crate) condition: Condition,
