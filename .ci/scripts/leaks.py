@@ -33,7 +33,7 @@ if sys.argv[1] == "planted":
     for pattern in sys.argv[2:]:
         if not any(map(leaking_files, glob.glob(pattern))):
             sys.exit(f"the password is not in {pattern}")
-elif not glob.glob(f"{sys.argv[2]}/*/history.jsonl"):
+elif not glob.glob(f"{sys.argv[2]}/**/history.jsonl", recursive=True):
     sys.exit("the upload has no run")
 elif found := leaking_files(sys.argv[2]):
     sys.exit(f"the password is in {found}")
