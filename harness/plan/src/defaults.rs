@@ -85,9 +85,6 @@ pub(super) fn complete(
             return refuse(&format!("has images, which need the tun fabric: {error}; see `rashomon doctor`"));
         }
     }
-    if faults.environment == Environment::Simulation && !program.custom_workloads.is_empty() {
-        return refuse("is a program; only reference systems can be simulated");
-    }
     Ok(asked)
 }
 

@@ -10,6 +10,7 @@ mod check;
 mod defaults;
 #[cfg(feature = "live")]
 mod demands;
+mod experiment;
 mod external;
 mod file;
 mod input;
@@ -521,58 +522,6 @@ impl Plan {
         let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
         Ok(Plan { scenarios, ..plan })
-    }
-
-    /// Whether the faults may be more than the system promises to survive. See [`Measure::experiment`].
-    pub fn is_experiment(&self) -> bool {
-        self.measure.is_some_and(|measure| measure.experiment)
-    }
-
-    /// Whether this is a measurement of a kill after which the nodes are not started again.
-    pub fn leaves_nodes_down(&self) -> bool {
-        let Nemesis::Script(Script { steps }) = &self.nemesis else { return false };
-        let is_lasting_kill = |step: &ScriptStep| {
-            step.lasts.is_none() && step.fault.as_ref().is_some_and(|fault| fault.kind() == FaultKind::Kill)
-        };
-        !self.system.durable
-            && self.measure.is_some_and(|measure| measure.experiment && measure.steady.is_some())
-            && matches!(&steps[..], [step] if is_lasting_kill(step))
-    }
-
-    /// Why the system need not survive some kind of fault in this experiment, if it need not.
-    pub fn unpromised_fault(&self) -> Option<String> {
-        let mut kinds = self.kinds().into_iter().filter(|_| self.is_experiment());
-        kinds.find_map(|kind| check::is_promised(kind, &self.system, self.nodes).err())
-    }
-
-    /// Why the system need not make progress with this plan, if it need not.
-    pub fn unpromised_progress(&self) -> Option<String> {
-        let name = &self.system.name;
-        if self.leaves_nodes_down() {
-            return Some(format!("{name} keeps nothing on disk, so a killed node stays down"));
-        }
-        let (_, reason) = self.system.ruled_out.iter().find(|(what, _)| *what == RuledOut::Progress)?;
-        Some(format!("{name} promises no progress {reason}"))
-    }
-
-    /// Refuses options that cannot take effect as they are, such as more replicas than nodes. An experiment
-    /// checks all options, since its columns would differ unnoticed. Other plans check only those that the
-    /// user has `given`, and must also allow progress.
-    pub fn check_options(&self, given: &Map<String, Value>) -> Result<(), PlanError> {
-        let Some(setup) = self.system.setup(self.nodes, &self.options) else { return Ok(()) };
-        for (what, reason) in (self.system.rules_out)(&setup).unwrap_or_default() {
-            let error = match what {
-                RuledOut::Option(name) if self.is_experiment() || given.contains_key(name) => {
-                    format!("{} cannot apply its option `{name}`: {reason}", self.system.name)
-                }
-                RuledOut::Progress if !self.is_experiment() && !given.is_empty() => {
-                    format!("{} promises no progress {reason}; `compare` can measure that", self.system.name)
-                }
-                _ => continue,
-            };
-            return Err(PlanError::of_flags(error));
-        }
-        Ok(())
     }
 
     /// Whether both the system and the workload tolerate the permanent failure of a node.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_results::measurement::Metric;
+use rashomon_results::measurement::{LIMITS, Metric};
 use serde::{Deserialize, Serialize};
 
 /// The field `measure` of a plan.
@@ -55,11 +55,7 @@ pub struct Measure {
 impl Measure {
     /// The limits that are set, each with its name and its metric.
     pub fn limits(self) -> impl Iterator<Item = (&'static str, Metric, Duration)> {
-        let all = [
-            ("max-outage", Metric::Outage, self.max_outage),
-            ("max-recovery", Metric::Recovery, self.max_recovery),
-            ("max-p99", Metric::P99, self.max_p99),
-        ];
-        all.into_iter().filter_map(|(name, metric, limit)| Some((name, metric, limit?)))
+        let limits = [self.max_outage, self.max_recovery, self.max_p99];
+        LIMITS.into_iter().zip(limits).filter_map(|((name, metric), limit)| Some((name, metric, limit?)))
     }
 }

@@ -2,11 +2,8 @@
 
 use rashomon_core::{Class, Validity, Verdict};
 
-use crate::model::measurement::Measurement;
+use crate::model::measurement::{LIMITS, Measurement};
 use crate::{Note, NoteKind, RunVerdict};
-
-/// The rows of a verdict for the limits of a plan. The user has asked for them, whatever the system promises.
-const LIMITS: [&str; 3] = ["max-outage", "max-recovery", "max-p99"];
 
 /// The note that says how a run goes beyond the promises of its system, if it does.
 pub(super) fn note(verdict: &RunVerdict) -> Option<&Note> {
@@ -20,7 +17,8 @@ pub(super) fn is_excused(verdict: &RunVerdict, measurement: &Measurement) -> boo
     let Some(note) = note(verdict) else { return false };
     let is_explained = |row: &Verdict| match row.valid {
         Validity::Valid => true,
-        _ if LIMITS.contains(&row.checker.as_str()) => false,
+        // The user has asked for a limit, whatever the system promises.
+        _ if LIMITS.iter().any(|(name, _)| *name == row.checker) => false,
         Validity::Unknown => true,
         Validity::Invalid if note.kind == NoteKind::ProgressNotPromised => row.class == Class::Liveness,
         Validity::Invalid => !row.anomalies.iter().any(|anomaly| measurement.precedes_faults(anomaly)),

@@ -71,6 +71,10 @@ pub enum Metric {
     AfterP99,
 }
 
+/// The limits that a plan can set, each with its metric. A limit is also a row of the verdict.
+pub const LIMITS: [(&str, Metric); 3] =
+    [("max-outage", Metric::Outage), ("max-recovery", Metric::Recovery), ("max-p99", Metric::P99)];
+
 impl Metric {
     /// The human-readable name.
     pub fn label(self) -> &'static str {

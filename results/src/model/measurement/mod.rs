@@ -14,7 +14,7 @@ mod recovery;
 mod uptime;
 
 pub use figures::{LEADER, Measured, Measurement};
-pub use metric::Metric;
+pub use metric::{LIMITS, Metric};
 pub(crate) use observations::Bucket;
 pub use observations::{Observations, Request};
 pub use outages::{Outage, OutageTracker, min_outage};

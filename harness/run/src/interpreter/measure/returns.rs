@@ -1,8 +1,8 @@
 //! Measures when a node serves clients again after its fault.
 //!
-//! If every node executes requests, a node counts as back at its first successful operation. A follower that
-//! only redirects clients to the leader has no such operation. So it gets extra reads, which it must serve or
-//! redirect. A node that clients cannot use counts as back when it is ready.
+//! If the nodes of a role all execute requests, each counts as back at its first successful operation. A
+//! follower that only redirects clients to the leader has no such operation. So it gets extra reads, which it
+//! must serve or redirect. A node that serves no reads counts as back when it is ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -59,6 +59,13 @@ impl Returns {
         self.pending.remove(&node);
     }
 
+    /// Whether a node executes requests, and not only while it leads its role.
+    fn executes_requests(&self, node: NodeId, roles: &Roles) -> bool {
+        let peers = roles.of(node).map_or(&[][..], |role| roles.nodes(&role.name));
+        let executing = peers.iter().filter(|peer| self.servers.contains(peer)).count();
+        self.servers.contains(&node) && executing >= peers.len().min(2) && self.referred * 10 < self.executed
+    }
+
     /// Sends extra reads to the pending nodes whose return the workload's own requests would not show.
     pub(crate) fn poll(
         &mut self,
@@ -68,10 +75,8 @@ impl Returns {
         pool: &mut ClientPool,
     ) {
         let now = world.now();
-        let all_execute =
-            self.referred * 10 < self.executed && self.servers.len() >= world.nodes().len().min(2);
         for node in self.pending.clone() {
-            if all_execute && self.servers.contains(&node) || !world.ready().contains(&node) {
+            if self.executes_requests(node, roles) || !world.ready().contains(&node) {
                 continue;
             }
             let nodes = self.read.as_ref().map(|read| serving(roles, read)).unwrap_or_default();
