@@ -1,4 +1,5 @@
 //! Records whose ids the server assigns, as in a REST API. A record may also be a job that must finish.
+//! In the workload `write-once`, the records are keys of a store, which the clients choose.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,17 +9,21 @@ use rashomon_core::rpc::{Body, MISSING, PENDING};
 use rashomon_core::{Kind, Op, Time, Value};
 use serde_json::json;
 
-use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
-use crate::{Backlog, Field};
+use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
+use crate::{Backlog, Field, Register};
 
 /// Values begin above this number, so that they differ from serial ids, and are long enough for a title.
 const FIRST: i64 = 1000;
 /// Number of the latest records that are fetched again after a crash.
 const RECENT: usize = 8;
+/// A write-once key gets a value that is larger by this much, so that no value is also a key.
+const VALUE_OFFSET: i64 = 70_000_000;
 
 /// The records workload. Each record has a unique value, which is also the key of its operations.
 #[derive(Debug, Default)]
 pub struct Records {
+    /// Whether this is `write-once`. The key of a record is then its id, and differs from its value.
+    is_write_once: bool,
     created: i64,
     /// The acknowledged records.
     by_value: BTreeMap<i64, Record>,
@@ -66,15 +71,54 @@ impl Records {
         ..WorkloadInfo::DEFAULT
     };
 
+    /// Keys that are written once, for stores whose reads may lag.
+    pub const WRITE_ONCE: WorkloadInfo = WorkloadInfo {
+        name: "write-once",
+        summary: "write each key once; a read may lag, but no acknowledged write may be lost",
+        notes: "Use this workload for a store that answers reads from its own copy, as the followers of many \
+                implementations of Raft do. Every system that supports `read-write` supports it too.\n\n\
+                A read may return `null` while a write has not reached its node, but never another value. In \
+                the end, every node must return every acknowledged write. If a node may lag for more than a \
+                second without a fault, set `settle`.",
+        ops: Register::READ_WRITE.ops,
+        requests: Register::READ_WRITE.requests,
+        checkers: &["write-once", "stats", "availability"],
+        make: || Box::new(Records { is_write_once: true, ..Records::default() }),
+        values_per_reply: Some(ValuesPerReply::Fixed(1)),
+        ..Records::INFO
+    };
+
+    /// The name of the operation that stores a record.
+    fn write_operation(&self) -> &'static str {
+        if self.is_write_once { "write" } else { "create" }
+    }
+
+    fn create(&mut self) -> Invocation {
+        self.created += 1;
+        let number = FIRST + self.created;
+        let value = if self.is_write_once { number + VALUE_OFFSET } else { number };
+        Invocation::new(self.write_operation(), number.to_string(), value)
+    }
+
+    fn fetch(&self, number: i64) -> Invocation {
+        Invocation::new(self.backlog_operation(), number.to_string(), Value::Null)
+    }
+
+    /// Accepts a typed operation of `write-once`.
+    fn adopt_key(&mut self, invocation: &Invocation) -> Result<(), String> {
+        let key = number(invocation.key.as_ref()).ok_or("the keys of this workload are numbers")?;
+        if invocation.f == "write" && self.by_value.contains_key(&key) {
+            return Err(format!("the key {key} is written already"));
+        }
+        self.created = self.created.max(key.saturating_sub(FIRST));
+        Ok(())
+    }
+
     fn next_due(&mut self) -> Option<i64> {
         let number = std::iter::from_fn(|| self.due.pop_front()).find(|number| self.backlog.has(*number))?;
         self.due.push_back(number);
         Some(number)
     }
-}
-
-fn fetch(number: i64) -> Invocation {
-    Invocation::new("fetch", number.to_string(), Value::Null)
 }
 
 fn number(key: Option<&String>) -> Option<i64> {
@@ -83,7 +127,7 @@ fn number(key: Option<&String>) -> Option<i64> {
 
 /// Whether the result of a fetch shows a record that exists and has finished.
 fn is_complete(result: &Value) -> bool {
-    !result.is_object()
+    !result.is_object() && !result.is_null()
 }
 
 impl Generator<Invocation> for Records {
@@ -92,19 +136,16 @@ impl Generator<Invocation> for Records {
         let draw = context.rng.random_range(0..6_u8);
         let due = (draw < 3).then(|| self.next_due()).flatten();
         let any = self.by_value.range(FIRST + context.rng.random_range(0..=self.created)..).next();
-        let invocation = due.or(any.map(|(number, _)| *number).filter(|_| draw == 3)).map_or_else(
-            || {
-                self.created += 1;
-                Invocation::new("create", (FIRST + self.created).to_string(), FIRST + self.created)
-            },
-            fetch,
-        );
+        let invocation = match due.or(any.map(|(number, _)| *number).filter(|_| draw == 3)) {
+            Some(number) => self.fetch(number),
+            None => self.create(),
+        };
         Next::Do(context.thread(), invocation)
     }
 
     fn update(&mut self, _thread: usize, op: &Op) {
         let Some(number) = number(op.key.as_ref()).filter(|_| op.kind == Kind::Ok) else { return };
-        if op.f == "create" {
+        if op.f == self.write_operation() {
             self.by_value
                 .insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
             self.backlog.add(op, number);
@@ -118,6 +159,9 @@ impl Generator<Invocation> for Records {
 
 impl Workload for Records {
     fn request(&self, invocation: &Invocation) -> Request {
+        if self.is_write_once {
+            return Register::plain_request(invocation, invocation.key.clone().unwrap_or_default().into());
+        }
         if invocation.f == "create" {
             return Request::new("create", [("value", invocation.value.clone())]);
         }
@@ -127,6 +171,9 @@ impl Workload for Records {
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
+        if self.is_write_once {
+            return Register::plain_response(invocation, reply);
+        }
         expect_type(reply, &format!("{}_ok", invocation.f))?;
         if invocation.f == "create" {
             let id = reply.get("id").filter(|id| id.is_i64() || id.is_u64() || id.is_string() && *id != "");
@@ -153,7 +200,7 @@ impl Workload for Records {
     }
 
     fn backlog_operation(&self) -> &'static str {
-        "fetch"
+        if self.is_write_once { "read" } else { "fetch" }
     }
 
     /// A crash most likely loses the latest records, so the next recovery check must fetch them again.
@@ -167,7 +214,7 @@ impl Workload for Records {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.by_value.keys().copied().map(fetch).collect()
+        self.by_value.keys().map(|number| self.fetch(*number)).collect()
     }
 
     fn is_behind(&self, completion: &Op) -> bool {
@@ -175,6 +222,9 @@ impl Workload for Records {
     }
 
     fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
+        if self.is_write_once {
+            return self.adopt_key(invocation);
+        }
         if invocation.f == "create" {
             self.created = self.created.max(invocation.value.as_i64().unwrap_or_default() - FIRST);
             invocation.key = Some(invocation.value.to_string());
@@ -184,7 +234,7 @@ impl Workload for Records {
         let id = text(&invocation.value["id"]);
         let found = self.by_value.iter().find(|(_, record)| text(&record.id) == id);
         let (number, _) = found.ok_or_else(|| format!("no `create` has returned the id {id}"))?;
-        *invocation = Invocation { node: invocation.node, ..fetch(*number) };
+        *invocation = Invocation { node: invocation.node, ..self.fetch(*number) };
         Ok(())
     }
 }

@@ -62,7 +62,7 @@ impl Register {
         ],
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
-        implies: &["read-write"],
+        implies: &["read-write", "write-once"],
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         fields: &[
             Field::required("value").signed(),
@@ -92,7 +92,7 @@ impl Register {
             },
         ],
         make: || Box::new(Register { has_cas: false, ..Register::new() }),
-        implies: &[],
+        implies: &["write-once"],
         ..Register::INFO
     };
 
@@ -137,6 +137,34 @@ impl Register {
     /// nothing else.
     pub fn with_integer_keys() -> Register {
         Register { has_integer_keys: true, ..Register::new() }
+    }
+
+    /// The request for an operation on the register `key`.
+    pub(crate) fn plain_request(invocation: &Invocation, key: Value) -> Request {
+        let key = ("key", key);
+        match &*invocation.f {
+            "read" => Request::new("read", [key]).read_only(),
+            "write" => Request::new("write", [key, ("value", invocation.value.clone())]),
+            _ => Request::new(
+                "cas",
+                [key, ("from", invocation.value[0].clone()), ("to", invocation.value[1].clone())],
+            ),
+        }
+    }
+
+    /// The result of an operation on a register. See [`Workload::response`].
+    pub(crate) fn plain_response(invocation: &Invocation, reply: &Body) -> Result<Value, String> {
+        match &*invocation.f {
+            "read" => {
+                expect_type(reply, "read_ok")?;
+                match reply.get("value") {
+                    Some(value) if value.is_i64() || value.is_null() => Ok(value.clone()),
+                    _ => Err("`value` is not an integer or null".to_owned()),
+                }
+            }
+            "write" => expect_type(reply, "write_ok").map(|()| invocation.value.clone()),
+            _ => expect_type(reply, "cas_ok").map(|()| invocation.value.clone()),
+        }
     }
 }
 
@@ -192,29 +220,11 @@ impl Workload for Register {
     fn request(&self, invocation: &Invocation) -> Request {
         let name = invocation.key.clone().unwrap_or_default();
         let number = name.parse::<u64>().ok().filter(|_| self.has_integer_keys);
-        let key = ("key", number.map_or_else(|| name.into(), Value::from));
-        match &*invocation.f {
-            "read" => Request::new("read", [key]).read_only(),
-            "write" => Request::new("write", [key, ("value", invocation.value.clone())]),
-            _ => Request::new(
-                "cas",
-                [key, ("from", invocation.value[0].clone()), ("to", invocation.value[1].clone())],
-            ),
-        }
+        Register::plain_request(invocation, number.map_or_else(|| name.into(), Value::from))
     }
 
     fn response(&self, invocation: &Invocation, reply: &Body) -> Result<Value, String> {
-        match &*invocation.f {
-            "read" => {
-                expect_type(reply, "read_ok")?;
-                match reply.get("value") {
-                    Some(value) if value.is_i64() || value.is_null() => Ok(value.clone()),
-                    _ => Err("`value` is not an integer or null".to_owned()),
-                }
-            }
-            "write" => expect_type(reply, "write_ok").map(|()| invocation.value.clone()),
-            _ => expect_type(reply, "cas_ok").map(|()| invocation.value.clone()),
-        }
+        Register::plain_response(invocation, reply)
     }
 
     /// Records a `cas` whose comparison failed as `false`, which shows the checker that the register had

@@ -263,6 +263,7 @@ pub fn all() -> &'static [WorkloadInfo] {
         Register::READ_WRITE,
         Register::MANY,
         Register::SESSIONS,
+        Records::WRITE_ONCE,
         Set::INFO,
         RemovalSet::INFO,
         Records::INFO,

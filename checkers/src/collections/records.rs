@@ -1,4 +1,4 @@
-//! Checks a service that stores records under ids which the service itself assigns.
+//! Checks stores in which each value is written once: under an id that the service assigns, or under a key.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +31,19 @@ pub struct Records {
     pub never_lags: bool,
 }
 
+/// Checks that every acknowledged `write` can be read in the end, and that no `read` has another value.
+///
+/// Each key is written at most once. A read returns its value, or `null` if the write has not reached that
+/// node. A *final* read is invoked with [`Phase::Final`], when the system has had time to catch up.
+///
+/// - *lost write*: `null` in a final read;
+/// - *wrong value*: any read returned another value.
+///
+/// Each is *invalid*. Otherwise the verdict is *unknown* unless there are acknowledged writes, and the last
+/// read of each has found it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WriteOnce;
+
 /// The anomalies, the worst first.
 const ORDER: [&str; 4] = ["lost-record", "duplicate-id", "wrong-value", "unfinished-job"];
 
@@ -59,14 +72,19 @@ fn text(value: &Value) -> String {
 }
 
 impl<'h> Record<'h> {
-    fn add(&mut self, pair: Pair<'h>) -> Result<usize, String> {
+    /// Adds an operation, which must have the name of the `write` or of the `read`.
+    fn add(&mut self, pair: Pair<'h>, [write, read]: [&str; 2]) -> Result<usize, String> {
         match (pair.invoke.f.as_str(), self.create) {
-            ("create" | "fetch", _) if pair.outcome() != Kind::Ok => {}
-            ("create", Some(_)) => return Err(wrong(&pair, "each `create` needs a key of its own")),
-            ("create", None) => self.create = Some(pair),
-            ("fetch", Some(create)) if pair.invoke.index > completed(&create) => self.fetches.push(pair),
-            ("fetch", _) => {}
-            (other, _) => return Err(wrong(&pair, format!("records have no operation `{other}`"))),
+            (f, _) if f != write && f != read => {
+                return Err(wrong(&pair, format!("records have no operation `{f}`")));
+            }
+            _ if pair.outcome() != Kind::Ok => {}
+            (f, Some(_)) if f == write => {
+                return Err(wrong(&pair, format!("each `{f}` needs a key of its own")));
+            }
+            (f, None) if f == write => self.create = Some(pair),
+            (_, Some(create)) if pair.invoke.index > completed(&create) => self.fetches.push(pair),
+            _ => {}
         }
         Ok(size_of::<Record<'_>>() * 2)
     }
@@ -90,17 +108,28 @@ fn check_fetches(create: Pair<'_>, fetches: &[Pair<'_>], anomalies: &mut Anomali
     for (state, name, found) in
         [(MISSING, "lost-record", "did not find it"), (PENDING, "unfinished-job", "found it unfinished")]
     {
-        let is_late = |fetch: &Pair<'_>| fetch.invoke.phase() == Phase::Final && has(fetch, state);
-        let Some(at) = fetches.iter().position(is_late) else { continue };
-        // If an earlier fetch saw the record in a better state, cite the two fetches around the change. They
-        // show when it happened.
-        let before = fetches[..at].iter().rposition(|fetch| !has(fetch, state) && !has(fetch, MISSING));
-        let change = before.map_or(&[][..], |before| &fetches[before..=before + 1]);
-        anomalies.report(name, [create, fetches[at]].into_iter().chain(change.iter().copied()), || {
-            let (op, reply) = (fetches[at].invoke.index, text(&result(&fetches[at])[state]));
+        let is_in_state = |fetch: &Pair<'_>| has(fetch, state);
+        let is_as_bad = |fetch: &Pair<'_>| has(fetch, state) || has(fetch, MISSING);
+        let Some((fetch, proof)) = first_final(create, fetches, is_in_state, is_as_bad) else { continue };
+        anomalies.report(name, proof, || {
+            let (op, reply) = (fetch.invoke.index, text(&result(&fetch)[state]));
             format!("{}, but the final fetch (op {op}) {found}: {reply}", created())
         });
     }
+}
+
+/// The first final fetch that `is_wrong`, and the operations that prove it. If an earlier fetch was better,
+/// these include the two fetches around the change, which show when it happened.
+fn first_final<'h>(
+    create: Pair<'h>,
+    fetches: &[Pair<'h>],
+    is_wrong: impl Fn(&Pair<'_>) -> bool,
+    is_as_bad: impl Fn(&Pair<'_>) -> bool,
+) -> Option<(Pair<'h>, Vec<Pair<'h>>)> {
+    let at = fetches.iter().position(|fetch| fetch.invoke.phase() == Phase::Final && is_wrong(fetch))?;
+    let before = fetches[..at].iter().rposition(|fetch| !is_as_bad(fetch));
+    let change = before.map_or(&[][..], |before| &fetches[before..=before + 1]);
+    Some((fetches[at], [&[create, fetches[at]], change].concat()))
 }
 
 /// Whether a record disappeared: a fetch found it, and two later fetches did not, although the system
@@ -118,13 +147,68 @@ fn has_vanished(fetches: &[Pair<'_>], creates: &[Pair<'_>]) -> bool {
     })
 }
 
+impl Decide for WriteOnce {
+    fn name(&self) -> &'static str {
+        "write-once"
+    }
+
+    fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
+        let keys =
+            by_key(history, budget, |record: &mut Record<'_>, pair| record.add(pair, ["write", "read"]))?;
+        let mut anomalies = Anomalies::within(budget);
+        let (mut written, mut found, mut late) = (0, 0, 0);
+        let is_missing = |read: &Pair<'_>| result(read).is_null();
+        for (write, reads) in keys.iter().filter_map(|key| Some((key.create?, &key.fetches))) {
+            let value = &write.invoke.value;
+            let acknowledged = || format!("write {value} (op {}) was acknowledged", write.invoke.index);
+            if let Some(read) = reads.iter().find(|read| !is_missing(read) && result(read) != value) {
+                anomalies.report("wrong-value", [write, *read], || {
+                    format!(
+                        "{}, but a read (op {}) returned {}",
+                        acknowledged(),
+                        read.invoke.index,
+                        result(read)
+                    )
+                });
+            }
+            if let Some((read, proof)) = first_final(write, reads, is_missing, is_missing) {
+                anomalies.report("lost-write", proof, || {
+                    format!(
+                        "{}, but the final read (op {}) did not find it",
+                        acknowledged(),
+                        read.invoke.index
+                    )
+                });
+            }
+            written += 1;
+            if reads.last().is_some_and(|last| !is_missing(last)) {
+                found += 1;
+                late += usize::from(reads.iter().any(is_missing));
+            }
+        }
+        let facts = format!("{written} writes acknowledged, {found} found{}", delays(late));
+        let tested = match found {
+            0 => Err(""),
+            _ if found < written => Err("some keys have no final read"),
+            _ => Ok(""),
+        };
+        let counts = [("writes", written), ("found", found), ("late", late)];
+        Ok(anomalies.conclude(self.name(), &["lost-write", "wrong-value"], &facts, tested, &counts))
+    }
+}
+
+fn delays(late: usize) -> String {
+    if late > 0 { format!(", {late} after being missing for a while") } else { String::new() }
+}
+
 impl Decide for Records {
     fn name(&self) -> &'static str {
         "records"
     }
 
     fn decide(&self, history: &History, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let keys = by_key(history, budget, Record::add)?;
+        let keys =
+            by_key(history, budget, |record: &mut Record<'_>, pair| record.add(pair, ["create", "fetch"]))?;
         let mut records: Vec<_> = keys.iter().filter_map(|key| Some((key.create?, &key.fetches))).collect();
         records.sort_unstable_by_key(|(create, _)| completed(create));
         let (mut anomalies, mut ids) = (Anomalies::within(budget), BTreeMap::new());
@@ -143,9 +227,7 @@ impl Decide for Records {
                 has_values |= result(last) != "done";
             }
         }
-        let delays =
-            if late > 0 { format!(", {late} after being missing for a while") } else { String::new() };
-        let facts = format!("{} records acknowledged, {found} found{delays}", records.len());
+        let facts = format!("{} records acknowledged, {found} found{}", records.len(), delays(late));
         let tested = match found {
             0 => Err(""),
             _ if found < records.len() => Err("some records have no final fetch"),

@@ -6,7 +6,7 @@ use super::{CheckerEntry, Setup};
 use crate::Checker;
 use crate::collections::counters::{self, EventualCounter};
 use crate::collections::queues::{TotalQueue, UnorderedQueue};
-use crate::collections::records::Records;
+use crate::collections::records::{Records, WriteOnce};
 use crate::collections::set::{EventualSet, Set};
 use crate::consistency::Data;
 use crate::coordination::atomic_commitment::AtomicCommitment;
@@ -174,6 +174,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         .provisional(&["lost-record", "unfinished-job"])
         .of("record")
         .on(Data::Registers),
+    CheckerEntry::new("write-once", |_| Box::new(WriteOnce)).provisional(&["lost-write"]).on(Data::Registers),
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
     CheckerEntry { is_by_key: true, ..CheckerEntry::new("consensus", |_| Box::new(Consensus)) },

@@ -59,6 +59,11 @@ keys! {
             unless the request had a better status before the first fault",
             link "`recovery`" => "#recovery";
         "fail": List(&Number), "the status codes which guarantee that a request had no effect";
+        "fail-if": Entries(&Any), "the selectors and values of a body which guarantees that a request had \
+            no effect, such as \"not the leader\". The client then asks the next node",
+            link "a body" => "clients.md#what-a-body-means";
+        "missing-if": Entries(&Any), "the selectors and values of a body which says that a key does not exist",
+            link "a body" => "clients.md#what-a-body-means";
         "error-if": Entries(&Any), "the selectors and values that mark a reply as an error despite status \
             200",
             link "error despite status 200" => "../guide/rest.md#errors-with-status-200";

@@ -3,6 +3,7 @@
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
 use rashomon_core::rpc::Body;
+pub(crate) use rashomon_core::rpc::without_text;
 
 /// A successful reply of this type.
 pub(crate) fn success(kind: &str, fields: impl IntoIterator<Item = (String, Value)>) -> Attempt {
@@ -10,19 +11,6 @@ pub(crate) fn success(kind: &str, fields: impl IntoIterator<Item = (String, Valu
     body.insert("type".to_owned(), kind.into());
     body.extend(fields);
     Attempt::Reply(body)
-}
-
-/// Parses a string as JSON if possible, and likewise the strings in a list. Many programs store everything as
-/// text, so 3 comes back as `"3"`.
-pub(crate) fn without_text(value: Value) -> Value {
-    let parsed = |value| match value {
-        Value::String(text) => serde_json::from_str(&text).unwrap_or(Value::String(text)),
-        other => other,
-    };
-    match parsed(value) {
-        Value::Array(list) => list.into_iter().map(parsed).collect(),
-        other => other,
-    }
 }
 
 /// Maximum number of bytes shown of an invalid line.

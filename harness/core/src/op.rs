@@ -89,7 +89,8 @@ pub struct Op {
     /// The key that the operation accesses, if the workload has independent parts.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "key")]
     pub key: Option<String>,
-    /// Why the operation did not end `ok`.
+    /// Why the operation did not end `ok`. If it did, the reply of a program that stands for a missing key or
+    /// a failed comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The node that replied, or else the first node tried.

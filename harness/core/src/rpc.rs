@@ -19,8 +19,24 @@ pub type Body = Map<String, Value>;
 
 /// An optional field of a reply to a read that found nothing. Its text shows what the system answered.
 pub const MISSING: &str = "missing";
+/// An optional field of a reply to a read that found nothing. Its text shows what the program answered, and
+/// which key of the system file has made `null` of that.
+pub const RAW_REPLY: &str = "raw-reply";
 /// An optional field of a reply about a job that has not finished. Its text shows the state of the job.
 pub const PENDING: &str = "pending";
+
+/// Parses a string as JSON if possible, and likewise the strings in a list. Many programs store everything as
+/// text, so 3 comes back as `"3"`.
+pub fn without_text(value: Value) -> Value {
+    let parsed = |value| match value {
+        Value::String(text) => serde_json::from_str(&text).unwrap_or(Value::String(text)),
+        other => other,
+    };
+    match parsed(value) {
+        Value::Array(list) => list.into_iter().map(parsed).collect(),
+        other => other,
+    }
+}
 
 /// A request or reply in one short line: `write (key: "x", value: 1)`.
 pub fn summary(body: &Body) -> String {

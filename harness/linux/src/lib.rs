@@ -15,7 +15,8 @@ pub mod usage;
 pub mod below;
 pub mod mount;
 pub mod block;
-pub mod firewall;
+pub mod nftables;
+pub mod refusals;
 pub mod tun;
 
 pub mod ptrace;

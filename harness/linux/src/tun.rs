@@ -89,6 +89,13 @@ pub fn create(address: Ipv4Addr) -> io::Result<File> {
     Ok(device)
 }
 
+/// Gives `lo` the packet size of `eth0`, in the network namespace of the calling thread. TCP takes the size
+/// of its segments from `lo` even if a translated address then leads them through `eth0`.
+pub fn limit_loopback() -> io::Result<()> {
+    let control = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
+    InterfaceRequest::new("lo", &MTU.to_ne_bytes()).send::<SET_MTU>(&control)
+}
+
 /// Adds advice to an error from opening `/dev/net/tun`.
 fn unavailable(error: &io::Error) -> io::Error {
     let remedy = match error.kind() {

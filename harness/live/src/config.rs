@@ -35,9 +35,9 @@ pub struct Config {
     pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
     /// Whether the caller runs `setup` itself, with [`rashomon_core::Supervision::set_up`].
     pub defers_setup: bool,
-    /// Whether the files on a node's disk are copied after each crash, as evidence. Copying can delay the
-    /// restart.
-    pub copies_crashes: bool,
+    /// Whether the files on a node's disk are copied as evidence, after each crash and at the end. Copying
+    /// can delay a restart.
+    pub copies_data: bool,
     /// The kinds of fault that the run may inject. Pods and hosts get only the agents for these.
     pub kinds: Vec<rashomon_core::FaultKind>,
     /// How many nodes; at most 100.
@@ -92,7 +92,7 @@ impl Config {
             program: None,
             disk: None,
             traps: Traps::ALL,
-            copies_crashes: false,
+            copies_data: false,
             kinds: Vec::new(),
             nodes,
             seed,

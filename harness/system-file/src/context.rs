@@ -227,6 +227,7 @@ impl<'a> NodeContext<'a> {
             "shared" => Program::shared_folder(self.run).to_string_lossy().into_owned(),
             "role" => role.name.clone(),
             "role-index" => (index + 1).to_string(),
+            "role-index0" => index.to_string(),
             _ => {
                 let (role, name) = name.split_once('.').unwrap_or((&role.name, name));
                 self.list(role, name).join(",")

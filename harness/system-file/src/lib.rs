@@ -11,6 +11,7 @@
 mod definition;
 mod description;
 mod installation;
+mod localhost;
 mod sources;
 mod git;
 
@@ -45,6 +46,7 @@ pub use image::mount::{Mount, Source};
 pub use image::user::ImageUser;
 pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
+pub use localhost::{SharedPorts, shared_ports};
 pub use rashomon_adapters::fields::ProgramError;
 pub use rashomon_adapters::{ClientProtocol, ValueSize, plain, secrets};
 pub use sources::{Sources, relative};

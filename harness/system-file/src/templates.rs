@@ -153,6 +153,7 @@ fn variables(context: NodeContext<'_>) -> Value {
         let others = [
             named("index", context.node.0.into()),
             named("role-index", (context.position().1 + 1).into()),
+            named("role-index0", context.position().1.into()),
             named("peer", context.peer().into()),
         ];
         texts.into_iter().chain(others).collect()

@@ -4,6 +4,7 @@ use rashomon_results::services::ServiceTable;
 use rashomon_results::trials::{TrialResult, TrialStatus};
 use rashomon_results::{Note, NoteKind, RunFinding, RunVerdict, Status};
 
+use crate::judge::of_other_run;
 use crate::known;
 
 /// The checker name of a finding that comes from another cluster of the same test.
@@ -36,7 +37,8 @@ pub fn combine(mut all: Vec<RunVerdict>) -> (usize, RunVerdict) {
         for finding in other.findings {
             let checkers = [OTHER_RUN.to_owned()].into();
             let run = other.info.run.clone();
-            known::add(&mut main.findings, RunFinding { checkers, blame: None, run, ..finding });
+            let sentence = of_other_run("another cluster", &finding.sentence);
+            known::add(&mut main.findings, RunFinding { checkers, blame: None, run, sentence, ..finding });
         }
         main.unused_known.retain(|entry| other.unused_known.contains(entry));
         main.info.seconds += other.info.seconds;

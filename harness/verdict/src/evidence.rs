@@ -42,6 +42,8 @@ pub(crate) fn with_findings(
         nodes: rules.nodes(),
         start: (record.totals.tested > Time::ZERO).then_some(record.totals.start),
         is_complete: record.is_complete,
+        final_reads: record.final_reads.clone(),
+        settle: rules.settle,
         evidence: &RunEvidence { folder, run, cache: RefCell::default() },
     };
     triage.apply(verdict, control_run)

@@ -71,8 +71,8 @@ fn report_baseline(record: &mut Record) -> Option<Problem> {
     let Tally { total, errors } = record.baseline;
     let failed = format!("{errors} of {total} requests failed without any fault");
     if has_too_many_errors(record.baseline) {
-        let text = format!("inconclusive: {failed}. If the program is overloaded, lower the --rate");
-        return Some(Problem::new(Cause::Inconclusive, text));
+        let advice = if record.suggests_overload() { ". Most timed out, so try a lower --rate" } else { "" };
+        return Some(Problem::new(Cause::Inconclusive, format!("inconclusive: {failed}{advice}")));
     }
     if errors > 0 {
         let text = format!("{failed}, so recovery checks allow a similar share of errors");

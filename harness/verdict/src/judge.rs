@@ -272,11 +272,21 @@ fn report_control_run(control_run: &RunVerdict, record: &mut Record) {
             let anomaly = Anomaly {
                 events: Vec::new(),
                 details: rashomon_core::Map::new(),
+                because: of_other_run("the control run", &row.anomalies[0].because),
                 ..row.anomalies[0].clone()
             };
             record.add_anomaly(CONTROL_RUN, row.class, anomaly);
         }
     }
+}
+
+/// A sentence about the history of another `run`. It says so, and loses the numbers of its operations, since
+/// a reader would look them up in the wrong history.
+pub(crate) fn of_other_run(run: &str, sentence: &str) -> String {
+    let mut parts = sentence.split(" (op ");
+    let start = parts.next().unwrap_or_default();
+    let rest: String = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest)).collect();
+    format!("in {run}, {start}{rest}")
 }
 
 /// One note for each kind of allowed node exit, except for those that a fault has asked for.

@@ -149,6 +149,8 @@ pub struct Record {
     pub writes: Work,
     /// The first attempts of the requests in a program's baseline, and their errors.
     pub baseline: Tally,
+    /// How many requests of the baseline have timed out.
+    pub baseline_timeouts: u64,
     /// The reads when no replica had a reason to be behind. Errors are answers that lacked an old write.
     #[serde(default)]
     pub stale_answers: Tally,
@@ -235,6 +237,11 @@ impl Record {
                 format!("{from} kept {open} to {to}:{port} open for over {timeout:?}; it may lack a timeout");
             self.notes.push(Note::new(NoteKind::SilentConnections, text));
         }
+    }
+
+    /// Whether the errors without a fault look like overload: most are timeouts, and other writes succeed.
+    pub fn suggests_overload(&self) -> bool {
+        self.baseline_timeouts * 2 > self.baseline.errors && self.writes.executed > 0
     }
 
     /// An empty record for a run with these kinds of fault.

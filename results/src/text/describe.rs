@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use rashomon_core::{Anomaly, Counts, History, Kind, Op, Time, Verdict};
+use rashomon_core::{Anomaly, Counts, History, Kind, Op, Phase, Time, Verdict};
 use serde_json::Value;
 
 /// Maximum length of a formatted value, in characters.
@@ -134,7 +134,9 @@ pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
         Some(op) => match op.kind {
             Kind::Fail => because("fail", op),
             Kind::Info => because("info", op),
-            Kind::Ok | Kind::Invoke if invoke.value.is_null() => value(&op.value),
+            Kind::Ok | Kind::Invoke if invoke.value.is_null() || invoke.phase() == Phase::Final => {
+                value(&op.value)
+            }
             Kind::Ok | Kind::Invoke if op.value.is_null() || op.value == invoke.value => "ok".to_owned(),
             Kind::Ok | Kind::Invoke => value(&op.value),
         },

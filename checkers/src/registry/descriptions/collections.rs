@@ -145,6 +145,16 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         source: "this project.",
     },
     Description {
+        checker: "write-once",
+        summary: "no acknowledged write is lost, and no read has a wrong value",
+        notes: "Each key is written once. A read may lag, so only a read that is invoked with `\"final\"` must \
+            find the write. The summary counts the writes that were missing for a while.",
+        operations: "`write` value; `read` -> the value, or `null`.",
+        indeterminate: "a `write` is ignored.",
+        anomalies: "lost-write, wrong-value.",
+        source: "this project.",
+    },
+    Description {
         checker: "echo",
         summary: "every reply repeats its request",
         notes: "",

@@ -11,8 +11,8 @@ use crate::secrets;
 use crate::template::{Part, Template};
 
 /// The placeholders whose values depend on the node.
-pub const NODE_PLACEHOLDERS: [&str; 10] =
-    ["index", "node", "ip", "dir", "shared", "role", "role-index", "peers", "all", "first"];
+pub const NODE_PLACEHOLDERS: [&str; 11] =
+    ["index", "node", "ip", "dir", "shared", "role", "role-index", "role-index0", "peers", "all", "first"];
 /// The suffixes that may follow the name of a role, as in `{db.all}`.
 const OF_ROLE: [&str; 4] = ["all", "peers", "first", "ip"];
 /// Maximum number of settings that one string may expand, so that settings that refer to each other cannot

@@ -1,31 +1,76 @@
-//! Recognises errors that are sent with a 2xx status, as in GraphQL and JSON-RPC.
+//! Recognises what the body of a reply says, whatever its status: an error, a refusal or a missing key.
 
 use rashomon_core::Value;
 use serde_json::json;
 
 use super::selector::Selector;
-use crate::fields::{ProgramError, Table};
+use crate::fields::{Field, ProgramError, Table};
 
-/// In `error-if`, this matches every value that is not empty.
+/// As a whole condition, this matches every value that is not empty. Within a string, it matches any text.
 const ANY: &str = "*";
+
+/// The selectors and values of a key such as `fail-if`. One match is enough.
+#[derive(Clone, Debug)]
+pub(super) struct Conditions {
+    entries: Vec<(Selector, Value)>,
+    /// The file, the line and the name of the key.
+    pub(super) place: String,
+}
+
+impl Conditions {
+    pub(super) fn read(table: &mut Table, key: &'static str) -> Result<Conditions, ProgramError> {
+        let place = table.clone().take(key).map(|field| field.place()).unwrap_or_default();
+        let entry = |field: &Field| Ok((Selector::read(field, &field.name)?, field.json()?));
+        Ok(Conditions { entries: table.entries(key)?.iter().map(entry).collect::<Result<_, _>>()?, place })
+    }
+
+    /// Whether a body meets a condition. A string for the whole body is also compared with its text, which
+    /// need not be JSON.
+    pub(super) fn match_body(&self, body: &[u8]) -> bool {
+        if self.entries.is_empty() {
+            return false;
+        }
+        let document = serde_json::from_slice::<Value>(body).ok();
+        self.entries.iter().any(|(selector, expected)| {
+            let text = (selector.is_whole_body() && (expected != ANY || document.is_none()))
+                .then(|| Value::from(String::from_utf8_lossy(body).trim()));
+            let selected = document.iter().flat_map(|document| selector.all(document));
+            selected.chain(&text).any(|found| is_match(found, expected))
+        })
+    }
+}
+
+fn is_match(found: &Value, expected: &Value) -> bool {
+    match (found, expected) {
+        _ if expected == ANY => !is_empty(found),
+        (Value::String(text), Value::String(pattern))
+            if let Some((start, rest)) = pattern.split_once(ANY) =>
+        {
+            let (middle, end) = rest.rsplit_once(ANY).unwrap_or(("", rest));
+            let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+            let mut parts = middle.split(ANY);
+            inner
+                .and_then(|inner| parts.try_fold(inner, |text, part| Some(text.split_once(part)?.1)))
+                .is_some()
+        }
+        _ => found == expected,
+    }
+}
 
 /// The rules that decide whether the body of a reply reports an error.
 #[derive(Clone, Debug)]
 pub(super) struct ErrorRules {
     /// Whether to recognise the common error formats: see [`error_field`].
     has_standard_forms: bool,
-    /// The entries of `error-if`. One match is enough.
-    conditions: Vec<(Selector, Value)>,
+    /// The key `error-if`.
+    conditions: Conditions,
 }
 
 impl ErrorRules {
     pub(super) fn read(table: &mut Table) -> Result<ErrorRules, ProgramError> {
         let has_key = table.has("error-if");
-        let mut conditions = Vec::new();
-        for field in table.entries("error-if")? {
-            conditions.push((Selector::read(&field, &field.name)?, field.json()?));
-        }
-        Ok(ErrorRules { has_standard_forms: !has_key || !conditions.is_empty(), conditions })
+        let conditions = Conditions::read(table, "error-if")?;
+        Ok(ErrorRules { has_standard_forms: !has_key || !conditions.entries.is_empty(), conditions })
     }
 
     /// Whether a body reports an error. A field that the request reads with one of its `selectors` counts as
@@ -35,16 +80,13 @@ impl ErrorRules {
         body: &[u8],
         mut selectors: impl Iterator<Item = &'a Selector>,
     ) -> bool {
-        let Ok(document) = serde_json::from_slice::<Value>(body) else { return false };
-        for (selector, expected) in &self.conditions {
-            let is_match = |found: &Value| if expected == ANY { !is_empty(found) } else { found == expected };
-            if selector.all(&document).into_iter().any(is_match) {
-                return true;
-            }
+        if self.conditions.match_body(body) {
+            return true;
         }
         if !self.has_standard_forms {
             return false;
         }
+        let Ok(document) = serde_json::from_slice::<Value>(body) else { return false };
         let Some(name) = error_field(&document) else { return false };
         let error = json!({name: document[name]});
         !selectors
@@ -86,7 +128,7 @@ fn is_empty(value: &Value) -> bool {
 mod tests {
     use super::*;
     use crate::client_keys::HTTP;
-    use crate::fields::{Field, Source};
+    use crate::fields::Source;
 
     fn is_error(text: &str, selector: &str, body: &str) -> bool {
         let rules = ErrorRules::read(&mut Source { origin: "", text }.parse().unwrap().with(&HTTP)).unwrap();
@@ -120,6 +162,17 @@ mod tests {
             assert!(!is_error("", "/title", body), "{body}");
         }
         assert!(!is_error("", "/error", r#"{"error": "7"}"#));
+    }
+
+    #[test]
+    fn a_star_in_a_string_matches_any_text_and_a_body_need_not_be_json() {
+        let text = r#"error-if = { "" = "not the leader*", "/state" = "*no*key" }"#;
+        for body in ["not the leader\n", "not the leader, try n2", r#"{"state": "there is no such key"}"#] {
+            assert!(is_error(text, "/value", body), "{body}");
+        }
+        for body in ["n1 is not the leader", r#"{"state": "key"}"#, r#"{"state": "no key left"}"#] {
+            assert!(!is_error(text, "/value", body), "{body}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use rashomon_core::Value;
 use rashomon_core::rpc::RequestExample;
 
 use super::Http;
-use super::error_body::ErrorRules;
+use super::body::{Conditions, ErrorRules};
 use super::login::{LOGIN, LoginEndpoint, Session, TOKEN};
 use super::pages::PageEndpoint;
 use super::selector::Selector;
@@ -35,6 +35,12 @@ pub(crate) struct HttpClient {
     pub(crate) tls: Option<Tls>,
     /// Status codes that mean a definite failure.
     pub(crate) fail: Vec<u16>,
+    /// The location of `fail` in the file.
+    pub(super) fail_place: String,
+    /// Recognises bodies that mean a definite failure.
+    pub(super) fail_if: Conditions,
+    /// Recognises bodies that mean that a key does not exist.
+    pub(super) missing_if: Conditions,
     /// Recognises errors in the body of a reply with a 2xx status.
     pub(super) errors: ErrorRules,
     /// Whether a redirect or a client error can be a success.
@@ -106,12 +112,13 @@ impl HttpClient {
         let headers = read_headers(&mut table, &fields, Vec::new())?;
         let any_status = table.need("any-status")?.flag()?;
         let errors = ErrorRules::read(&mut table)?;
-        let fail = match table.take("fail") {
-            Some(field) => {
-                field.list()?.iter().map(|status| status.number(300..600)).collect::<Result<_, _>>()?
-            }
-            None => Vec::new(),
-        };
+        let fail_if = Conditions::read(&mut table, "fail-if")?;
+        let missing_if = Conditions::read(&mut table, "missing-if")?;
+        let (mut fail, mut fail_place) = (Vec::new(), String::new());
+        if let Some(field) = table.take("fail") {
+            fail = field.list()?.iter().map(|status| status.number(300..600)).collect::<Result<_, _>>()?;
+            fail_place = field.place();
+        }
         let read = |field: Field| {
             let mut known = types.get(&field, &HTTP)?.clone();
             known.fields.extend(token.map(str::to_owned));
@@ -133,6 +140,9 @@ impl HttpClient {
             host,
             tls,
             fail,
+            fail_place,
+            fail_if,
+            missing_if,
             errors,
             any_status,
             requests,

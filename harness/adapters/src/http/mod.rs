@@ -1,8 +1,8 @@
 //! Programs that speak HTTP/1.1.
 
+mod body;
 mod config;
 mod cookies;
-mod error_body;
 mod login;
 mod pages;
 mod reply;

@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use hyper::StatusCode;
 use rashomon_core::Value;
 use rashomon_core::client::Attempt;
-use rashomon_core::rpc::{ErrorCode, MISSING, PENDING, RpcError};
+use rashomon_core::rpc::{ErrorCode, MISSING, PENDING, RAW_REPLY, RpcError};
 
 use super::config::{HttpClient, HttpRequest};
 use super::selector::Selector;
@@ -61,9 +61,24 @@ impl HttpReply<'_> {
 
     /// Converts the reply into the result of the attempt.
     pub(super) fn classify(&self, expressed: &HttpRequest, client: &HttpClient) -> Result<Attempt, Attempt> {
-        let HttpRequest { expect, eventually, known, fields, .. } = expressed;
+        let HttpRequest { expect, eventually, known, fields, place, .. } = expressed;
         let status = self.status.as_u16();
         let reply = |name: &str, value: Value| Ok(success(&known.reply, [(name.to_owned(), value)]));
+        let reads_value = fields.keys().filter(|name| *name != RECEIPT).eq(["value"]);
+        let missing = |place: &str| {
+            if expressed.is_fetch() {
+                return reply(MISSING, self.with_place(place).into());
+            }
+            let raw = (!known.is_open).then(|| (RAW_REPLY.to_owned(), self.with_place(place).into()));
+            Ok(success(&known.reply, [("value".to_owned(), Value::Null)].into_iter().chain(raw)))
+        };
+        if (reads_value || expressed.is_fetch()) && client.missing_if.match_body(self.body) {
+            return missing(&client.missing_if.place);
+        }
+        if client.fail_if.match_body(self.body) {
+            let text = self.with_place(&client.fail_if.place);
+            return Ok(Attempt::Error(RpcError::new(ErrorCode::TemporarilyUnavailable, text)));
+        }
         if client.fail.contains(&status) {
             let code = match status {
                 // Another node may serve the request.
@@ -71,7 +86,7 @@ impl HttpReply<'_> {
                 409 | 412 => ErrorCode::TxnConflict,
                 _ => ErrorCode::Abort,
             };
-            return Ok(Attempt::Error(RpcError::new(code, self.to_string())));
+            return Ok(Attempt::Error(RpcError::new(code, self.with_place(&client.fail_place))));
         }
         if self.has_error_body(expressed, client) {
             // The error may have occurred after the request took effect.
@@ -80,9 +95,7 @@ impl HttpReply<'_> {
         match status {
             202 if expressed.is_fetch() => return reply(PENDING, self.line().into()),
             204 | 404 | 410 if expressed.is_fetch() => return reply(MISSING, self.line().into()),
-            204 | 404 if fields.keys().filter(|name| *name != RECEIPT).eq(["value"]) => {
-                return reply("value", Value::Null);
-            }
+            204 | 404 if reads_value => return missing(place),
             200..300 => {}
             _ => return Err(self.to_string().into()),
         }
@@ -91,6 +104,9 @@ impl HttpReply<'_> {
         }
         let document = self.document(expressed)?;
         if let Some(text) = self.mismatch(expect, &document)? {
+            let advice =
+                if reads_value { "; `missing-if` and `fail-if` can say what that means" } else { "" };
+            let text = format!("{text}; see {place}{advice}");
             return Ok(Attempt::Error(RpcError::new(ErrorCode::PreconditionFailed, text)));
         }
         // For a missing record, many frameworks return `null` with status 200.
@@ -114,6 +130,11 @@ impl HttpReply<'_> {
     /// The reply in one line, for a history.
     fn line(&self) -> String {
         self.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// The reply in one line, with the key of the system file that gives it its meaning.
+    fn with_place(&self, place: &str) -> String {
+        format!("{}; see {place}", self.line())
     }
 
     fn lacks(&self, selector: &Selector) -> String {
@@ -183,6 +204,7 @@ impl HttpReply<'_> {
             let mut found = selector.one(document);
             if found.is_none() && name == "value" && !expressed.known.is_open {
                 fields.push((MISSING.to_owned(), self.lacks(selector).into()));
+                fields.push((RAW_REPLY.to_owned(), self.with_place(&expressed.place).into()));
             }
             if selector.is_list && (expressed.is_verbatim() || expressed.known.lists.contains(name)) {
                 found = Some(selector.all(document).into_iter().cloned().collect());

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use procfs_core::FromRead;
 use procfs_core::process::Status;
-use rashomon_linux::firewall::Firewall;
+use rashomon_linux::nftables::Firewall;
 use rashomon_linux::{doing, tree};
 use rashomon_system_file::describe;
 

@@ -20,6 +20,8 @@ pub(crate) trait NodeCommands {
     fn client_command(self, words: &[Template]) -> CommandLine;
     /// A command with the user, the environment and the container of the node.
     fn command(self, command: &CommandTemplate) -> CommandLine;
+    /// Like [`NodeCommands::command`], but in the role's `workdir`.
+    fn start_command(self, command: &CommandTemplate) -> CommandLine;
     /// Like [`NodeCommands::command`], but `user` replaces the role's user.
     fn command_as(self, command: &CommandTemplate, user: Option<&User>) -> CommandLine;
 }
@@ -39,6 +41,14 @@ impl NodeCommands for NodeContext<'_> {
 
     fn command(self, command: &CommandTemplate) -> CommandLine {
         self.command_as(command, None)
+    }
+
+    fn start_command(self, command: &CommandTemplate) -> CommandLine {
+        let line = self.command(command);
+        match self.process().and_then(|process| process.workdir.as_ref()) {
+            Some(workdir) => line.moved_to(self.expand(workdir).as_ref()),
+            None => line,
+        }
     }
 
     fn command_as(self, command: &CommandTemplate, user: Option<&User>) -> CommandLine {

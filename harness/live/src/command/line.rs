@@ -54,6 +54,26 @@ impl CommandLine {
         CommandLine { path: program.path.clone(), ..line }
     }
 
+    /// The same command in another working directory, which may be relative to the present one. Outside of a
+    /// container, its program and the paths that begin with `./` or `../` keep their meaning.
+    pub(crate) fn moved_to(mut self, folder: &Path) -> CommandLine {
+        if self.container.is_none() {
+            let old = std::path::absolute(&self.folder).unwrap_or_else(|_| self.folder.clone());
+            let absolute = |path: &str| old.join(path).display().to_string();
+            if let Some(program) = self.words.first_mut().filter(|program| program.contains('/')) {
+                *program = absolute(program);
+            }
+            let is_relative = |part: &str| part.starts_with("./") || part.starts_with("../");
+            for text in self.words.iter_mut().chain(self.env.iter_mut().map(|(_, value)| value)) {
+                // A path may be part of a word, as in `--config=./a.conf` or in a class path.
+                let parts = text.split_inclusive(['=', ':']);
+                *text =
+                    parts.map(|part| if is_relative(part) { absolute(part) } else { part.into() }).collect();
+            }
+        }
+        CommandLine { folder: self.folder.join(folder), ..self }
+    }
+
     /// The user id and group id of the command; `None` if it runs as the same user as the harness.
     pub(crate) fn owner(&self) -> Option<(u32, u32)> {
         let account = self.account.as_ref().map(|account| (account.uid, account.gid));

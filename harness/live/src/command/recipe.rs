@@ -75,14 +75,16 @@ fn node_commands(context: NodeContext<'_>) -> Vec<(String, CommandLine)> {
             let image = context
                 .container()
                 .map(|container| format!(" in the image {} ({})", container.image.name, container.image.id));
+            let workdir = process.workdir.as_ref().map(|folder| format!(" in {}", context.expand(folder)));
+            let workdir = workdir.unwrap_or_default();
             (
                 secrets::redact(&format!(
-                    "{} at {}{}, {when}",
+                    "{} at {}{}, {when}{workdir}",
                     context.node,
                     context.value("ip"),
                     image.unwrap_or_default()
                 )),
-                context.command(command),
+                context.start_command(command),
             )
         })
         .collect()

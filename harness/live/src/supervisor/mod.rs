@@ -300,6 +300,9 @@ fn shown(line: &CommandLine) -> String {
 
 /// A command whose output goes to the standard error of this process, which the harness reads.
 fn logged(line: &CommandLine) -> io::Result<Command> {
+    if line.container.is_none() && !line.folder.is_dir() {
+        return Err(io::Error::other(format!("its `workdir` {} does not exist", line.folder.display())));
+    }
     let output = || io::stderr().as_fd().try_clone_to_owned();
     let mut command = line.command();
     command.stdin(Stdio::null()).stdout(output()?).stderr(output()?);
@@ -434,9 +437,9 @@ impl SupervisedProgram {
         let files = process.files.iter().filter(|file| is_empty || !file.once);
         let init = if is_empty { &process.init[..] } else { &[] };
         Ok(SupervisedProgram {
-            init: init.iter().map(|init| (init.place.clone(), context.command(init))).collect(),
+            init: init.iter().map(|init| (init.place.clone(), context.start_command(init))).collect(),
             files: files.map(|file| file.render(context)).collect::<Result<_, _>>()?,
-            command: context.command(command),
+            command: context.start_command(command),
             dir: context.dir(),
             disks: vec![context.place().disk],
             runs_once: process.runs_once,

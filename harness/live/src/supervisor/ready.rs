@@ -7,8 +7,8 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use procfs_core::FromReadSI;
 use procfs_core::net::{TcpNetEntries, TcpNetEntry, TcpState};
-use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use rashomon_adapters::{Tls, http_status};
 use rashomon_core::{Reason, ReasonKind};
 use rashomon_linux::tree;
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use url::{Position, Url};
 
 use crate::clock::Clock;
+use crate::net::tun::SYSTEM;
 use crate::stalls::{StallMonitor, Stopwatch};
 
 /// How long one attempt to reach the program may take.
@@ -146,11 +147,7 @@ fn listens(pid: i32) -> io::Result<bool> {
 
 /// The listening TCP sockets in the network of the process or thread that has this folder in `/proc`.
 fn listeners(folder: &str) -> Vec<TcpNetEntry> {
-    // The parser uses only the byte order.
-    let is_little_endian = cfg!(target_endian = "little");
-    let system =
-        ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
-    let table = |name| TcpNetEntries::from_file(format!("{folder}/net/{name}"), &system).ok();
+    let table = |name| TcpNetEntries::from_file(format!("{folder}/net/{name}"), &SYSTEM).ok();
     let sockets = ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0);
     sockets.filter(|socket| socket.state == TcpState::Listen).collect()
 }

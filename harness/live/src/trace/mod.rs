@@ -52,6 +52,8 @@ pub(crate) struct Label {
     pub(crate) kind: String,
     pub(crate) reply: bool,
     pub(crate) transport: bool,
+    /// The start of the content of a program's message.
+    pub(crate) text: String,
     /// The message of a reference system, from which the other fields follow.
     pub(crate) json: Option<Vec<u8>>,
 }
@@ -73,7 +75,7 @@ impl Tracer {
         self.0.as_ref().map_or_else(Clock::starting_now, |shared| shared.clock)
     }
 
-    /// Whether the content of messages and requests is recorded.
+    /// Whether the messages and requests are those of a reference system, which are recorded whole.
     pub(crate) fn has_content(&self) -> bool {
         self.0.as_ref().is_some_and(|shared| shared.system.is_some())
     }
@@ -107,7 +109,7 @@ impl Tracer {
     /// Records the decision of the switch. A damaged copy does not arrive, since its checksum is wrong.
     pub(crate) fn message(&self, at: Time, link: Link, fate: &Fate, label: impl FnOnce() -> Label) {
         if self.wants(at, "message") {
-            let Label { kind, reply, transport, json } = label();
+            let Label { kind, reply, transport, text, json } = label();
             let event = TraceEvent::Message {
                 at,
                 link,
@@ -117,7 +119,7 @@ impl Tracer {
                 kind,
                 reply,
                 transport,
-                text: String::new(),
+                text,
             };
             self.push((event, json));
         }

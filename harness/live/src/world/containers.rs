@@ -38,7 +38,8 @@ impl LiveWorld {
         for (machine, host_name) in nodes.chain([(&*self.clients_machine, None)]) {
             let names = self.names();
             let scratch = self.config.dir.join("nodes");
-            sockets.push(machine.run(move || names.install(host_name.as_deref(), &scratch))?);
+            let has_ipv6 = !self.localhosts.has_shared_ports();
+            sockets.push(machine.run(move || names.install(host_name.as_deref(), has_ipv6, &scratch))?);
         }
         self.name_server = Some(names::Server::start(self.names(), sockets)?);
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! A copy of the node's files is taken before the program starts again, because its recovery changes them.
 //! The copy is written in the background from a snapshot. An ext4 disk has no snapshots, so there the restart
-//! waits for the copy.
+//! waits for the copy. The files at the end of the run are copied in the same way.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::thread::{Builder, JoinHandle};
 
 use rashomon_core::{NodeId, Time};
-use rashomon_disk::Crash;
+use rashomon_disk::{Control, Crash};
 use rashomon_system_file::secrets;
 use serde_json::json;
 
@@ -20,6 +20,7 @@ use super::LiveWorld;
 use super::redactor::UNMASKED_COPY;
 use crate::disk::snapshot;
 use crate::logging::OrLog;
+use crate::process::machine::Machine;
 
 /// Maximum size of all copies of a node's files, in bytes.
 const MAX_BYTES: u64 = 256 << 20;
@@ -103,7 +104,7 @@ impl LiveWorld {
     /// Begins to copy the files of a node that is about to start after a crash.
     pub(super) fn copy_after_crash(&mut self, node: NodeId) -> io::Result<()> {
         let Some(folder) = self.state_mut(node).evidence.pending.take() else { return Ok(()) };
-        if !self.config.copies_crashes {
+        if !self.config.copies_data {
             return Ok(());
         }
         let shared = self.shared_disk_of(node).map(|_| self.shared_root());
@@ -130,6 +131,44 @@ impl LiveWorld {
         state.evidence.writer = Some(Builder::new().name("copy".to_owned()).spawn(finish)?);
         Ok(())
     }
+
+    /// Copies the files of all disks, which end with the run, to the folders on which they are mounted. The
+    /// nodes must have ended.
+    pub(super) fn keep_data(&self) {
+        for state in self.states.values().filter(|state| state.storage.has_disk()) {
+            let unmasked = state.dir.join(UNMASKED_COPY);
+            keep(state.storage.control(), &state.machine, &state.dir.join("data"), &unmasked)
+                .or_log(format_args!("keeping the data of {}", state.node));
+        }
+        if let Some(shared) = &self.shared_disk {
+            let unmasked = self.states[&self.nodes[0]].dir.join(UNMASKED_COPY);
+            keep(shared.control.as_ref(), &shared.machine, &self.shared_root(), &unmasked)
+                .or_log("keeping the shared folder");
+        }
+    }
+}
+
+/// Copies the disk that `machine` has mounted on `folder` into that folder, by way of the folder `unmasked`.
+fn keep(fuse: Option<&Control>, machine: &Machine, folder: &Path, unmasked: &Path) -> io::Result<()> {
+    let copy = || {
+        if let Some(control) = fuse {
+            snapshot::save(control.snapshot(MAX_BYTES)?, unmasked)?;
+        } else {
+            let (from, to) = (folder.to_owned(), unmasked.to_owned());
+            machine.run(move || snapshot::copy(&from, &to, MAX_BYTES))?;
+        }
+        mask(unmasked)?;
+        // Replacing the whole folder would unmount the disk.
+        for entry in fs::read_dir(unmasked)? {
+            let entry = entry?;
+            fs::rename(entry.path(), folder.join(entry.file_name()))?;
+        }
+        Ok(())
+    };
+    let result = copy();
+    // A failed copy may not have created its folder.
+    drop(fs::remove_dir_all(unmasked));
+    result
 }
 
 /// Overwrites the secrets in a copy, and moves the copy to the folder `place`. Returns that folder and the

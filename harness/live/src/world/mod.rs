@@ -9,6 +9,7 @@ mod evidence;
 mod faults;
 mod first_start;
 mod http_port;
+mod localhost;
 mod node;
 mod points;
 mod processes;
@@ -121,6 +122,7 @@ pub struct LiveWorld {
     next_order: u64,
     ips: NodeAddresses,
     clients_machine: Arc<Machine>,
+    localhosts: localhost::Localhosts,
     port_forwarder: Option<job::Job>,
     suite: suite::Suite,
     name_server: Option<crate::net::names::Server>,
@@ -186,6 +188,7 @@ impl LiveWorld {
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;
+        world.prepare_localhosts();
         world.install_names().map_err(doing("giving the nodes their names"))?;
         world.publish_ports().map_err(doing("publishing ports"))?;
         if let Some(kind) = world.config.disk {
@@ -209,7 +212,11 @@ impl LiveWorld {
         if !world.config.defers_setup {
             started = started.and_then(|()| world.run_setup(interrupted));
         }
-        world.check_disks().and(started)?;
+        world.check_disks()?;
+        if let Err(WorldError::Node { node, reason }) = started {
+            return Err(WorldError::Node { node, reason: world.explain_localhost(reason) });
+        }
+        started?;
         if world.config.program.as_ref().is_some_and(|program| program.has_agents()) {
             // The setup may have replaced pods.
             world.await_ready(interrupted)?;
@@ -301,6 +308,7 @@ impl LiveWorld {
             reports_events: config.program.is_some(),
             ips,
             clients_machine,
+            localhosts: localhost::Localhosts::default(),
             port_forwarder: None,
             suite: suite::Suite::default(),
             name_server: None,
@@ -408,6 +416,7 @@ impl LiveWorld {
     fn pump(&mut self, until: Time) {
         self.launch_returning();
         self.update_tracing();
+        self.observe_localhosts();
         let until = self
             .states
             .values()
@@ -529,6 +538,7 @@ impl World for LiveWorld {
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
         self.client_state.end_warm_up();
+        self.stop_observing_localhosts();
         self.sync_first_starts()
     }
 

@@ -484,10 +484,14 @@ impl LiveWorld {
                 process.kill().or_log("killing a node");
                 self.threads.extend(process.into_threads());
             }
-            state.machine.stop();
         }
         self.await_power_failures().or_log("completing a power failure");
         self.states.values_mut().for_each(|state| state.evidence.await_copy());
+        // The world ends its processes once more when it is dropped, and must not copy again then.
+        if std::mem::take(&mut self.config.copies_data) {
+            self.keep_data();
+        }
+        self.states.values_mut().for_each(|state| state.machine.stop());
         // Another process may have inherited a pipe and keep it open. Then the thread that reads it is left
         // running.
         let until = self.clock.now() + self.config.ready_timeout;

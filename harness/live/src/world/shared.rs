@@ -23,7 +23,7 @@ use crate::process::machine::{Isolation, Machine};
 /// The disk of `{shared}`, in a run whose nodes have disks.
 #[derive(Debug)]
 pub(super) struct SharedDisk {
-    machine: Machine,
+    pub(super) machine: Machine,
     /// Only the thread of `machine` locks the mutex.
     disk: Arc<Mutex<Disk>>,
     pub(super) control: Option<Control>,

@@ -52,7 +52,7 @@ fn a_copy_shows_the_files_before_the_restart() {
     let mut cluster = TestCluster::with(1, |own| {
         *own = Config {
             disk: Some(rashomon_live::best_disk()),
-            copies_crashes: true,
+            copies_data: true,
             ..program(script, CLIENT, own)
         };
     });

@@ -96,11 +96,11 @@ pub(super) fn run(
                 disk,
                 traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
                 kinds: kinds.iter().copied().collect(),
-                copies_crashes: plan.measure.is_none(),
+                copies_data: plan.measure.is_none(),
                 policy,
                 ready_timeout,
                 crash_points: plan.nemesis.has_crash_points(),
-                tracked_roles: tracked_roles(plan, &kinds),
+                tracked_roles: tracked_roles(plan, &kinds, !settings.no_trace),
                 defers_setup: plan.crashes_in_first_start(),
                 fabric: plan.fabric,
                 keep_packets: settings.keep_packets,
@@ -145,9 +145,10 @@ fn needs_own_disk(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> bool {
         })
 }
 
-/// The role of each node and of client programs, if a fault can act on the connections of a program.
-fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>) -> Option<Vec<(NodeId, String)>> {
-    let is_needed = plan.nemesis.has_message_points()
+/// The role of each node and of client programs, if a fault or the trace needs the messages of a program.
+fn tracked_roles(plan: &Plan, kinds: &BTreeSet<FaultKind>, has_trace: bool) -> Option<Vec<(NodeId, String)>> {
+    let is_needed = has_trace
+        || plan.nemesis.has_message_points()
         || kinds.iter().any(|kind| kind.is_connection() || kind.spec().destroys == DataLoss::Unsynced);
     let clients = plan.system.has_client_program().then(|| (NodeId::CLIENTS, NodeId::CLIENTS.to_string()));
     if !is_needed || plan.nodes <= 1 && clients.is_none() || !plan.system.kind.is_program() {

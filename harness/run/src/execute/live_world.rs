@@ -15,6 +15,10 @@ impl RunWorld for LiveWorld {
         LiveWorld::unconfirmed_starts(self)
     }
 
+    fn explain_no_service(&mut self, reason: String) -> String {
+        self.explain_localhost(reason)
+    }
+
     fn check(&self) -> Result<(), WorldError> {
         self.check_disks().and_then(|()| self.check_jobs())
     }
@@ -28,6 +32,7 @@ impl RunWorld for LiveWorld {
     fn add_facts(&self, record: &mut Record) {
         add_log_findings(self.logs(), record);
         record.notes.extend(self.pod_notes().map(|text| Note::new(NoteKind::Scope, text.clone())));
+        record.notes.extend(self.localhost_hints().into_iter().map(|hint| Note::new(NoteKind::Advice, hint)));
     }
 
     fn finish(&mut self) -> Result<Finished, WorldError> {

@@ -384,7 +384,7 @@ fn perform(
             reason += "\nStalls of the machine took more than half of the time, which may matter.";
         }
         return Err(RunError::NoService {
-            reason: notes::with_advice(&plan, &reason),
+            reason: notes::with_advice(&plan, &world.explain_no_service(reason)),
             folder: folder.path().to_owned(),
         });
     }

@@ -27,7 +27,10 @@ pub(super) fn little_tested(plan: &Plan, record: &mut Record) {
         return;
     }
     let advice = match &plan.nemesis {
-        _ if plan.kinds().is_empty() => "Try a lower --rate, or a longer timeout of the clients".to_owned(),
+        _ if plan.kinds().is_empty() && record.suggests_overload() => {
+            "Try a lower --rate, or a longer timeout of the clients".to_owned()
+        }
+        _ if plan.kinds().is_empty() => "No fault explains that".to_owned(),
         Nemesis::Random(random) if random.adaptive().is_some() => "Give it a longer --time-limit".to_owned(),
         Nemesis::Random(random) => {
             let seconds = (4 * random.interval().unwrap_or_default()).as_secs().max(2);

@@ -37,6 +37,11 @@ pub trait RunWorld: World {
     /// Records what the world has found apart from its events, after the nodes have stopped.
     fn add_facts(&self, _record: &mut Record) {}
 
+    /// Adds to the `reason` why the system has served no request what the world knows about that.
+    fn explain_no_service(&mut self, reason: String) -> String {
+        reason
+    }
+
     /// Returns an error if the world itself may have caused a failure of the system.
     fn check(&self) -> Result<(), WorldError> {
         Ok(())

@@ -173,6 +173,7 @@ impl Launch {
 #[expect(missing_docs, reason = "the fields are keys of the file")]
 pub struct ProcessSpec {
     pub command: CommandTemplate,
+    pub workdir: Option<Template>,
     pub runs_once: bool,
     pub first_command: Option<CommandTemplate>,
     pub restart_command: Option<CommandTemplate>,
@@ -239,6 +240,7 @@ impl ProcessSpec {
     ) -> Result<Self, ProgramError> {
         Ok(ProcessSpec {
             command,
+            workdir: table.read("workdir", |field| field.template(&[]))?,
             runs_once: table.need("once")?.flag()?,
             first_command: table.read("first-command", CommandTemplate::read)?,
             restart_command: table.read("restart-command", CommandTemplate::read)?,
@@ -264,7 +266,7 @@ impl ProcessSpec {
         })
     }
 
-    pub(super) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CommandTemplate> {
         std::iter::once(&self.command)
             .chain(&self.first_command)
             .chain(&self.restart_command)

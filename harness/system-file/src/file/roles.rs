@@ -289,8 +289,8 @@ fn variable(field: &Field) -> Result<(String, Template), ProgramError> {
 
 fn host_name(field: &Field) -> Result<Template, ProgramError> {
     let name = field.template(&[])?;
-    let example =
-        name.expand(|name| if ["index", "node", "role", "role-index"].contains(&name) { "1" } else { "?" });
+    let allowed = ["index", "node", "role", "role-index", "role-index0"];
+    let example = name.expand(|name| if allowed.contains(&name) { "1" } else { "?" });
     if example.is_empty() || !example.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         return Err(field.error(format!("`{}` is not a host name", field.raw()?)));
     }

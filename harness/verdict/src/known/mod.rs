@@ -7,6 +7,8 @@
 //! checkers stay `invalid` in any case.
 
 mod blame;
+mod log_errors;
+mod mapping;
 mod occurrence;
 mod origin;
 mod remainder;
@@ -19,14 +21,16 @@ mod witnesses;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
 
 use rashomon_core::{Cause, History, NodeId, NodeNames, Problem, Roles, Time, Validity, Verdict};
 use rashomon_results::measurement::Recovery;
-use rashomon_results::{EntryInfo, RunFinding, RunVerdict, Status, headline};
+use rashomon_results::{EntryInfo, Note, NoteKind, RunFinding, RunVerdict, Status, headline};
 use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
+use super::judge::of_other_run;
 use super::{CONTROL_RUN, InjectedFault, MAX_MATCHED};
 use crate::MAX_KEPT;
 use occurrence::Occurrence;
@@ -70,12 +74,22 @@ pub(crate) struct Triage<'a> {
     pub start: Option<Time>,
     /// Whether the final reads succeeded.
     pub is_complete: bool,
+    /// The indices of their events.
+    pub final_reads: Range<u64>,
+    /// How long replicas may take to converge.
+    pub settle: Duration,
     pub evidence: &'a dyn Evidence,
 }
 
 impl Triage<'_> {
-    /// Adds the findings, the unused entries and the status to a verdict.
-    pub(crate) fn apply(&self, mut verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
+    /// Adds the findings, the unused entries, the status and the errors of the logs to a verdict.
+    pub(crate) fn apply(&self, verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
+        let mut verdict = self.with_status(verdict, control_run);
+        verdict.notes.splice(..0, self.log_errors(&verdict));
+        verdict
+    }
+
+    fn with_status(&self, mut verdict: RunVerdict, control_run: Option<&RunVerdict>) -> RunVerdict {
         let mut all = Vec::new();
         let invalid = verdict.checkers.iter_mut().filter(|row| row.valid == Validity::Invalid);
         for row in invalid.filter(|row| row.checker != CONTROL_RUN) {
@@ -94,6 +108,7 @@ impl Triage<'_> {
                     checkers: [CONTROL_RUN.into()].into(),
                     blame: None,
                     repeated_by: BTreeSet::new(),
+                    sentence: of_other_run("the control run", &finding.sentence),
                     ..finding.clone()
                 },
             );
@@ -121,6 +136,7 @@ impl Triage<'_> {
         all.sort_by_cached_key(|found| self.rank(found));
         let Some(first) = all.first() else { return verdict };
         verdict.findings = self.findings(&all);
+        verdict.notes.splice(..0, next_step(first, verdict.info.command.as_deref()));
         verdict.checkers.sort_by_key(|row| row.checker != first.checker);
         for row in &mut verdict.checkers {
             keep_earliest(row, &all);
@@ -162,7 +178,10 @@ impl Triage<'_> {
     fn finding(&self, group: &[(&Occurrence, &Signature)]) -> RunFinding {
         let (first, signature) = group[0];
         let all = group.iter().map(|(found, _)| *found).collect::<Vec<_>>();
-        let effect = self.lasting_failure(&all).unwrap_or_else(|| headline(&first.anomaly));
+        let mut effect = self.lasting_failure(&all).unwrap_or_else(|| headline(&first.anomaly));
+        if first.is_data_loss && first.checker == remainder::REGISTER {
+            effect += ". The final reads still found the old value";
+        }
         let finding = RunFinding {
             sentence: self.sentence(first, &effect) + &self.silence(first).unwrap_or_default(),
             effect,
@@ -198,6 +217,24 @@ impl Triage<'_> {
             ..finding
         }
     }
+}
+
+/// After a stale read without a fault, suggests the same `command` with the workload that allows lag. Faults
+/// have not been tested yet, and an entry for stale reads would hide some of what they do.
+fn next_step(first: &Occurrence, command: Option<&str>) -> Option<Note> {
+    let is_lag = first.checker == remainder::REGISTER
+        && signature::OLD_VALUE.contains(&first.anomaly.name.as_str())
+        && first.blame.suspects.is_empty()
+        && first.entry.is_none();
+    let words: Vec<&str> = command.filter(|_| is_lag)?.split(' ').collect();
+    let is_replaced = |at: usize| words[at.saturating_sub(1)..=at].contains(&"--workload");
+    let kept: Vec<&str> = (0..words.len()).filter(|at| !is_replaced(*at)).map(|at| words[at]).collect();
+    Some(Note {
+        kind: NoteKind::Advice,
+        text: "if a node may answer reads from a copy that lags, test instead that no write is lost"
+            .to_owned(),
+        excerpt: vec![kept.join(" ") + " --workload write-once"],
+    })
 }
 
 fn info(entry: &KnownEntry) -> EntryInfo {

@@ -9,7 +9,8 @@ use rashomon_system_file::KnownEntry;
 use regex_lite::Regex;
 
 use super::origin::{self, Origin};
-use super::signature::crash_summary;
+use super::remainder::REGISTER;
+use super::signature::{DATA_LOSS, OLD_VALUE, crash_summary};
 use super::witnesses::Witnesses;
 use super::{NO_RECOVERY, Triage};
 use crate::InjectedFault;
@@ -18,6 +19,9 @@ use crate::InjectedFault;
 const LOG_DELAY: Duration = Duration::from_secs(1);
 /// The backtrace of a crash is searched in the output of this much time before the exit.
 const BACKTRACE_AGE: Duration = Duration::from_secs(5);
+
+/// A replica may lag for this long even if `settle` is shorter.
+const MIN_LAG: Duration = Duration::from_secs(1);
 
 /// One anomaly with its circumstances.
 pub(super) struct Occurrence {
@@ -33,6 +37,8 @@ pub(super) struct Occurrence {
     pub(super) origin: Option<Origin>,
     /// Whether a control run has shown that the failure does not occur without its fault.
     pub(super) needs_fault: bool,
+    /// Whether the final reads lack an acknowledged write, under a name that a lagging replica also causes.
+    pub(super) is_data_loss: bool,
     /// The index of the first `[[known]]` entry that matches.
     pub(super) entry: Option<usize>,
 }
@@ -58,7 +64,9 @@ impl Triage<'_> {
     ) -> Occurrence {
         let blame = self.blame(checker, &anomaly, witnesses);
         blame.attach(&mut anomaly);
+        anomaly.evidence.extend(self.raw_replies(&anomaly));
         let found = Occurrence {
+            is_data_loss: self.is_data_loss(checker, &anomaly, witnesses),
             checker: checker.to_owned(),
             origin: self.origin(&anomaly, blame.until),
             role: self.failed_role(checker, &anomaly),
@@ -71,14 +79,25 @@ impl Triage<'_> {
         };
         let is_during =
             |phase| phase == found.during || phase == NodePhase::Recovery && is_restarting(&found.anomaly);
+        let name = if found.is_data_loss { DATA_LOSS } else { &found.anomaly.name };
         let matches = |entry: &KnownEntry| {
-            (entry.names(&found.anomaly.name) || found.needs_fault && entry.names(NO_RECOVERY))
+            (entry.names(name) || found.needs_fault && entry.names(NO_RECOVERY))
                 && found.has_fault_of(entry)
                 && (entry.role.is_none() || entry.role == found.role)
                 && entry.during.is_none_or(is_during)
                 && entry.log.as_ref().is_none_or(|pattern| self.is_logged(pattern, &found))
         };
         Occurrence { entry: self.entries.iter().position(matches), ..found }
+    }
+
+    fn is_data_loss(&self, checker: &str, anomaly: &Anomaly, witnesses: &Witnesses<'_>) -> bool {
+        OLD_VALUE.contains(&anomaly.name.as_str())
+            && match checker {
+                REGISTER => witnesses.is_lost_for_good(anomaly, &self.final_reads, self.settle.max(MIN_LAG)),
+                // These allow any lag, and report only what the final reads lack.
+                "write-once" | "durability" => true,
+                _ => false,
+            }
     }
 
     /// The suspects that an entry may name. An entry for a mild fault, such as a partition, must not hide

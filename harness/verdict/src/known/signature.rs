@@ -13,7 +13,10 @@ use super::remainder::REGISTER;
 
 /// The anomaly names for a register that returns an old value. One bug can get any of them, depending on the
 /// operations that follow.
-const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
+pub(super) const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
+/// The name that an entry needs for an old value that stays until the end of the run. So an entry for a
+/// replica that lags does not accept one that loses its data.
+pub(super) const DATA_LOSS: &str = "data-loss";
 /// The anomaly names for a system that does not serve requests. One bug often causes several of them.
 const NO_SERVICE: [&str; 3] = ["slow-recovery", "unreadable", "unwritable"];
 /// Maximum number of words of a log line in a pattern.
@@ -46,6 +49,8 @@ impl Signature {
         let name = found.anomaly.name.as_str();
         let names = match name {
             _ if found.needs_fault => &[NO_RECOVERY][..],
+            _ if found.is_data_loss && found.checker != REGISTER => &[DATA_LOSS],
+            _ if found.is_data_loss => &[&OLD_VALUE[..], &[DATA_LOSS]].concat(),
             _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
             _ => &[name],
         };
@@ -166,7 +171,15 @@ pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signat
         }
         signature
     };
-    all.iter().zip(&signatures).map(with_fault).collect()
+    let suggested: Vec<Signature> = all.iter().zip(&signatures).map(with_fault).collect();
+    // A loss also shows as an old value that is soon overwritten. After the same fault, that is one finding.
+    let distinct: BTreeSet<&Signature> = suggested.iter().collect();
+    let or_loss = |signature: &Signature| {
+        let mut loss = signature.clone();
+        loss.anomalies.push(DATA_LOSS.to_owned());
+        if distinct.contains(&loss) { loss } else { signature.clone() }
+    };
+    suggested.iter().map(or_loss).collect()
 }
 
 /// The faults that an entry for this occurrence may name.

@@ -22,7 +22,7 @@ const MAX_LINES_OF_NODE: usize = 2;
 /// For this long after a fault has ended, even a healthy system may still log errors about it.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// Maximum number of different lines that are counted for each node.
-const MAX_PATTERNS: usize = 20_000;
+pub(super) const MAX_PATTERNS: usize = 20_000;
 
 /// The occurrences of one log line. Lines that differ only in words with digits count as the same.
 #[derive(Default)]
@@ -187,13 +187,9 @@ impl Triage<'_> {
         let mut all = BTreeMap::<String, Tally>::new();
         self.evidence.for_each_line(node, &mut |time, line| {
             let line = without_colours(line);
-            let is_frame = rashomon_core::is_backtrace(&line)
-                || ["Traceback ", "The above exception ", "During handling of "]
-                    .iter()
-                    .any(|start| line.starts_with(start));
+            let is_frame = rashomon_core::is_backtrace(&line) || is_traceback_heading(&line);
             let Some(period) = ends.iter().position(|end| time < *end) else { return };
-            let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
-            let pattern = words.collect::<Vec<_>>().join(" ");
+            let pattern = pattern(&line);
             let has_room = all.len() < MAX_PATTERNS * (period + 1) || all.contains_key(&pattern);
             if has_room
                 && !is_frame
@@ -209,6 +205,16 @@ impl Triage<'_> {
         });
         all.into_values().filter(|tally| tally.counts[0] == 0 && tally.counts[2] > 0).collect()
     }
+}
+
+/// A log line without its words with digits, which differ from one occurrence to the next.
+pub(super) fn pattern(line: &str) -> String {
+    line.split_whitespace().filter(|word| !word.contains(char::is_numeric)).collect::<Vec<_>>().join(" ")
+}
+
+/// Whether Python prints this line before the frames of a traceback.
+pub(super) fn is_traceback_heading(line: &str) -> bool {
+    ["Traceback ", "The above exception ", "During handling of "].iter().any(|start| line.starts_with(start))
 }
 
 /// How long a fault lasted, for the middle of a sentence.

@@ -11,6 +11,9 @@ use super::*;
 use crate::Failure;
 use crate::check::{Limits, ask};
 
+/// The second at which the final reads begin.
+const FINAL_READS: u64 = 90;
+
 fn time(seconds: u64) -> Time {
     Duration::from_secs(seconds).into()
 }
@@ -132,6 +135,8 @@ fn triage_until(
         nodes: 2,
         start,
         is_complete,
+        final_reads: history.ops().partition_point(|op| op.time < time(FINAL_READS)) as u64..u64::MAX,
+        settle: Duration::ZERO,
         evidence: log,
     }
     .apply(verdict, None)

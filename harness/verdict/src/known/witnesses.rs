@@ -4,6 +4,7 @@
 //! Other reads of the same key often show much more precisely when the data went wrong.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use rashomon_core::{Anomaly, History, Kind, Op, Phase, Time, Value, Verdict};
@@ -50,6 +51,30 @@ impl<'h> Witnesses<'h> {
         Some((self.invocation(right).time.min(self.invocation(wrong).time), wrong.time.max(due)))
     }
 
+    /// Whether an old value of a register stays: its node returns nothing else up to a final read, although a
+    /// later write was acknowledged more than `max_lag` before that read. No lag explains that.
+    pub(super) fn is_lost_for_good(
+        &self,
+        anomaly: &Anomaly,
+        final_reads: &Range<u64>,
+        max_lag: Duration,
+    ) -> bool {
+        let Some(cited) = impossible(anomaly, self.history).filter(|op| op.f == "read") else { return false };
+        let all = self.by_key.get(&cited.key).map_or(&[][..], Vec::as_slice);
+        let mut later =
+            all.iter().filter(|op| op.f == "read" && op.node == cited.node && op.index >= cited.index);
+        let Some(last) = later.clone().next_back().filter(|last| final_reads.contains(&last.index)) else {
+            return false;
+        };
+        let writes = || all.iter().filter_map(|op| Some((*op, written(op)?)));
+        let source = writes().find(|(_, value)| **value == cited.value).map(|(write, _)| write.index);
+        // A write with an unknown outcome may have taken effect after all others.
+        let Some(source) = source.or(cited.value.is_null().then_some(0)) else { return false };
+        let is_overdue = |write: &Op| write.time + max_lag < self.invocation(last).time;
+        later.all(|read| read.value == cited.value)
+            && writes().any(|(write, _)| self.invocation(write).index >= source && is_overdue(write))
+    }
+
     /// The last correct result and the first wrong one, between two that the checker has cited.
     fn narrow(&self, anomaly: &Anomaly, witness: &'h Op, cited: &'h Op) -> (&'h Op, &'h Op) {
         let key = cited.key.clone().or_else(|| detail(anomaly, "list"));
@@ -78,9 +103,10 @@ impl<'h> Witnesses<'h> {
             return Some(read[2].as_array().is_none_or(|elements| !elements.contains(element)));
         }
         let call = self.invocation(cited);
-        // In an eventually consistent set, only the final read must show an element. The checker of records
-        // cites the nearest results itself.
-        let is_exact = self.checker == "records" || call.phase() == Phase::Final && cited.key.is_none();
+        // In an eventually consistent set, only the final read must show an element. The checkers of records
+        // cite the nearest results themselves.
+        let is_exact = ["records", "write-once"].contains(&&*self.checker)
+            || call.phase() == Phase::Final && cited.key.is_none();
         let is_register = self.checker == REGISTER;
         if is_exact || op.f != cited.f && !is_register {
             None
@@ -100,6 +126,15 @@ impl<'h> Witnesses<'h> {
     }
 }
 
+/// The value that an operation has written to a register, or tried to.
+pub(super) fn written(op: &Op) -> Option<&Value> {
+    match op.f.as_str() {
+        "write" => Some(&op.value),
+        "cas" => op.value.get(1),
+        _ => None,
+    }
+}
+
 /// The parts of a transaction, each a list of verb, key and value. Other operations have none.
 fn micro_ops(op: &Op) -> impl Iterator<Item = &Value> {
     op.value.as_array().filter(|_| op.f == "txn").into_iter().flatten()
@@ -111,7 +146,7 @@ fn completion(history: &History, index: u64) -> Option<&Op> {
 }
 
 /// The completions of the operations that show an anomaly.
-fn completions<'h>(anomaly: &Anomaly, history: &'h History) -> impl Iterator<Item = &'h Op> {
+pub(super) fn completions<'h>(anomaly: &Anomaly, history: &'h History) -> impl Iterator<Item = &'h Op> {
     anomaly.events.iter().filter_map(|index| completion(history, *index))
 }
 

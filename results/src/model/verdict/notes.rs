@@ -14,7 +14,8 @@ pub struct Note {
     pub kind: NoteKind,
     /// The human-readable text.
     pub text: String,
-    /// Lines of a log, or the command of an [expectation](NoteKind::Expectation).
+    /// Lines of a log, or the command of an [expectation](NoteKind::Expectation) or of
+    /// [advice](NoteKind::Advice).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excerpt: Vec<String>,
 }
@@ -80,6 +81,10 @@ pub enum NoteKind {
     LostOperations,
     /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
     SuspiciousLog,
+    /// The logs repeat errors, or have tracebacks that are new after a fault.
+    LogErrors,
+    /// What may be wrong with the system file, or what to run next.
+    Advice,
     /// The effect of an operational fault on a node, or why it had none.
     FaultDetail,
     /// The behaviour that the adaptive nemesis triggered, and how the leader was found.
@@ -126,6 +131,7 @@ impl NoteKind {
             NoteKind::ControlRun
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog
+            | NoteKind::LogErrors
             | NoteKind::SkippedLines
             | NoteKind::Overlap
             | NoteKind::Reproduction
@@ -144,6 +150,7 @@ impl NoteKind {
             | NoteKind::IgnoredOutput
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
+            NoteKind::Advice => status >= Status::Unknown,
             // Why a fault had no effect, or a check had no time.
             NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
             NoteKind::IdleFault

@@ -121,11 +121,11 @@ impl Page {
                 break;
             }
             self.bullet("note: ", &note.text);
-            if note.kind == crate::NoteKind::Expectation {
+            match note.kind {
                 // A command must not be wrapped.
-                self.place("search", note.excerpt.first());
-            } else {
-                self.excerpt(&note.excerpt, MAX_NOTE_EXCERPT);
+                crate::NoteKind::Expectation => self.place("search", note.excerpt.first()),
+                crate::NoteKind::Advice => self.place("next", note.excerpt.first()),
+                _ => self.excerpt(&note.excerpt, MAX_NOTE_EXCERPT),
             }
         }
     }

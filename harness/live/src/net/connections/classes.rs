@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, NodePhase, Time};
-use rashomon_system_file::secrets;
 use rustc_hash::FxHashMap;
 
+use super::http2::Frames;
 use super::{CALLER, naming};
 use crate::net::packet::{Control, Segment};
 
@@ -25,6 +25,7 @@ const MAX_STATEMENTS: usize = 64;
 /// After a login prompt, up to this many requests in a row may contain credentials, and so are not named
 /// after their content.
 const LOGIN_WRITES: u8 = 4;
+const PART_OF_LOGIN: &str = "part of a login";
 /// Writes that follow each other within this time are one message.
 const SAME_MESSAGE: Duration = Duration::from_millis(2);
 /// Data that follows the head of an HTTP message within this time is the body of that message.
@@ -63,6 +64,11 @@ impl Exchange {
         self.disorder < 8
     }
 
+    /// Whether the next requests may be the rest of a login.
+    pub(super) fn is_prompted(&self) -> bool {
+        self.prompted > 0
+    }
+
     /// If the segment begins a new message, returns whether the message is a request, a reply or a push.
     /// Returns `None` if the segment continues a message.
     pub(super) fn begin(&mut self, now: Time, side: usize, segment: &Segment<'_>) -> Option<MessageRole> {
@@ -85,6 +91,11 @@ impl Exchange {
         self.is_awaited = role != MessageRole::Reply;
         Some(role)
     }
+}
+
+/// Whether the messages of a class have credentials.
+pub(super) fn is_login_class(class: &MessagePoint) -> bool {
+    [naming::LOGIN, naming::PASSWORD, PART_OF_LOGIN].contains(&class.name.as_str())
 }
 
 /// Whether a segment is in the middle of a write.
@@ -164,7 +175,7 @@ impl Classes {
         (link, port): (Link, u16),
         exchange: &mut Exchange,
         role: MessageRole,
-        data: &[u8],
+        (data, frames): (&[u8], Option<&Frames>),
         is_wanted: impl Fn(&str) -> bool,
     ) -> Arc<MessagePoint> {
         let listener = &self.roles[&link.to];
@@ -175,13 +186,16 @@ impl Classes {
         let statement = naming::statement(data).map(|(tag, id)| (tag, crc32c::crc32c(id)));
         let name = match exchange.request.take() {
             Some(request) if role == MessageRole::Reply => request,
-            _ if exchange.prompted > 0 && role == MessageRole::Request => "part of a login".into(),
+            _ if exchange.prompted > 0 && role == MessageRole::Request => PART_OF_LOGIN.into(),
             _ if let Some((b'B', id)) = statement
                 && let Some(name) = exchange.statements.get(&id) =>
             {
                 name.clone()
             }
-            _ => admit(self.names.entry((port.clone(), is_of_clients)).or_default(), data, is_wanted),
+            _ => {
+                let name = frames.map_or_else(|| naming::without_secrets(data), naming::of_frames);
+                admit(self.names.entry((port.clone(), is_of_clients)).or_default(), name, data, is_wanted)
+            }
         };
         if let Some((b'P', id)) = statement
             && exchange.statements.len() < MAX_STATEMENTS
@@ -232,22 +246,15 @@ impl Classes {
     }
 }
 
-/// Names a message, and adds the name to the `names` of its port. If the port has too many names already, the
+/// Adds the name of a message to the `names` of its port. If the port has too many names already, the
 /// message gets a less specific name: its first word, or its size.
-fn admit(names: &mut Vec<Arc<str>>, data: &[u8], is_wanted: impl Fn(&str) -> bool) -> Arc<str> {
+fn admit(
+    names: &mut Vec<Arc<str>>,
+    mut name: String,
+    data: &[u8],
+    is_wanted: impl Fn(&str) -> bool,
+) -> Arc<str> {
     let find = |name: &str| names.iter().find(|known| ***known == *name).cloned();
-    let mut name = naming::name(data);
-    if let Some(known) = find(&name) {
-        return known;
-    }
-    if let Some(mut masked) = secrets::exist().then(|| data.to_vec())
-        && secrets::mask(&mut masked)
-    {
-        // Name the message only by the bytes before the secret. Masking may have hidden the keyword that
-        // marks a login, and credentials could follow that keyword.
-        let length = data.iter().zip(&masked).take_while(|(plain, masked)| plain == masked).count();
-        name = naming::name(&data[..length]);
-    }
     if find(&name).is_none() && !is_wanted(&name) {
         let first = name.split_inclusive(' ').next().unwrap_or_default();
         if first.ends_with(' ')

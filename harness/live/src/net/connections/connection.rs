@@ -7,6 +7,8 @@ use std::time::Duration;
 use rashomon_core::{FaultId, FaultKind, Link, MessagePoint, NodeId, SilentConnection, Time};
 
 use super::classes::Exchange;
+use super::http2::{Frames, Http2};
+use super::labels::Labels;
 use super::{CALLER, LISTENER, Outgoing, Route};
 use crate::net::packet::{Control, Segment};
 
@@ -53,6 +55,8 @@ pub(super) struct Connection {
     /// When a segment was last forwarded, or when a fault broke the connection.
     pub(super) used: Time,
     pub(super) exchange: Exchange,
+    pub(super) labels: Labels,
+    http2: Option<Box<Http2>>,
     /// The class of the message that was held last.
     pub(super) held: Option<Arc<MessagePoint>>,
 }
@@ -76,6 +80,8 @@ impl Connection {
             state: State::Open,
             used: now,
             exchange: Exchange::default(),
+            labels: Labels::default(),
+            http2: None,
             held: None,
         }
     }
@@ -117,6 +123,18 @@ impl Connection {
     /// Whether a segment has the next data of its stream, and so is no retransmission.
     pub(super) fn is_next(&self, segment: &Segment<'_>) -> bool {
         !segment.data.is_empty() && segment.sequence == self.ends[self.side(segment)].next
+    }
+
+    /// The frames in a segment, if this is a connection of HTTP/2. It must get every segment with data, also
+    /// those that a fault holds.
+    pub(super) fn read_frames(&mut self, segment: &Segment<'_>) -> Option<Frames> {
+        let side = self.side(segment);
+        if self.http2.is_none() && side == CALLER && segment.sequence == self.initial.wrapping_add(1) {
+            self.http2 = Http2::detect(segment.data).map(Box::new);
+        }
+        let http2 = self.http2.as_mut().filter(|_| !segment.data.is_empty())?;
+        // Without its frames, any segment may have a message.
+        Some(http2.read(side, segment).unwrap_or(Frames { path: None, has_data: true }))
     }
 
     /// Records a segment that goes on to its receiver.

@@ -15,6 +15,9 @@
 mod connection;
 mod classes;
 mod naming;
+mod formats;
+mod http2;
+mod labels;
 
 #[cfg(test)]
 mod tests;
@@ -31,8 +34,11 @@ use rashomon_core::{
 use rustc_hash::FxHashMap;
 
 use super::packet::{Control, Packet, Segment};
+use crate::trace::Label;
 use classes::{Classes, ends_message};
 use connection::{Connection, State};
+use http2::Frames;
+pub(crate) use labels::of_datagram;
 
 /// The indices of the two ends of a connection. The caller is the end that opened the connection.
 const CALLER: usize = 0;
@@ -95,8 +101,8 @@ pub(crate) struct Tracker {
     pub(crate) reached: Option<(NodeId, MessagePoint)>,
     /// The packets that the forwarding thread must send next, in order.
     pub(crate) outbox: Vec<Outgoing>,
-    /// The class of the message that begins in the packet that has just passed, for the trace.
-    pub(crate) passed: Option<Arc<MessagePoint>>,
+    /// The label of the message in the packet that has just passed, for the trace.
+    pub(crate) passed: Option<Label>,
     /// What faults have done to messages. The caller moves these events to the trace.
     pub(crate) events: Vec<TraceEvent>,
 }
@@ -145,8 +151,9 @@ impl Tracker {
                 self.events.push(intercepted(now, link, id, class, CallEvent::Closed));
             }
         }
+        let frames = connection.read_frames(segment);
         match connection.state {
-            State::Open => return self.route_open(now, key, segment, packet),
+            State::Open => return self.route_open(now, key, (segment, frames.as_ref()), packet),
             State::Held(id) => {
                 if let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.bytes < MAX_QUEUE) {
                     queue.bytes += packet.len();
@@ -185,17 +192,30 @@ impl Tracker {
     }
 
     /// Lets a segment pass, unless it begins a message that a fault or a breakpoint waits for.
-    fn route_open(&mut self, now: Time, key: Key, segment: &Segment<'_>, packet: &[u8]) -> Option<Route> {
+    fn route_open(
+        &mut self,
+        now: Time,
+        key: Key,
+        (segment, frames): (&Segment<'_>, Option<&Frames>),
+        packet: &[u8],
+    ) -> Option<Route> {
         let connection = self.connections.get_mut(&key).expect("the caller has found the connection");
         let side = connection.side(segment);
         let call = connection.link(CALLER);
         let port = connection.port();
+        let is_prompted = connection.exchange.is_prompted();
+        let mut begun = None;
         if connection.is_next(segment)
             && let Some(role) = connection.exchange.begin(now, side, segment)
         {
             let is_wanted = |name: &str| self.armed.has_name(name);
-            let class =
-                self.classes.add((call, port), &mut connection.exchange, role, segment.data, is_wanted);
+            let class = self.classes.add(
+                (call, port),
+                &mut connection.exchange,
+                role,
+                (segment.data, frames),
+                is_wanted,
+            );
             let link = connection.link(side);
             let takes_faults = self.classes.takes_faults(call);
             let fault = self.waiting.iter().find(|(_, (kind, nodes))| {
@@ -220,7 +240,14 @@ impl Tracker {
                 }
                 return None;
             }
-            self.passed = Some(class);
+            begun = Some(class);
+        }
+        // The built-in clients record their requests themselves.
+        if connection.is_next(segment) && self.classes.takes_faults(call) {
+            self.passed = match frames {
+                Some(frames) => labels::of_frames(side, frames),
+                None => connection.labels.next(side, segment, begun.as_deref(), is_prompted),
+            };
         }
         connection.pass(now, segment);
         Some(Route::Forward)

@@ -1,7 +1,13 @@
 //! Gives a message a name that is the same for all messages of its kind, without knowing its protocol.
 //!
 //! Names appear in the results of a run, so they must not contain credentials. A name therefore ends at the
-//! first word that suggests a login, and binary messages contribute no text except SQL and JSON.
+//! first word that suggests a login, and binary messages contribute no text except SQL and the
+//! [formats](super::formats) that can be decoded.
+
+use rashomon_system_file::secrets;
+
+use super::formats;
+use super::http2::Frames;
 
 /// How many bytes at the start of a message are used for its name.
 const PREFIX: usize = 96;
@@ -32,6 +38,26 @@ const LOGIN_WORDS: [&str; 12] = [
 ];
 const LOGIN_CALLS: [&str; 5] = ["login", "logon", "signin", "auth", "authenticate"];
 
+/// The name of a login that is a call with arguments, and of a password of PostgreSQL.
+pub(super) const LOGIN: &str = "login";
+pub(super) const PASSWORD: &str = "password";
+
+/// The name of a message by its bytes before the first secret. Masking the secret instead could hide the
+/// keyword that marks a login, and credentials could follow that keyword.
+pub(super) fn without_secrets(data: &[u8]) -> String {
+    let Some(mut masked) = secrets::exist().then(|| data.to_vec()) else { return name(data) };
+    secrets::mask(&mut masked);
+    name(&data[..data.iter().zip(&masked).take_while(|(plain, masked)| plain == masked).count()])
+}
+
+/// The name of a segment of HTTP/2. The path of gRPC ends with the method.
+pub(super) fn of_frames(frames: &Frames) -> String {
+    let Some(path) = &frames.path else { return "HTTP/2".to_owned() };
+    let method = path.split_once('.').and_then(|(_, rest)| rest.split_once('/'));
+    let method = method.map_or(path.as_str(), |(_, method)| method);
+    without_secrets(format!("{method} ").as_bytes())
+}
+
 /// The name of the message that begins with these bytes.
 pub(super) fn name(data: &[u8]) -> String {
     let start = &data[..data.len().min(PREFIX)];
@@ -39,8 +65,9 @@ pub(super) fn name(data: &[u8]) -> String {
     let name = match start {
         [22, 3, ..] | [20, 3, 3, ..] => return "TLS handshake".to_owned(),
         [21 | 23, 3, 1..=4, ..] => return format!("TLS, {}", size(data)),
-        [b'p', 0, 0, ..] => return "password".to_owned(),
-        [b'{' | b'[', ..] | [_, _, _, _, b'{', ..] if is_login_call(data) => return "login".to_owned(),
+        [b'p', 0, 0, ..] => return PASSWORD.to_owned(),
+        [b'{' | b'[', ..] | [_, _, _, _, b'{', ..] if is_login_call(data) => return LOGIN.to_owned(),
+        _ if let Some(name) = formats::decode(data).and_then(|message| of_message(&message)) => name,
         // Redis has each word on a line of its own.
         [b'*' | b'>', b'0'..=b'9', ..] => words(start, is_cut),
         _ if start.iter().take(8).all(|byte| is_text(*byte)) => {
@@ -67,6 +94,23 @@ pub(super) fn name(data: &[u8]) -> String {
         (Some(first), None) => format!("0x{first:02x}"),
         (None, _) => size(data),
     }
+}
+
+/// The type of a decoded message, or else its first words.
+fn of_message(message: &rashomon_core::Value) -> Option<String> {
+    let text = message.to_string();
+    if is_login_call(text.as_bytes()) {
+        return Some(LOGIN.to_owned());
+    }
+    let start = &text.as_bytes()[..text.len().min(PREFIX)];
+    let name = formats::type_of(message).unwrap_or_else(|| words(start, text.len() > PREFIX));
+    (!name.is_empty()).then_some(name)
+}
+
+/// Whether a word of a text suggests a login. The `key` of a store does not.
+pub(super) fn may_have_credential(text: &str) -> bool {
+    let words = text.split(|c: char| !c.is_ascii_alphabetic() && !"_-".contains(c));
+    words.filter(|word| !word.eq_ignore_ascii_case("key")).any(is_login)
 }
 
 /// The name of a message by its size alone.
@@ -101,7 +145,7 @@ pub(super) fn statement(data: &[u8]) -> Option<(u8, &[u8])> {
     Some((*tag, fields.split(|byte| *byte == 0).nth(usize::from(*tag == b'B'))?))
 }
 
-fn is_text(byte: u8) -> bool {
+pub(super) fn is_text(byte: u8) -> bool {
     byte.is_ascii_graphic() || byte.is_ascii_whitespace()
 }
 
@@ -201,7 +245,7 @@ mod tests {
             ("*3\r\n$5\r\nLPUSH\r\n$4\r\njobs\r\n$8\r\nxKqPzRwa\r\n", "LPUSH jobs"),
             ("Q\0\0\0AINSERT INTO orders VALUES ('tea')\0", "INSERT INTO orders VALUES"),
             ("P\0\0\0\x20s1\0COMMIT\0\0\0B", "COMMIT"),
-            ("\0\0\0\x20{\"op\":\"ship\",\"id\":\"cafe-17\"}", "op ship id"),
+            ("\0\0\0\x20{\"op\":\"ship\",\"id\":\"cafe-17\"}", "ship"),
             ("\0\0\0\x40\0\0\0\x02\0\x04text", "0x0204"),
             ("\x17\x03\x03\0\x05abcde", "TLS, up to 16 bytes"),
         ] {

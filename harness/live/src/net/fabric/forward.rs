@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rashomon_core::switch::{Delivery, Fate};
-use rashomon_core::{Link, MessagePoint, MessageRole, NodeId, Time, TraceEvent};
+use rashomon_core::{Link, NodeId, Time, TraceEvent};
 
 use super::Shared;
 use super::delays::Delays;
 use crate::clock::Clock;
-use crate::net::connections::{Outgoing, Route};
+use crate::net::connections::{self, Outgoing, Route};
 use crate::net::frame;
 use crate::net::packet::Packet;
 use crate::net::pcap::{self, PacketLog};
@@ -121,24 +121,19 @@ impl<P: Ports> Forwarder<P> {
             };
             let message = &buffer[..count];
             let now = self.clock.now();
-            let (route, class, outbox) = self.track(now, link, message);
+            let (route, label, outbox) = self.track(now, link, message);
             self.send_all(outbox);
             if let Some(route) = route {
-                self.send(now, link, message, route, class.as_deref());
+                self.send(now, link, message, route, label);
             }
         }
         self.poller.again(port as u64);
         Ok(())
     }
 
-    /// Asks the trap or the connection tracker where a packet goes. Also returns the class of the message
-    /// that begins in it, and the packets that must be sent before it.
-    fn track(
-        &self,
-        now: Time,
-        link: Link,
-        packet: &[u8],
-    ) -> (Option<Route>, Option<Arc<MessagePoint>>, Vec<Outgoing>) {
+    /// Asks the trap or the connection tracker where a packet goes. Also returns the label of its message,
+    /// and the packets that must be sent before it.
+    fn track(&self, now: Time, link: Link, packet: &[u8]) -> (Option<Route>, Option<Label>, Vec<Outgoing>) {
         if let Some(mut trap) = self.shared.trap()
             && let Some(datagram) = P::datagram(packet)
         {
@@ -167,7 +162,7 @@ impl<P: Ports> Forwarder<P> {
     }
 
     /// Asks the switch about a message, records its fate, and passes it on.
-    fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route, class: Option<&MessagePoint>) {
+    fn send(&mut self, now: Time, link: Link, message: &[u8], route: Route, label: Option<Label>) {
         let fate = match route {
             Route::Forward => self.shared.switch().route(now, link, message.len()),
             Route::Drop => self.shared.switch().discard(link, message.len()),
@@ -177,7 +172,7 @@ impl<P: Ports> Forwarder<P> {
                 return;
             }
         };
-        self.trace(now, link, message, &fate, class);
+        self.trace(now, link, message, &fate, label);
         if let Some(packets) = &self.packets {
             packets.packet(now, link.from, message, &pcap::comment(now, &fate));
         }
@@ -201,11 +196,10 @@ impl<P: Ports> Forwarder<P> {
 
     /// Records a message. Of the packets that only kernels exchange, it records those that open or end a
     /// connection, and those that a fault has dropped.
-    fn trace(&self, now: Time, link: Link, message: &[u8], fate: &Fate, class: Option<&MessagePoint>) {
+    fn trace(&self, now: Time, link: Link, message: &[u8], fate: &Fate, label: Option<Label>) {
         let tracer = &self.shared.tracer;
-        if let Some(class) = class {
-            let reply = class.role == MessageRole::Reply;
-            tracer.message(now, link, fate, || Label { kind: class.name.clone(), reply, ..Label::default() });
+        if let Some(label) = label {
+            tracer.message(now, link, fate, || label);
         } else if tracer.has_content()
             && let Some(json) = P::datagram(message).map(frame::payload)
         {
@@ -217,7 +211,10 @@ impl<P: Ports> Forwarder<P> {
             let is_named =
                 link.is_of_clients() || self.shared.tracker.is_some() && packet.datagram().is_none();
             let transport = is_named || !packet.has_data();
-            tracer.message(now, link, fate, || Label { kind: packet.kind(), transport, ..Label::default() });
+            tracer.message(now, link, fate, || {
+                let decoded = packet.datagram().filter(|_| !transport).and_then(connections::of_datagram);
+                decoded.unwrap_or_else(|| Label { kind: packet.kind(), transport, ..Label::default() })
+            });
         }
     }
 

@@ -15,6 +15,7 @@ mod trap;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -322,6 +323,11 @@ impl Fabric {
     pub(crate) fn connections(&self) -> Vec<(Link, u16)> {
         let connections = self.shared.connections.lock().unwrap_or_else(PoisonError::into_inner);
         connections.iter().flat_map(|(link, ports)| ports.iter().map(|port| (*link, *port))).collect()
+    }
+
+    /// The addresses at which the programs of a machine listen. Empty unless it has a network of its own.
+    pub(crate) fn listeners(&self, machine: NodeId) -> io::Result<Vec<SocketAddr>> {
+        self.counters.get(&machine).map_or(Ok(Vec::new()), KernelCounters::listeners)
     }
 
     /// Whether no fault affects any link.

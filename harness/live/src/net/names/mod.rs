@@ -66,13 +66,20 @@ impl Names {
 
     /// Sets the host name, `/etc/hosts` and `/etc/resolv.conf` in the namespaces of the calling thread, and
     /// returns a socket for the DNS server there. `scratch` is any folder; it serves as a temporary mount
-    /// point, and stays unchanged.
-    pub(crate) fn install(&self, host_name: Option<&str>, scratch: &Path) -> io::Result<UdpSocket> {
+    /// point, and stays unchanged. Unless it `has_ipv6`, `localhost` does not resolve to `::1`.
+    pub(crate) fn install(
+        &self,
+        host_name: Option<&str>,
+        has_ipv6: bool,
+        scratch: &Path,
+    ) -> io::Result<UdpSocket> {
         if let Some(name) = host_name {
             namespace::set_host_name(name)?;
         }
         // The resolver of this machine may ask a local service instead of DNS, so the file has all names.
-        let hosts = self.hosts(|_, _, _| true) + &fs::read_to_string("/etc/hosts").unwrap_or_default();
+        let mut hosts = self.hosts(|_, _, _| true);
+        let inherited = fs::read_to_string("/etc/hosts").unwrap_or_default();
+        hosts.extend(inherited.split_inclusive('\n').filter(|line| has_ipv6 || !line.starts_with("::1")));
         mount_private(scratch)?;
         for (name, text) in [("hosts", hosts.as_str()), ("resolv.conf", RESOLV_CONF)] {
             let file = scratch.join(name);

@@ -3,10 +3,19 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek};
+use std::net::SocketAddr;
 
-use procfs_core::FromRead;
-use procfs_core::net::InterfaceDeviceStatus;
+use procfs_core::net::{InterfaceDeviceStatus, TcpNetEntries, TcpState, UdpNetEntries};
+use procfs_core::{ExplicitSystemInfo, FromRead, FromReadSI};
 use rashomon_linux::doing;
+
+/// The parser of socket tables uses only the byte order.
+pub(crate) const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
+    boot_time_secs: 0,
+    ticks_per_second: 0,
+    page_size: 0,
+    is_little_endian: cfg!(target_endian = "little"),
+};
 
 /// The open files of `/proc/net` for one network namespace. They show the namespace in which they were
 /// opened, whichever thread reads them.
@@ -15,6 +24,7 @@ pub(crate) struct KernelCounters {
     dev: File,
     snmp: File,
     udp: File,
+    udp6: Option<File>,
     /// The tables of IPv4 and, if the kernel has it, IPv6.
     tcp: Vec<File>,
 }
@@ -36,7 +46,13 @@ impl KernelCounters {
                 .map_err(doing("opening the network's counters"))
         };
         let tcp = [open("tcp")?].into_iter().chain(open("tcp6")).collect();
-        Ok(KernelCounters { dev: open("dev")?, snmp: open("snmp")?, udp: open("udp")?, tcp })
+        Ok(KernelCounters {
+            dev: open("dev")?,
+            snmp: open("snmp")?,
+            udp: open("udp")?,
+            udp6: open("udp6").ok(),
+            tcp,
+        })
     }
 
     /// Reads the counters.
@@ -57,6 +73,23 @@ impl KernelCounters {
                 .and_then(|_| Some([port(fields[1])?, port(fields[2])?]))
         };
         Ok(tables.lines().filter_map(ports).collect())
+    }
+
+    /// The addresses at which TCP sockets listen, and those of all UDP sockets.
+    pub(crate) fn listeners(&self) -> io::Result<Vec<SocketAddr>> {
+        let mut addresses = Vec::new();
+        for file in &self.tcp {
+            let table =
+                TcpNetEntries::from_read(text(file)?.as_bytes(), &SYSTEM).map_err(io::Error::other)?;
+            let listening = table.0.into_iter().filter(|socket| socket.state == TcpState::Listen);
+            addresses.extend(listening.map(|socket| socket.local_address));
+        }
+        for file in [&self.udp].into_iter().chain(&self.udp6) {
+            let table =
+                UdpNetEntries::from_read(text(file)?.as_bytes(), &SYSTEM).map_err(io::Error::other)?;
+            addresses.extend(table.0.into_iter().map(|socket| socket.local_address));
+        }
+        Ok(addresses)
     }
 
     /// The table of UDP sockets.

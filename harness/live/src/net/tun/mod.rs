@@ -26,8 +26,8 @@ use crate::logging::OrLog;
 use crate::process::machine::{Machine, Pending};
 pub use access::{Access, acquire, check, try_out};
 
-pub(crate) use counters::KernelCounters;
 pub use counters::MachineCounters;
+pub(crate) use counters::{KernelCounters, SYSTEM};
 
 /// The harness's end of one network namespace: its TUN device, address and counters.
 #[derive(Debug)]

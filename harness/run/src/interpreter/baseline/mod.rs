@@ -16,6 +16,7 @@ use rashomon_checkers::recovery::{SampleResult, Signal, Tally, has_start_errors,
 use rashomon_core::generator::Invocation;
 use rashomon_core::{ActiveClock, Fallback, Kind, NodeId, ReasonKind, Recovery, Time};
 use rashomon_plan::Plan;
+use rashomon_verdict::Record;
 
 use super::Completed;
 use super::health::selectors::Selectors;
@@ -167,6 +168,12 @@ impl Baseline {
 
     pub(super) fn signals(&self) -> &SignalBaseline {
         &self.signals
+    }
+
+    /// Adds the errors of the baseline to the facts.
+    pub(super) fn store(&self, record: &mut Record) {
+        record.baseline = self.errors();
+        record.baseline_timeouts = self.signals.of(&Signal::Errors(ReasonKind::TimedOut)).errors;
     }
 
     /// The first attempts of requests, and their errors.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::SampleResult;
-use rashomon_core::rpc::Body;
+use rashomon_core::rpc::{Body, without_text};
 use rashomon_core::{Kind, NodeId, Op, Outcome, Process, ReasonKind, Time, Value};
 use rashomon_plan::{Plan, secrets};
 use rashomon_workloads::Workload;
@@ -85,6 +85,19 @@ pub(crate) fn decode_values(plan: &Plan, outcome: &mut Outcome) -> bool {
         return false;
     }
     true
+}
+
+/// Parses the strings in a program's reply if only that makes it fit, as with `"3"` for 3. The built-in
+/// protocols have done so already, so client programs are treated alike.
+pub(super) fn parse_strings(workload: &dyn Workload, invocation: &Invocation, outcome: &mut Outcome) {
+    if let Outcome::Ok(_, reply) = outcome
+        && workload.response(invocation, reply).is_err()
+    {
+        let parsed = reply.iter().map(|(name, value)| (name.clone(), without_text(value.clone()))).collect();
+        if workload.response(invocation, &parsed).is_ok() {
+            *reply = parsed;
+        }
+    }
 }
 
 /// Turns a call's reply or error into the `ok`, `fail` or `info` event of the history. For a malformed reply,

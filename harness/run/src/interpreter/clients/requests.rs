@@ -85,9 +85,12 @@ impl Clients<'_> {
         now: Time,
         process: u64,
         open: Open,
-        outcome: Outcome,
+        mut outcome: Outcome,
         timeout: Duration,
     ) -> Completed {
+        if self.plan.system.kind.is_program() {
+            super::completion::parse_strings(self.workload(), &open.invocation, &mut outcome);
+        }
         let is_mismatch = matches!(outcome, Outcome::Mismatch(..));
         // A custom workload may forbid all further writes, so a refused write counts as a success in the
         // final check.

@@ -1,6 +1,7 @@
 //! Sends and records requests, and passes their completions to the parts that observe them.
 
 use rashomon_core::generator::Invocation;
+use rashomon_core::rpc::RAW_REPLY;
 use rashomon_core::{
     AnyProbe, Class, ClientConnection, Fallback, Kind, NodeId, Op, Outcome, ProbeKind, ReasonKind, Value,
 };
@@ -63,11 +64,15 @@ impl Interpreter<'_> {
         {
             self.report_rejection(&open.invocation, &reason.text);
         }
+        let raw_reply = self.raw_reply(&open.invocation, &outcome);
         let mut completed =
             self.clients.complete(self.now(), process, open, outcome, self.world.call_limit());
         completed.reply = reply;
         if completed.open.is_recorded {
-            completed.op = self.write(completed.op)?;
+            // Only the history keeps the reply, since the interpreter takes an error for a failure.
+            let error = completed.op.error.clone();
+            let stored = self.write(Op { error: error.clone().or(raw_reply), ..completed.op })?;
+            completed.op = Op { error, ..stored };
         }
         self.clients.update_workload(&completed);
         if let Some(reason) = &completed.malformed {
@@ -96,6 +101,19 @@ impl Interpreter<'_> {
             }
         }
         Ok(completed)
+    }
+
+    /// What a program has answered, if its system file makes a result of that which an anomaly may rest on: a
+    /// written key is missing, or a comparison has failed.
+    fn raw_reply(&self, invocation: &Invocation, outcome: &Outcome) -> Option<String> {
+        match outcome {
+            Outcome::Ok(_, reply) => {
+                let text = reply.get(RAW_REPLY)?.as_str()?;
+                self.baseline.writes.has_key(invocation.key.as_ref()).then(|| text.to_owned())
+            }
+            Outcome::Mismatch(_, text) if self.plan.system.kind.is_program() => Some(text.clone()),
+            _ => None,
+        }
     }
 
     /// Records an event and assigns its index.

@@ -39,7 +39,7 @@ impl Interpreter<'_> {
         let record = &mut self.reporter.record;
         record.notes.extend(beyond_promises);
         record.notes.extend(self.tests.and_then(|suite| suite.verify_results().repetitions()));
-        record.baseline = self.baseline.errors();
+        self.baseline.store(record);
         if let Some(error) = &failure {
             record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
             record.ended = Ended::Failed;

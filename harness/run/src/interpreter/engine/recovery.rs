@@ -209,7 +209,7 @@ impl Interpreter<'_> {
         }
         self.baseline.close();
         // Whether stalls may explain a later failure depends on this, and decides how the run goes on.
-        self.reporter.record.baseline = self.baseline.errors();
+        self.baseline.store(&mut self.reporter.record);
     }
 
     /// Records whether the faults have ended, and which nodes are ready.

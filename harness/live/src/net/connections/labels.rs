@@ -1,0 +1,131 @@
+//! Describes the messages of a program for the trace: their kind, and the start of their content.
+//!
+//! A fault must know the class of a message at its first segment. The trace can wait for the body, which
+//! often follows the head of a request in a segment of its own.
+
+use rashomon_core::{MessagePoint, MessageRole, Value};
+use rashomon_system_file::secrets;
+
+use super::classes::{ends_message, is_login_class};
+use super::http2::Frames;
+use super::{CALLER, formats, naming};
+use crate::net::packet::Segment;
+use crate::trace::Label;
+
+/// How many characters of a message the trace gets.
+const MAX_SHOWN: usize = 300;
+
+/// What the labels of one connection depend on.
+#[derive(Debug, Default)]
+pub(super) struct Labels {
+    /// For each end, the label of a message of which only the head has passed, and whether that is HTTP.
+    heads: [Option<(Label, bool)>; 2],
+    /// The kind of the latest request.
+    request: Option<String>,
+}
+
+impl Labels {
+    /// The label of the next segment of the end `side`. `class` is that of the message that begins in it.
+    /// `is_prompted` says whether the connection is in a login. `None` for the other parts of a message.
+    pub(super) fn next(
+        &mut self,
+        side: usize,
+        segment: &Segment<'_>,
+        class: Option<&MessagePoint>,
+        is_prompted: bool,
+    ) -> Option<Label> {
+        let head = self.heads[side].take();
+        let (mut label, is_http, body) = match (class, head) {
+            (Some(class), _) => {
+                let reply = class.role == MessageRole::Reply;
+                let kind = self.request.clone().filter(|_| reply).unwrap_or_else(|| class.name.clone());
+                let label = Label { kind, reply, ..Label::default() };
+                let body = http_body(segment.data);
+                let is_length = matches!(segment.data.len(), 4 | 8) && segment.data.contains(&0);
+                if is_length || body.is_some_and(<[u8]>::is_empty) && !ends_message(segment) {
+                    self.heads[side] = Some((label, !is_length));
+                    return None;
+                }
+                (label, body.is_some(), body.unwrap_or(segment.data))
+            }
+            (None, Some((label, is_http))) => (label, is_http, segment.data),
+            // Messages that follow each other closely count as one for faults.
+            (None, None) => (Label::default(), false, segment.data),
+        };
+        let message = formats::decode(body);
+        let own_type = message.as_ref().and_then(formats::type_of);
+        if label.kind.is_empty() && own_type.is_none() {
+            return None;
+        }
+        if !is_prompted && !class.is_some_and(is_login_class) {
+            match own_type.map(|name| secrets::redact(&name)) {
+                Some(name) if !is_http => label = Label { kind: name, ..Label::default() },
+                Some(name) if !label.reply => label.kind = with_type(&label.kind, name),
+                Some(_) | None => {}
+            }
+            label.text = shown(body, message.as_ref());
+        }
+        if side == CALLER {
+            self.request = Some(label.kind.clone());
+        }
+        (!label.kind.is_empty()).then_some(label)
+    }
+}
+
+/// The label of a segment of HTTP/2, if a message begins in it.
+pub(super) fn of_frames(side: usize, frames: &Frames) -> Option<Label> {
+    let kind = frames.has_data.then(|| naming::of_frames(frames))?;
+    Some(Label { kind, reply: side != CALLER, ..Label::default() })
+}
+
+/// The label of a UDP datagram. `None` if it is in an unknown binary format.
+pub(crate) fn of_datagram(data: &[u8]) -> Option<Label> {
+    let message = formats::decode(data);
+    (message.is_some() || as_text(data).is_some()).then(|| Label {
+        kind: naming::without_secrets(data),
+        text: shown(data, message.as_ref()),
+        ..Label::default()
+    })
+}
+
+/// What follows the head of an HTTP message.
+fn http_body(data: &[u8]) -> Option<&[u8]> {
+    let line = &data[..memchr::memchr(b'\r', data)?];
+    let is_http =
+        line.starts_with(b"HTTP/1.") || line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0");
+    is_http.then(|| memchr::memmem::find(data, b"\r\n\r\n").map(|end| &data[end + 4..]))?
+}
+
+/// The kind of an HTTP request whose body has a type. That type may say more than a path such as `/rpc`.
+fn with_type(request: &str, name: String) -> String {
+    match request.split_once(' ') {
+        None => name,
+        Some((_, path)) if path.to_ascii_lowercase().contains(&name.to_ascii_lowercase()) => {
+            request.to_owned()
+        }
+        Some(_) => format!("{request} {name}"),
+    }
+}
+
+fn as_text(data: &[u8]) -> Option<&str> {
+    str::from_utf8(data)
+        .ok()
+        .filter(|text| !text.is_empty() && data.iter().all(|byte| naming::is_text(*byte)))
+}
+
+/// The start of a readable message, unless it may have a credential.
+///
+/// A run with secrets shows no content at all, as it writes no packets. A secret may be cut in two by the end
+/// of a segment, or be a token that the harness learns only later.
+fn shown(data: &[u8], message: Option<&Value>) -> String {
+    let text = match message {
+        _ if secrets::exist() => return String::new(),
+        Some(message) => message.to_string(),
+        None => as_text(data).unwrap_or_default().split_ascii_whitespace().collect::<Vec<_>>().join(" "),
+    };
+    if naming::may_have_credential(&text) {
+        return String::new();
+    }
+    let rest = if text.chars().nth(MAX_SHOWN).is_some() { "…" } else { "" };
+    format!("{text:.MAX_SHOWN$}{rest}")
+}
