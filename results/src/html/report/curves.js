@@ -1,9 +1,14 @@
 // The curves: latency as points and quantiles, and the rate by outcome, with the faults in the background.
+/** @type {Map<Element, () => void>} For each chart, the function that moves its needle to the cursor. */
+const chartFollowers = new Map();
+
+/** @param {HTMLElement} chart @param {number} tall @param {Axis["ticks"]} ticksOf @returns {Area} */
 function frame(chart, tall, ticksOf) {
   const width = Math.max(280, chart.clientWidth), left = 58, right = width - 10;
   const head = lanes * 14 + 4, bottom = tall - 22;
   const root = svg("svg", { viewBox: `0 0 ${width} ${tall}`, height: tall, role: "img",
-    "aria-label": chart.parentElement.querySelector("figcaption").textContent });
+    "aria-label": element(chart.parentElement ?? chart, "figcaption", HTMLElement).textContent });
+  /** @param {number} us */
   const x = (us) => left + us / run.end * (right - left);
   for (const fault of faults) {
     const from = x(fault.from), wide = Math.max(1.5, x(fault.to) - from), lane = Math.min(fault.lane, lanes - 1) * 14;
@@ -24,17 +29,23 @@ function frame(chart, tall, ticksOf) {
     root.append(svg("text", { x: left - 7, y: at + 4, "text-anchor": "end" }, words));
   }
   const needle = html("div", { class: "needle", style: `height:${bottom}px` });
-  chart.follow = () => { needle.style.left = `${x(cursor.time)}px`; };
-  chart.follow();
+  const follow = () => { needle.style.left = `${x(cursor.time)}px`; };
+  chartFollowers.set(chart, follow);
+  follow();
   root.addEventListener("click", ({ clientX }) => cursor.move((clientX - root.getBoundingClientRect().left - left) / (right - left) * run.end));
   chart.replaceChildren(root, needle);
   return { root, x, left, right, top: head + 6, bottom };
 }
 
-// A logarithmic axis of microseconds, by factors of ten.
+/**
+ * A logarithmic axis of microseconds, by factors of ten.
+ * @param {number} least @param {number} most
+ */
 function logAxis(least, most) {
   const low = Math.floor(Math.log10(Math.max(1, least))), high = Math.max(low + 1, Math.ceil(Math.log10(Math.max(2, most))));
+  /** @type {Axis["y"]} */
   const y = (us, top, bottom) => bottom - (Math.log10(Math.max(us, 1)) - low) / (high - low) * (bottom - top);
+  /** @type {Axis["ticks"]} */
   const ticks = (top, bottom) => Array.from({ length: high - low + 1 }, (_, i) => {
     const us = Math.pow(10, low + i);
     return [y(us, top, bottom), us < 1e3 ? us + " µs" : us < 1e6 ? us / 1e3 + " ms" : us / 1e6 + " s"];
@@ -42,10 +53,14 @@ function logAxis(least, most) {
   return { y, ticks };
 }
 
+/** @param {number} most */
 function linearAxis(most) {
   const step = roundStep(Math.max(most, 1), 5), high = Math.ceil(Math.max(most, 1) / step) * step;
+  /** @type {Axis["y"]} */
   const y = (value, top, bottom) => bottom - value / high * (bottom - top);
+  /** @type {Axis["ticks"]} */
   const ticks = (top, bottom) => {
+    /** @type {[number, string][]} */
     const all = [];
     for (let value = 0; value <= high + step / 2; value += step) all.push([y(value, top, bottom), count(value)]);
     return all;
@@ -53,6 +68,7 @@ function linearAxis(most) {
   return { y, ticks };
 }
 
+/** @param {HTMLElement} chart @param {string[][]} entries */
 function legendOf(chart, entries) {
   const list = html("ul", { class: "legend" });
   for (const [name, kind] of entries) {
@@ -63,7 +79,12 @@ function legendOf(chart, entries) {
   chart.append(list);
 }
 
-// A line that follows the pointer, with the values at its position.
+/**
+ * A line that follows the pointer, with the values at its position.
+ * @param {HTMLElement} chart
+ * @param {Area} area
+ * @param {(time: number, x: number, y: number) => Tip | null} say
+ */
 function hover(chart, area, say) {
   const line = svg("line", { class: "cursor", y1: area.top, y2: area.bottom, visibility: "hidden" });
   const tip = html("div", { class: "tip" });
@@ -78,14 +99,15 @@ function hover(chart, area, say) {
     line.setAttribute("visibility", words ? "visible" : "hidden");
     tip.hidden = !words;
     if (!words) return;
-    line.setAttribute("x1", px);
-    line.setAttribute("x2", px);
+    line.setAttribute("x1", String(px));
+    line.setAttribute("x2", String(px));
     tip.replaceChildren(html("b", {}, words[0]), words[1]);
     placeTip(tip, chart, px / scale(), py / scale());
   });
   area.root.addEventListener("pointerleave", () => { tip.hidden = true; line.setAttribute("visibility", "hidden"); });
 }
 
+/** @type {Record<string, (chart: HTMLElement) => void>} */
 const charts = {
   points(chart) {
     const all = run.latency.points;
@@ -107,14 +129,14 @@ const charts = {
     }
     hover(chart, area, (_, px, py) => {
       let best = null, nearest = 100;
-      all.forEach((list, outcome) => {
+      for (const [outcome, list] of all.entries()) {
         for (let i = 0; i < list.length; i += 4) {
           const dx = area.x(list[i]) - px, dy = axis.y(list[i + 1], area.top, area.bottom) - py, away = dx * dx + dy * dy;
-          if (away < nearest) { nearest = away; best = [outcome, list, i]; }
+          if (away < nearest) { nearest = away; best = { outcome, list, i }; }
         }
-      });
+      }
       if (!best) return null;
-      const [outcome, list, i] = best, more = list[i + 3] > 1 ? ", and " + count(list[i + 3] - 1) + " more nearby" : "";
+      const { outcome, list, i } = best, more = list[i + 3] > 1 ? ", and " + count(list[i + 3] - 1) + " more nearby" : "";
       return [OUTCOMES[outcome] + " after " + span(list[i + 1]), "op " + list[i + 2] + " at " + instant(list[i], 1000) + more];
     });
     const thinned = run.latency.drawn < run.latency.ended ? [[`${count(run.latency.drawn)} points represent ${count(run.latency.ended)} operations`, "plain"]] : [];
@@ -142,8 +164,8 @@ const charts = {
     });
     hover(chart, area, (time) => {
       const bucket = Math.floor(time / run.latency.width);
-      const here = run.latency.quantiles.map((line) => line[bucket]);
-      if (here[0] === null || here[0] === undefined) return [instant(time, 1e4), "no operation succeeded here"];
+      const here = run.latency.quantiles.map((line) => line[bucket]).filter((value) => typeof value === "number");
+      if (!here.length) return [instant(time, 1e4), "no operation succeeded here"];
       return [instant(time, 1e4), names.map((name, i) => name + " " + span(here[i])).join(" · ")];
     });
     legendOf(chart, [["p50", "ok"], ["p95", "p95"], ["p99", "info"], ["max (dotted)", "impossible"]]);
@@ -160,6 +182,7 @@ const charts = {
       counts.forEach((n, bucket) => {
         if (!n) return;
         const from = area.x(bucket * run.rate.width), to = area.x(Math.min(run.end, (bucket + 1) * run.rate.width));
+        /** @param {number} value */
         const level = (value) => Math.max(area.top, axis.y(value * per, area.top, area.bottom));
         const low = level(base[bucket]), high = level(base[bucket] + n);
         d += `M${from.toFixed(1)} ${low.toFixed(1)}V${high.toFixed(1)}H${to.toFixed(1)}V${low.toFixed(1)}Z`;

@@ -1,13 +1,18 @@
 // Filters the merged logs by text and node, and scrolls them to the cursor. Faults and anomalies always stay, as landmarks.
 (() => {
-  const form = document.querySelector("#logs form"), list = document.querySelector("#logs .merged");
+  const form = document.querySelector("#logs form");
   if (!form) return;
-  const { text, node, routine, status } = form.elements;
-  // Every write causes these events, so they would bury the other lines.
-  const isRoutine = (row) => row.dataset.is === "event" && /^(ack|sync)[ ,]/.test(row.lastChild.textContent);
-  const rows = [...list.children].map((row) => (
-    { row, owner: row.querySelector("b").textContent, words: row.textContent.toLowerCase() }));
-  let shown = [], current = null;
+  const list = element(document, "#logs .merged", HTMLElement), status = element(form, "output", HTMLOutputElement);
+  const text = element(form, "[name=text]", HTMLInputElement), node = element(form, "[name=node]", HTMLSelectElement);
+  const routine = element(form, "[name=routine]", HTMLInputElement);
+  /**
+   * Every write causes these events, so they would bury the other lines.
+   * @param {HTMLElement} row
+   */
+  const isRoutine = (row) => row.dataset.is === "event" && /^(ack|sync)[ ,]/.test(row.lastChild?.textContent ?? "");
+  const rows = elements(list, "p", HTMLElement).map((row) => (
+    { row, owner: element(row, "b", HTMLElement).textContent, words: row.textContent.toLowerCase() }));
+  let shown = rows.map(({ row }) => row), current = shown.at(0);
 
   function filter() {
     const query = text.value.trim().toLowerCase();
@@ -15,7 +20,7 @@
     for (const { row, owner, words } of rows) {
       const isWanted = (!node.value || owner === node.value) && (routine.checked || !isRoutine(row));
       const matches = isWanted && words.includes(query);
-      found += matches;
+      found += Number(matches);
       row.hidden = !matches && owner !== "";
     }
     status.value = `${count(found)} of ${count(rows.length)} lines`;
@@ -36,11 +41,12 @@
   });
   form.addEventListener("submit", (event) => event.preventDefault());
   // A click on the time of a match shows the lines around it.
-  list.addEventListener("click", ({ target }) => {
+  list.addEventListener("click", (event) => {
+    const target = targetOf(event);
     if (!target.matches("time")) return;
     text.value = node.value = "";
     filter();
-    cursor.move(Number(target.parentElement.dataset.at));
+    cursor.move(Number(target.parentElement?.dataset.at));
   });
   cursor.followers.push(follow);
   filter();

@@ -1,10 +1,15 @@
 // Search over the operations and logs of the page, and over the operations of the timeline. Matches are in page order.
 (() => {
-  const form = document.querySelector(".search"), input = form.querySelector("input"), status = form.querySelector(".count");
-  const buttons = form.querySelectorAll("button"), section = document.getElementById("timeline");
+  const form = element(document, ".search", HTMLElement), section = element(document, "#timeline", HTMLElement);
+  const input = element(form, "input", HTMLInputElement), status = element(form, ".count", HTMLElement);
+  const buttons = form.querySelectorAll("button");
   const PARTS = "#anomaly :is(.because, li, tbody tr, .card, .drawing g.op, .ring .transaction), #levels tbody tr, "
     + "#shrunk li, :is(#availability, #faults, #network) tbody tr, .merged p";
-  let parts = null, matches = [], current = -1, waiting = 0;
+  /** @type {[Element, string][] | null} */
+  let parts = null;
+  /** @type {(Element | number)[]} A number is an operation of the timeline. */
+  let matches = [];
+  let current = -1, waiting = 0;
   form.hidden = false;
 
   function find() {
@@ -16,9 +21,10 @@
     if (query) {
       const wanted = searchPattern(query), inPage = parts.filter(([, text]) => wanted.test(text)).map(([part]) => part);
       inPage.forEach((part) => part.classList.add("match"));
+      /** @param {Element} part */
       const isBefore = (part) => part.compareDocumentPosition(section) & Node.DOCUMENT_POSITION_FOLLOWING;
-      matches = [...inPage.filter(isBefore), ...board.find(wanted), ...inPage.filter((part) => !isBefore(part))];
-    } else board.find(null);
+      matches = [...inPage.filter(isBefore), ...board?.find(wanted) ?? [], ...inPage.filter((part) => !isBefore(part))];
+    } else board?.find(null);
     buttons.forEach((button) => { button.disabled = !matches.length; });
     report();
   }
@@ -30,15 +36,16 @@
       : hidden ? `none; ${count(hidden)} operations are not listed here` : "none";
   }
 
+  /** @param {number} by */
   function step(by) {
     if (!matches.length) return;
     document.querySelectorAll(".match.current").forEach((part) => part.classList.remove("current"));
     current = current < 0 && by < 0 ? matches.length - 1 : (current + by + matches.length) % matches.length;
     const match = matches[current];
-    if (typeof match === "number") board.show(match);
+    if (typeof match === "number") board?.show(match);
     else {
       match.classList.add("current");
-      if (match.dataset.at) cursor.move(Number(match.dataset.at));
+      if (match.hasAttribute("data-at")) cursor.move(Number(match.getAttribute("data-at")));
       reveal(match);
     }
     report();
@@ -59,7 +66,7 @@
   });
   buttons.forEach((button) => button.addEventListener("click", () => step(Number(button.dataset.step))));
   document.addEventListener("keydown", (event) => {
-    if (event.key !== "/" || event.ctrlKey || event.metaKey || event.target.closest("input, select")) return;
+    if (event.key !== "/" || event.ctrlKey || event.metaKey || targetOf(event).closest("input, select")) return;
     event.preventDefault();
     input.focus();
     input.select();

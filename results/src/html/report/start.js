@@ -1,6 +1,5 @@
 // Draws everything, and again if the width or the colours change.
-const board = document.querySelector("canvas.main") ? timeline(document.getElementById("timeline"))
-  : { draw() {}, find: () => [], show() {} };
+const board = document.querySelector("canvas.main") ? timeline(element(document, "#timeline", HTMLElement)) : null;
 (() => {
   // Adds a hint to elements that are wider than the screen, since phones hide their scrollbars.
   function hints() {
@@ -11,17 +10,17 @@ const board = document.querySelector("canvas.main") ? timeline(document.getEleme
       if (!isWide && known) known.remove();
     });
   }
-  const drawCharts = () => document.querySelectorAll("[data-chart]").forEach((chart) => charts[chart.dataset.chart](chart));
-  const drawAll = () => { board.draw(); drawCharts(); hints(); };
+  const drawCharts = () => elements(document, "[data-chart]", HTMLElement).forEach((chart) => charts[chart.dataset.chart ?? ""](chart));
+  const drawAll = () => { board?.draw(); drawCharts(); hints(); };
   drawCharts();
   hints();
-  cursor.followers.push(() => document.querySelectorAll("[data-chart]").forEach((chart) => chart.follow?.()));
+  cursor.followers.push(() => chartFollowers.forEach((follow) => follow()));
   unpackTrace().then((events) => {
     stepper(outline(buildSteps(events)));
     // Signals to tests that drawing is complete.
     document.documentElement.dataset.drawn = "yes";
   }).catch((error) => {
-    document.getElementById("steps").prepend(html("p", { class: "note" }, `The steps of this run cannot be shown: ${error}`));
+    element(document, "#steps", HTMLElement).prepend(html("p", { class: "note" }, `The steps of this run cannot be shown: ${error}`));
     throw error;
   });
 
@@ -37,13 +36,13 @@ const board = document.querySelector("canvas.main") ? timeline(document.getEleme
   matchMedia("print").addEventListener("change", drawAll);
 
   document.querySelectorAll("[data-copy]").forEach((button) => button.addEventListener("click", async () => {
-    const code = button.parentElement.querySelector("code");
+    const code = element(button.parentElement ?? document, "code", HTMLElement);
     try {
       await navigator.clipboard.writeText(code.textContent);
       button.textContent = "Copied";
     } catch {
       // Some browsers have no clipboard for local files: select the text instead.
-      getSelection().selectAllChildren(code);
+      getSelection()?.selectAllChildren(code);
     }
   }));
 })();

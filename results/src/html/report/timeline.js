@@ -1,11 +1,12 @@
 // The timeline: a canvas that shows a part of the run, and moves with the cursor.
+/** @param {HTMLElement} section */
 function timeline(section) {
-  const board = section.querySelector(".board");
-  const main = section.querySelector("canvas.main");
+  const board = element(section, ".board", HTMLElement);
+  const main = element(section, "canvas.main", HTMLCanvasElement), scroller = main.parentElement ?? board;
   const needle = board.appendChild(html("div", { class: "needle" }));
-  const tip = section.querySelector(".tip");
-  const selected = section.querySelector(".selected");
-  const keys = section.querySelector("[data-keys]"), noun = keys.dataset.keys + " ";
+  const tip = element(section, ".tip", HTMLElement);
+  const selected = element(section, ".selected", HTMLElement);
+  const keys = element(section, "[data-keys]", HTMLSelectElement), noun = keys.dataset.keys + " ";
   const ops = run.detail, strings = ops.strings, total = ops.index.length;
   // The anomaly that is outlined: the first one, unless another is chosen.
   let chosen = run.cores[0], core = new Set(chosen ? chosen.ops : []), impossible = new Set(chosen ? chosen.impossible : []);
@@ -15,32 +16,44 @@ function timeline(section) {
   const state = stateRows(), stateTop = top + rows * rowHeight + 8;
   const height = stateTop + state.height;
   const least = 20; // The shortest part that is shown, in µs.
-  let view = [0, run.end], picked = -1, filter = "", found = null, width = 0, gutter = 0, ink = {};
+  let view = [0, run.end], picked = -1, filter = "", width = 0, gutter = 0;
+  /** @type {Set<number> | null} The operations that the search has found. */
+  let found = null;
+  /** @type {Ink} */
+  const ink = {};
 
   // Operations are sorted by their start. The longest one decides how far back the search for visible ones goes.
   const longest = ops.took.reduce((most, took) => Math.max(most, took), 0);
+  /** @param {number} time */
   const firstFrom = (time) => lastWhere(ops.from, (from) => from < time) + 1;
+  /** @param {number} time */
   const x = (time) => gutter + (time - view[0]) / (view[1] - view[0]) * (width - gutter);
+  /** @param {number} px */
   const timeAt = (px) => view[0] + (px - gutter) / (width - gutter) * (view[1] - view[0]);
+  /** @param {number} row */
   const y = (row) => top + row * rowHeight;
-  const keysOf = (op) => [ops.key[op]].flat().map((key) => strings[key]);
+  /** @param {number} op */
   const matches = (op) => (filter === "" || keysOf(op).includes(filter)) && (!found || found.has(op));
 
+  /** @param {number} from @param {number} to */
   function look(from, to) {
     const length = Math.max(least, Math.min(run.end * 1.02, to - from));
     const start = Math.max(-run.end * 0.01, Math.min(run.end * 1.01 - length, from));
     view = [start, start + length];
     draw();
   }
+  /** @param {number} factor @param {number} [around] */
   function zoom(factor, around) {
     const at = around === undefined ? (view[0] + view[1]) / 2 : around;
     look(at - (at - view[0]) * factor, at + (view[1] - at) * factor);
   }
+  /** @param {number} share */
   const pan = (share) => look(view[0] + (view[1] - view[0]) * share, view[1] + (view[1] - view[0]) * share);
   function lookAtCore() {
     const around = Math.max((chosen.to - chosen.from) * 0.35, 3000);
     look(chosen.from - around, chosen.to + around);
   }
+  /** @param {Core} one */
   function choose(one) {
     chosen = one;
     core = new Set(one.ops);
@@ -50,12 +63,14 @@ function timeline(section) {
     cursor.move(one.to);
   }
 
+  /** @param {HTMLCanvasElement} canvas @param {number} tall */
   function prepare(canvas, tall) {
     const ratio = window.devicePixelRatio || 1;
     canvas.style.height = tall + "px";
     canvas.width = Math.round(width * ratio);
     canvas.height = Math.round(tall * ratio);
     const pen = canvas.getContext("2d");
+    if (!pen) throw new Error("the browser cannot draw on a canvas");
     pen.setTransform(ratio, 0, 0, ratio, 0, 0);
     pen.clearRect(0, 0, width, tall);
     return pen;
@@ -104,6 +119,7 @@ function timeline(section) {
     state.draw(pen, stateTop, { x, timeAt, gutter, width, ink });
   }
 
+  /** @param {Pen} pen */
   function drawRows(pen) {
     run.rows.forEach((row, place) => {
       if (place % 2) {
@@ -127,6 +143,7 @@ function timeline(section) {
     });
   }
 
+  /** @param {Pen} pen */
   function drawAxis(pen) {
     const step = Math.max(1, roundStep(view[1] - view[0], (width - gutter) / 110));
     for (let time = Math.max(0, Math.ceil(view[0] / step) * step); time <= view[1]; time += step) {
@@ -137,7 +154,10 @@ function timeline(section) {
     }
   }
 
-  // The more time the machine has taken, the darker the band, and the taller the bar under the axis.
+  /**
+   * The more time the machine has taken, the darker the band, and the taller the bar under the axis.
+   * @param {Pen} pen
+   */
   function drawStalls(pen) {
     pen.fillStyle = ink.soft;
     for (const [from, to, percent] of run.stalls) {
@@ -151,6 +171,7 @@ function timeline(section) {
     }
   }
 
+  /** @param {Pen} pen */
   function drawFaults(pen) {
     for (const fault of faults) {
       if (fault.to < view[0] || fault.from > view[1]) continue;
@@ -169,7 +190,10 @@ function timeline(section) {
     }
   }
 
-  // Operations that are only counted: the height shows how many, relative to the fullest bucket.
+  /**
+   * Operations that are only counted: the height shows how many, relative to the fullest bucket.
+   * @param {Pen} pen
+   */
   function drawBins(pen) {
     if (filter !== "" || found) return;
     let most = 1;
@@ -196,7 +220,9 @@ function timeline(section) {
     });
   }
 
+  /** @param {Pen} pen */
   function drawOps(pen) {
+    /** @type {Map<number, number>} */
     const open = new Map();
     const last = firstFrom(view[1]);
     // An operation that is still open leaves a trail on its row.
@@ -220,12 +246,14 @@ function timeline(section) {
     if (picked >= 0) outline(pen, picked, ink.ink, 2);
   }
 
+  /** @param {number} op */
   function box(op) {
     const left = x(ops.from[op]);
     const right = ops.took[op] < 0 ? width + 20 : x(ops.from[op] + ops.took[op]);
     return [left, y(ops.row[op]) + 3, Math.max(2, right - left), rowHeight - 7];
   }
 
+  /** @param {Pen} pen @param {number} op */
   function drawOp(pen, op) {
     const [left, up, wide, tall] = box(op);
     if (left + wide < gutter || left > width) return;
@@ -255,6 +283,7 @@ function timeline(section) {
     pen.globalAlpha = 1;
   }
 
+  /** @param {Pen} pen @param {number} left @param {number} up @param {number} wide @param {number} tall */
   function torn(pen, left, up, wide, tall) {
     pen.beginPath();
     pen.moveTo(left, up);
@@ -263,6 +292,7 @@ function timeline(section) {
     pen.closePath();
   }
 
+  /** @param {Pen} pen @param {number} op @param {string} style @param {number} weight */
   function outline(pen, op, style, weight) {
     const [left, up, wide, tall] = box(op);
     pen.strokeStyle = style;
@@ -271,6 +301,7 @@ function timeline(section) {
     pen.lineWidth = 1;
   }
 
+  /** @param {number} px @param {number} py */
   function opAt(px, py) {
     const row = Math.floor((py - top) / rowHeight);
     if (px < gutter || row < 0 || row >= rows) return -1;
@@ -285,8 +316,9 @@ function timeline(section) {
     return best;
   }
 
+  /** @param {number} op */
   function describe(op) {
-    const from = ops.from[op], took = ops.took[op], key = Array.isArray(ops.key[op]) ? "" : strings[ops.key[op]], node = strings[ops.node[op]];
+    const from = ops.from[op], took = ops.took[op], key = onlyKey(op), node = strings[ops.node[op]];
     const title = strings[ops.action[op]] + " → " + strings[ops.result[op]];
     const rest = ["op " + ops.index[op] + (ops.completion[op] >= 0 ? "–" + ops.completion[op] : ""), "process " + ops.process[op]];
     if (node) rest.push("node " + node);
@@ -297,44 +329,52 @@ function timeline(section) {
     return [title, rest.join(" · ")];
   }
 
+  /** @param {Fault} fault */
+  function describeFault({ kind, what, from, to, healed }) {
+    return [kind + " " + what, instant(from, 1000) + " to " + (healed ? instant(to, 1000) : "the end, not healed")];
+  }
+
+  /** @param {number} time */
   function stallAt(time) {
     const stall = run.stalls.find(([from, to]) => from <= time && time <= to);
     return stall && ["stall of the machine", `${stall[2]}% of the time was lost from ${instant(stall[0], 1000)} to ${instant(stall[1], 1000)}`];
   }
 
+  /** @param {number} px @param {number} py */
   function point(px, py) {
     const op = opAt(px, py);
     const fault = op < 0 && py < top ? faults.find((f) => timeAt(px) >= f.from && timeAt(px) <= f.to
       && Math.min(f.lane, lanes - 1) === Math.floor((py - axis) / laneHeight)) : undefined;
     const known = px < gutter ? null : py < axis ? stallAt(timeAt(px)) : state.at(py - stateTop, timeAt(px));
-    if (op < 0 && !fault && !known) { tip.hidden = true; return -1; }
-    const [title, rest] = op >= 0 ? describe(op) : known
-      || [fault.kind + " " + fault.what, instant(fault.from, 1000) + " to " + (fault.healed ? instant(fault.to, 1000) : "the end, not healed")];
-    tip.replaceChildren(html("b", {}, title), rest);
-    const scroll = main.parentElement;
-    placeTip(tip, board, px, py + scroll.offsetTop - scroll.scrollTop);
+    const words = op >= 0 ? describe(op) : known ?? (fault && describeFault(fault));
+    if (!words) { tip.hidden = true; return -1; }
+    tip.replaceChildren(html("b", {}, words[0]), words[1]);
+    placeTip(tip, board, px, py + scroller.offsetTop - scroller.scrollTop);
     return op;
   }
 
+  /** @param {number} op */
   function pick(op) {
     picked = op;
     selected.textContent = op < 0 ? "" : describe(op).join(" · ");
     cursor.move(ops.from[op]);
     draw();
   }
+  /** @param {number} by */
   function step(by) {
     let op = picked < 0 ? firstFrom(view[0]) - (by > 0 ? 1 : 0) : picked;
     do op += by; while (op >= 0 && op < total && !matches(op));
     if (op >= 0 && op < total) pick(op);
   }
 
+  /** @type {Record<string, () => void>} */
   const views = {
     in: () => zoom(0.5), out: () => zoom(2), left: () => pan(-0.4), right: () => pan(0.4),
     all: () => look(0, run.end), core: () => chosen && lookAtCore(),
   };
-  section.querySelectorAll("[data-view]").forEach((button) => {
+  elements(section, "[data-view]", HTMLElement).forEach((button) => {
     if (button.dataset.view === "core") button.hidden = !chosen;
-    button.addEventListener("click", () => views[button.dataset.view]());
+    button.addEventListener("click", () => views[button.dataset.view ?? ""]());
   });
   main.addEventListener("keydown", (event) => {
     const does = { "+": views.in, "=": views.in, "-": views.out, ArrowLeft: views.left, ArrowRight: views.right,
@@ -353,6 +393,7 @@ function timeline(section) {
   }, { passive: false });
 
   // One pointer drags, two pinch, and one that does not move selects.
+  /** @type {Map<number, number>} */
   const down = new Map();
   let moved = 0;
   main.addEventListener("pointerdown", (event) => {
@@ -375,6 +416,7 @@ function timeline(section) {
     }
     down.set(event.pointerId, event.offsetX);
   });
+  /** @param {PointerEvent} event */
   const up = (event) => {
     if (down.delete(event.pointerId) && moved <= 4 && event.type === "pointerup") {
       const op = point(event.offsetX, event.offsetY);
@@ -387,27 +429,34 @@ function timeline(section) {
   main.addEventListener("pointercancel", up);
   main.addEventListener("pointerleave", () => { tip.hidden = true; });
 
-  document.querySelectorAll("[data-core]").forEach((button) => {
+  elements(document, "[data-core]", HTMLElement).forEach((button) => {
     const one = run.cores.find((other) => other.anomaly === Number(button.dataset.core));
     button.hidden = !one;
-    button.addEventListener("click", () => { choose(one); section.scrollIntoView(); main.focus({ preventScroll: true }); });
+    if (one) button.addEventListener("click", () => { choose(one); section.scrollIntoView(); main.focus({ preventScroll: true }); });
   });
-  // The searchable text of an operation, worded like its tooltip.
+  /**
+   * The searchable text of an operation, worded like its tooltip.
+   * @param {number} op
+   */
   const textOf = (op) => [`op ${ops.index[op]} process ${ops.process[op]}`, ...keysOf(op).map((key) => noun + key),
     "node " + strings[ops.node[op]], strings[ops.action[op]], "→", strings[ops.result[op]], impossible.has(ops.index[op]) ? "impossible" : ""].join(" ");
+  /** @param {RegExp | null} pattern */
   function find(pattern) {
     found = pattern ? new Set(ops.index.map((_, op) => op).filter((op) => pattern.test(textOf(op)))) : null;
     picked = -1;
     draw();
     return found ? [...found] : [];
   }
-  // Zooms to one operation and its neighbours.
+  /**
+   * Zooms to one operation and its neighbours.
+   * @param {number} op
+   */
   function show(op) {
     const took = Math.max(ops.took[op], least), [, , wide] = box(op);
     if (wide < 12 || wide > width) look(ops.from[op] - took * 4, ops.from[op] + took * 6);
     pick(op);
-    main.parentElement.scrollTop = y(ops.row[op]) - main.parentElement.clientHeight / 2;
-    section.querySelector(".board").scrollIntoView({ block: "center" });
+    scroller.scrollTop = y(ops.row[op]) - scroller.clientHeight / 2;
+    board.scrollIntoView({ block: "center" });
   }
 
   const names = [...new Set(ops.key.flat().map((key) => strings[key]))].filter((key) => key !== "");
@@ -416,7 +465,7 @@ function timeline(section) {
     const at = run.cores.some((one) => one.keys.includes(key)) ? " (the anomaly)" : "";
     keys.append(html("option", { value: key }, noun + key + at));
   }
-  keys.parentElement.hidden = names.length < 2;
+  keys.parentElement?.toggleAttribute("hidden", names.length < 2);
   keys.addEventListener("change", () => { filter = keys.value; draw(); });
 
   measure();

@@ -1,10 +1,20 @@
 // Connects the panes to the cursor, and the cursor to buttons, keys and links.
+/** @param {Model} model */
 function stepper(model) {
   const { steps, moments } = model;
-  const root = document.getElementById("steps"), find = (selector) => root.querySelector(selector);
-  const form = find("#messages form"), filters = form.elements, scroller = find(".diagram");
+  const root = element(document, "#steps", HTMLElement);
+  /** @param {string} selector */
+  const find = (selector) => element(root, selector, HTMLElement);
+  const form = element(root, "#messages form", HTMLFormElement), scroller = find(".diagram");
+  const jump = element(root, "[name=jump]", HTMLSelectElement), speed = element(root, "[name=speed]", HTMLSelectElement);
+  const filters = {
+    routine: element(form, "[name=routine]", HTMLInputElement),
+    heartbeats: element(form, "[name=heartbeats]", HTMLInputElement),
+    find: element(form, "[name=find]", HTMLInputElement),
+    status: element(form, "[name=status]", HTMLOutputElement),
+  };
   const PAGE = 15, MAX_JUMPS = 300;
-  // `rows` are the steps that pass the filters, `folded` counts the routine steps before each, and `row` is at the cursor.
+  /** @type {View} */
   const view = { rows: [], folded: [], row: -1, nodes: new Set(), unfolded: new Set() };
   const messages = diagram(model, view), states = nodeStates(model, view), strip = overview(model);
   // The step that a link has asked for is shown in spite of the filters.
@@ -12,8 +22,9 @@ function stepper(model) {
 
   function filter() {
     const words = filters.find.value.split("|").map((word) => word.trim()).filter(Boolean).map(searchPattern);
+    /** @param {Step} step */
     const matches = (step) => {
-      const text = `${stepParties(step)} ${stepText(step)} ${step.copies?.map(({ fate }) => fate).join(" ") ?? ""}`;
+      const text = `${stepParties(step)} ${stepText(step)} ${step.copies.map(({ fate }) => fate).join(" ")}`;
       return words.some((word) => word.test(text));
     };
     const withHeartbeats = filters.heartbeats.checked || words.length > 0;
@@ -35,14 +46,16 @@ function stepper(model) {
       folded = 0;
     }
     filters.status.value = `${count(view.rows.length)} of ${count(steps.length)} steps`;
-    root.querySelectorAll("[data-node]").forEach((button) => button.setAttribute("aria-pressed", view.nodes.has(button.dataset.node)));
+    for (const button of elements(root, "[data-node]", HTMLElement)) {
+      button.setAttribute("aria-pressed", String(view.nodes.has(button.dataset.node ?? "")));
+    }
   }
 
   function follow() {
-    cursor.step ??= lastWhere(steps, ({ at }) => at <= cursor.time);
+    if (Number.isNaN(cursor.step)) cursor.step = lastWhere(steps, ({ at }) => at <= cursor.time);
     view.row = lastWhere(view.rows, ({ index }) => index <= cursor.step);
     find(".now").textContent = instant(cursor.time, 1);
-    find(".permalink").href = "#" + fragment();
+    find(".permalink").setAttribute("href", "#" + fragment());
     for (const pane of [strip, states, messages]) pane.follow();
   }
 
@@ -52,6 +65,7 @@ function stepper(model) {
     follow();
   }
 
+  /** @param {Step | undefined} step */
   function goTo(step) {
     if (!step) return;
     if (!view.rows.includes(step)) {
@@ -61,14 +75,17 @@ function stepper(model) {
     cursor.move(step.at, step.index);
   }
 
+  /** @param {number} rows */
   function stepBy(rows) {
     // If the cursor is between two rows, the first step back goes to the earlier one.
     const isBetween = view.rows[view.row]?.at < cursor.time;
-    const target = view.rows[Math.max(0, Math.min(view.rows.length - 1, view.row + rows + (rows < 0 && isBetween)))];
+    const target = view.rows[Math.max(0, Math.min(view.rows.length - 1, view.row + rows + Number(rows < 0 && isBetween)))];
     if (rows < 0 || target?.index > cursor.step) goTo(target);
   }
 
+  /** @param {Step[]} list */
   const next = (list) => goTo(list.find(({ index }) => index > cursor.step) ?? list[0]);
+  /** @param {Step[]} list */
   const previous = (list) => goTo(list.findLast(({ index }) => index < cursor.step) ?? list.at(-1));
 
   function unfold() {
@@ -85,17 +102,17 @@ function stepper(model) {
   }
 
   function play() {
-    const { steps: perSecond, factor } = find("[name=speed]").selectedOptions[0].dataset;
+    const { steps: perSecond, factor } = speed.selectedOptions[0].dataset;
     const isAtEnd = () => factor ? cursor.time >= run.end : view.row >= view.rows.length - 1;
     if (isAtEnd()) cursor.move(0);
     let before = performance.now();
     clearInterval(player);
     player = setInterval(() => {
       const now = performance.now();
-      if (factor) cursor.move(cursor.time + (now - before) * 1000 * factor); else stepBy(1);
+      if (factor) cursor.move(cursor.time + (now - before) * 1000 * Number(factor)); else stepBy(1);
       before = now;
       if (isAtEnd()) pause();
-    }, 1000 / (perSecond ?? 25));
+    }, 1000 / Number(perSecond ?? 25));
     find("[data-do=play]").textContent = "Pause";
     find(".opened").setAttribute("aria-live", "off");
   }
@@ -103,14 +120,15 @@ function stepper(model) {
   // A link has the time, the step, since many steps can have one time, and the filters.
   function fragment() {
     const fields = new URLSearchParams({ t: (cursor.time / 1e6).toFixed(6) });
-    if (view.rows[view.row]?.at === cursor.time) fields.set("step", cursor.step);
-    for (const [name, value] of new FormData(form)) if (value) fields.set(name, value);
+    if (view.rows[view.row]?.at === cursor.time) fields.set("step", String(cursor.step));
+    for (const [name, value] of new FormData(form)) if (value) fields.set(name, String(value));
     for (const id of view.nodes) fields.append("node", id);
     return fields;
   }
 
+  /** @param {string} hash */
   function openLink(hash) {
-    const fields = new URLSearchParams(hash.slice(1)), time = Math.round(parseFloat(fields.get("t")) * 1e6);
+    const fields = new URLSearchParams(hash.slice(1)), time = Math.round(parseFloat(fields.get("t") ?? "") * 1e6);
     if (!Number.isFinite(time)) return false;
     pause();
     filters.routine.checked = fields.has("routine");
@@ -118,15 +136,19 @@ function stepper(model) {
     filters.find.value = fields.get("find") ?? "";
     view.nodes = new Set(fields.getAll("node").filter((wanted) => model.nodes.some(({ id }) => id === wanted)));
     filter();
-    const step = steps[parseInt(fields.get("step"))];
+    const step = steps[parseInt(fields.get("step") ?? "")];
     if (step?.at === time) goTo(step); else cursor.move(time);
     root.scrollIntoView({ behavior: "instant" });
     scroller.focus({ preventScroll: true });
     return true;
   }
 
+  /** @typedef {Record<string, () => void>} Actions */
+  /** @type {Actions} */
   const actions = { back: () => stepBy(-1), forward: () => stepBy(1), play: () => player ? pause() : play() };
+  /** @type {Actions} */
   const keys = { ArrowLeft: actions.back, ArrowRight: actions.forward, r: () => filters.routine.click(), h: () => filters.heartbeats.click() };
+  /** @type {Actions} */
   const diagramKeys = {
     ArrowUp: actions.back, ArrowDown: actions.forward, PageUp: () => stepBy(-PAGE), PageDown: () => stepBy(PAGE),
     Home: () => goTo(view.rows[0]), End: () => goTo(view.rows.at(-1)), Enter: unfold,
@@ -135,23 +157,27 @@ function stepper(model) {
     actions[name] = keys[name[0]] = () => next(list);
     keys[name[0].toUpperCase()] = () => previous(list);
     find(`[data-do=${name}]`).hidden = !list.length;
+    /** @param {Step} step */
     const title = (step) => name === "leader" ? nameOf(step.node) + " leads" : stepText(step).slice(0, 80);
+    /** @param {Step} step */
     const option = (step) => html("option", { value: step.index }, `${instant(step.at, 1000)} ${title(step)}`);
-    if (list.length) find("[name=jump]").append(html("optgroup", { label: name }, ...list.slice(0, MAX_JUMPS).map(option)));
+    if (list.length) jump.append(html("optgroup", { label: name }, ...list.slice(0, MAX_JUMPS).map(option)));
   }
 
+  /** @param {() => void} action */
   function perform(action) {
     if (action !== actions.play) pause();
     action();
   }
 
-  root.addEventListener("click", ({ target }) => {
-    const data = target.closest("button, .row")?.dataset ?? {};
+  root.addEventListener("click", (event) => {
+    const target = targetOf(event), clicked = target.closest("button, .row");
+    const data = clicked instanceof HTMLElement ? clicked.dataset : {};
     if (data.do) perform(actions[data.do]);
-    else if (data.row) perform(() => goTo(view.rows[data.row]));
-    else if (data.of) perform(() => goTo(steps[states.origin(data.of, data.field)]));
+    else if (data.row) perform(() => goTo(view.rows[Number(data.row)]));
+    else if (data.of) perform(() => goTo(steps[states.origin(data.of ?? "", data.field ?? "")]));
     else if (data.goto) {
-      perform(() => goTo(steps[data.goto]));
+      perform(() => goTo(steps[Number(data.goto)]));
       scroller.focus({ preventScroll: true });
     } else if (data.node) {
       if (!view.nodes.delete(data.node)) view.nodes.add(data.node);
@@ -160,7 +186,7 @@ function stepper(model) {
     if (target.matches(".fold")) unfold();
   });
   document.addEventListener("keydown", (event) => {
-    const { target, key } = event, { top, bottom } = root.getBoundingClientRect();
+    const target = targetOf(event), { key } = event, { top, bottom } = root.getBoundingClientRect();
     const isInUse = root.contains(target) || (top < innerHeight * 0.7 && bottom > 0);
     if (!isInUse || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || target.matches("[type=search], select")) return;
     const action = key === " " ? !target.matches("button, input, summary") && actions.play
@@ -169,9 +195,9 @@ function stepper(model) {
     event.preventDefault();
     perform(action);
   });
-  find("[name=jump]").addEventListener("change", ({ target }) => perform(() => goTo(steps[target.value])));
-  find("[name=jump]").addEventListener("blur", ({ target }) => { target.value = ""; });
-  find("[name=speed]").addEventListener("change", () => player && play());
+  jump.addEventListener("change", () => perform(() => goTo(steps[parseInt(jump.value)])));
+  jump.addEventListener("blur", () => { jump.value = ""; });
+  speed.addEventListener("change", () => player && play());
   form.addEventListener("submit", (event) => event.preventDefault());
   form.addEventListener("input", () => {
     view.unfolded.clear();
@@ -179,7 +205,9 @@ function stepper(model) {
   });
   window.addEventListener("hashchange", () => openLink(location.hash));
   // A second click on a link does not change the address.
-  document.addEventListener("click", ({ target }) => { if (target.matches("a.moment") && target.hash === location.hash) openLink(target.hash); });
+  document.addEventListener("click", (event) => {
+    if (targetOf(event).closest("a.moment")?.getAttribute("href") === location.hash) openLink(location.hash);
+  });
 
   function layOut() {
     strip.layOut();

@@ -1,12 +1,15 @@
 // The diagram of messages (Lamport, 1978): a line for each node, and a row for each step. Only rows in view exist.
+/** @param {Model} model @param {View} view */
 function diagram({ steps, nodes }, view) {
-  const pane = document.getElementById("messages"), scroller = pane.querySelector(".diagram");
-  const content = pane.querySelector(".rows"), header = pane.querySelector(".lanes"), opened = pane.querySelector(".opened");
+  const pane = element(document, "#messages", HTMLElement), scroller = element(pane, ".diagram", HTMLElement);
+  const content = element(pane, ".rows", HTMLElement), header = element(pane, ".lanes", HTMLElement);
+  const opened = element(pane, ".opened", HTMLElement);
   // The height of a row and the room for its time, in pixels, and how many rows above the view may have arrows into it.
   const ROW = 20, LEFT = 104, LOOK_BACK = 60;
-  const lanesById = new Map(nodes.map(({ id }, lane) => [id, lane]));
+  const laneIds = nodes.map(({ id }) => id);
   let laneWidth = 0;
-  const x = (id) => LEFT + (lanesById.get(id) + 0.5) * laneWidth;
+  /** @param {string} id */
+  const x = (id) => LEFT + (laneIds.indexOf(id) + 0.5) * laneWidth;
 
   function layOut() {
     const wanted = Math.max(36, ...nodes.map(({ id }) => id === CLIENTS ? 0 : nameOf(id).length * 7 + 8));
@@ -28,8 +31,10 @@ function diagram({ steps, nodes }, view) {
     }).join(", ");
   }
 
+  /** @param {number} first @param {number} last @param {(row: number) => number} y */
   function lifelines(first, last, y) {
     return nodes.flatMap((node) => {
+      /** @type {Record<string, string>} */
       const paths = {};
       for (let row = first; row < last; row++) {
         const version = versionAt(node, view.rows[row].index);
@@ -40,11 +45,14 @@ function diagram({ steps, nodes }, view) {
     });
   }
 
-  // An arrow ends just above the first row that is not earlier than the delivery.
+  /**
+   * An arrow ends just above the first row that is not earlier than the delivery.
+   * @param {Step} step @param {number} row @param {Copy} copy @param {(row: number) => number} y
+   */
   function arrow(step, row, { to, arrives, isLost }, y) {
-    const isLate = arrives - step.at >= LATE && step.index !== cursor.step;
+    const isLate = arrives !== null && arrives - step.at >= LATE && step.index !== cursor.step;
     const endRow = arrives === null || isLate ? row : Math.max(row, lastWhere(view.rows, ({ at }) => at < arrives));
-    const x1 = x(step.node), y1 = y(row), y2 = y(endRow) + ROW * 0.45, isShort = isLost || isLate;
+    const x1 = x(step.node ?? to), y1 = y(row), y2 = y(endRow) + ROW * 0.45, isShort = isLost || isLate;
     const x2 = x(to) - Math.sign(x(to) - x1) * (isShort ? laneWidth * 0.3 : 1);
     const way = x1 === x2 ? `M${x1} ${y1}q18 4 0 ${y2 - y1}` : `M${x1} ${y1}L${x2} ${y2}`;
     const fate = isLost ? "lost" : isLate ? "late" : arrives === null ? "unobserved" : "delivered";
@@ -54,14 +62,16 @@ function diagram({ steps, nodes }, view) {
       svg("path", { class: "head", d: tip, transform: `translate(${x2} ${y2}) rotate(${angle})` }));
   }
 
+  /** @param {Step} step @param {number} row */
   function classes(step, row) {
     const place = row === view.row ? "here" : row > view.row ? "future" : "";
     return `is-${step.type} ${place} ${step.isEvidence ? "evidence" : ""}`;
   }
 
+  /** @param {Step} step @param {number} row */
   function textRow(step, row) {
     const folded = view.folded[row];
-    const affected = (step.copies ?? []).filter(({ fate }) => fate), isForAll = affected.length === step.copies?.length;
+    const affected = step.copies.filter(({ fate }) => fate), isForAll = affected.length === step.copies.length;
     const fates = [...new Set(affected.map(({ to, fate }) => isForAll ? fate : `${nameOf(to)}: ${fate}`))].join(", ");
     return html("div", {
       id: "step-" + step.index, class: "row " + classes(step, row), role: "option", "aria-selected": row === view.row,
@@ -75,56 +85,66 @@ function diagram({ steps, nodes }, view) {
   function draw() {
     const first = Math.max(0, Math.floor(scroller.scrollTop / ROW) - 4);
     const last = Math.min(view.rows.length, first + Math.ceil(scroller.clientHeight / ROW) + 8);
+    /** @param {number} row */
     const y = (row) => (row - first + 0.5) * ROW;
     const size = { width: LEFT + nodes.length * laneWidth + 10, height: Math.max(0, last - first) * ROW };
     const drawing = svg("svg", { ...size, style: `top:${first * ROW}px`, "aria-hidden": true }, ...lifelines(first, last, y));
     for (let row = Math.max(0, first - LOOK_BACK); row < last; row++) {
       const step = view.rows[row];
-      const copies = (step.copies ?? []).filter(({ arrives }) => row >= first || arrives > view.rows[first]?.at);
+      const copies = step.copies.filter(({ arrives }) => row >= first || (arrives ?? 0) > view.rows[first]?.at);
       if (step.node === null || (row < first && !copies.length)) continue;
       drawing.append(svg("g", { class: classes(step, row) }, ...copies.map((copy) => arrow(step, row, copy, y)),
-        svg("circle", { cx: x(step.node), cy: y(row), r: step.copies ? 2 : 4 })));
+        svg("circle", { cx: x(step.node), cy: y(row), r: step.copies.length ? 2 : 4 })));
     }
     content.replaceChildren(...view.rows.slice(first, last).map((step, i) => textRow(step, first + i)), drawing);
   }
 
+  /** @param {Step} step @param {Copy} copy */
   function fateText(step, { to, arrives, fate, isLost }) {
     const outcome = isLost ? "not delivered" : arrives === null ? "delivery not observed" : "delivered at " + instant(arrives, 1);
     return `${partyName(step, to)}: ${outcome}${fate && ` (${printable(fate)})`}`;
   }
 
-  // The message or timer that reached a node last. It is often the cause of the node's step, but the trace does not say so.
+  /**
+   * The message or timer that reached a node last. It is often the cause of the node's step, but the trace does not say so.
+   * @param {Step} step
+   */
   function lastInput(step) {
     let best = null, bestAt = -1;
     for (let i = step.index - 1; i >= 0 && steps[i].at >= Math.max(bestAt - LATE, step.at - SILENCE); i--) {
       const other = steps[i], isOwn = other.node === step.node;
       if (other.type === "gap" || (isOwn && other.type === "boot")) break;
-      const copy = other.copies?.find(({ to, isLost }) => to === step.node && !isLost);
+      const copy = other.copies.find(({ to, isLost }) => to === step.node && !isLost);
       const isInput = (isOwn && ["timer", "delivery", "durable"].includes(other.type)) || (copy && other.type === "request");
       const at = copy?.arrives ?? (isInput ? other.at : -1);
-      if (at > bestAt && at <= step.at && !other.source?.transport) [best, bestAt] = [other, at];
+      if (at > bestAt && at <= step.at && !(other.type === "message" && other.source.transport)) [best, bestAt] = [other, at];
     }
     return best;
   }
 
-  // The step that a reader most likely wants to see next, with its label.
+  /**
+   * The step that a reader most likely wants to see next, with its label.
+   * @param {Step} step @returns {[label?: string, step?: Step | null]}
+   */
   function related(step) {
-    const ofAttempt = (wanted) => steps.find(({ type, source }) => (
-      type === wanted && source.attempt === step.source.attempt && source.process === step.source.process));
+    /** @param {string} wanted @param {Attempt} attempt */
+    const ofAttempt = (wanted, { attempt, process }) => steps.find(({ type, source }) => (
+      type === wanted && "attempt" in source && source.attempt === attempt && source.process === process));
     switch (step.type) {
       case "delivery": return ["Sent as", step.source];
-      case "request": return ["Answer", ofAttempt("answer")];
-      case "answer": return ["Request", ofAttempt("request")];
+      case "request": return ["Answer", ofAttempt("answer", step.source)];
+      case "answer": return ["Request", ofAttempt("request", step.source)];
       case "message": case "state": case "probe": return [`Last input for ${nameOf(step.node)}`, lastInput(step)];
       default: return [];
     }
   }
 
+  /** @param {Step | undefined} step */
   function open(step) {
     if (!step) return opened.replaceChildren(html("p", { class: "hint" }, "No step before this time is shown."));
     opened.replaceChildren(html("p", {}, html("b", {}, `${instant(step.at, 1)} ${stepParties(step)} `), html("code", {}, stepText(step))));
-    if (step.copies) opened.append(html("p", {}, step.copies.map((copy) => fateText(step, copy)).join(" · ")));
-    if (step.type === "message" && step.source.text) opened.lastChild.append(` · kind: ${printable(step.kind)}`);
+    if (step.copies.length) opened.append(html("p", {}, step.copies.map((copy) => fateText(step, copy)).join(" · ")));
+    if (step.type === "message" && step.source.text) opened.lastElementChild?.append(` · kind: ${printable(step.kind)}`);
     const [label, other] = related(step);
     if (!other) return;
     opened.append(html("p", { class: "input" }, label + ": ",

@@ -1,21 +1,27 @@
 // The state of each node at the cursor, with the changes since the previous row of the diagram, and the state views.
+/** @param {Model} model @param {View} view */
 function nodeStates({ nodes, gaps, moments, traceEnd }, view) {
-  const pane = document.getElementById("state"), content = pane.querySelector(".states"), caption = pane.querySelector(".hint");
+  const pane = element(document, "#state", HTMLElement);
+  const content = element(pane, ".states", HTMLElement), caption = element(pane, ".hint", HTMLElement);
   // Nodes of the same role share a table. Up to this many are its columns, and more are its rows.
   const MAX_COLUMNS = 5;
-  const servers = nodes.filter(({ id }) => id !== CLIENTS), groups = new Map();
+  const servers = nodes.filter(({ id }) => id !== CLIENTS);
+  /** @type {Map<string, NodeHistory[]>} */
+  const groups = new Map();
   for (const node of servers.filter(({ names }) => names.size)) {
     const role = roleOf(node.id);
     groups.set(role, [...groups.get(role) ?? [], node]);
   }
   pane.classList.toggle("brief", !groups.size);
 
+  /** @param {NodeHistory} node */
   function title(node) {
     const { status, fields } = versionAt(node, cursor.step);
     const remark = status === "down" || status === "paused" || !node.names.size ? status : fields ? "" : "unknown";
     return [nameOf(node.id), " ", html("small", { class: status }, remark)];
   }
 
+  /** @param {NodeHistory} node @param {string} name */
   function value(node, name) {
     const { fields } = versionAt(node, cursor.step);
     if (!fields || !Object.hasOwn(fields, name)) return html("span", { class: "absent" }, "–");
@@ -30,14 +36,19 @@ function nodeStates({ nodes, gaps, moments, traceEnd }, view) {
     }, text);
   }
 
-  // The order of fields is the same at all times. A sample of the states says which values are long.
+  /**
+   * The order of fields is the same at all times. A sample of the states says which values are long.
+   * @param {NodeHistory[]} members
+   */
   function fieldsOf(members) {
     const sample = members.flatMap(({ versions }) => versions.filter((_, i) => i % Math.ceil(versions.length / 20) === 0));
+    /** @param {string} name */
     const longest = (name) => Math.max(...sample.map(({ fields }) => valueText(fields?.[name]).length));
     return inReadingOrder([...new Set(members.flatMap((node) => [...node.names]))], longest);
   }
   const tables = [...groups].map(([role, members]) => ({ role, members, names: fieldsOf(members) }));
 
+  /** @param {{ role: string, members: NodeHistory[], names: string[] }} group */
   function table({ role, members: all, names }) {
     const members = all.filter(({ id }) => !view.nodes.size || view.nodes.has(CLIENTS) || view.nodes.has(id));
     if (!members.length) return "";
@@ -54,7 +65,10 @@ function nodeStates({ nodes, gaps, moments, traceEnd }, view) {
     return html("table", { class: isTurned ? "turned" : "" }, ...cells.map((row) => html("tr", {}, ...row)));
   }
 
-  // Only the timeline shows lanes of events, and lanes of nodes that have a more recent state above.
+  /**
+   * Only the timeline shows lanes of events, and lanes of nodes that have a more recent state above.
+   * @param {StateView} stateView
+   */
   function stateView({ name, lanes }) {
     const rows = lanes.flatMap((lane) => {
       const state = lane.state[lastWhere(lane.from, (from) => from <= cursor.time)] ?? null;
@@ -73,9 +87,9 @@ function nodeStates({ nodes, gaps, moments, traceEnd }, view) {
   }
 
   function follow() {
-    const focused = content.contains(document.activeElement) ? { ...document.activeElement.dataset } : {};
+    const focused = { ...elements(content, ":focus", HTMLElement).at(0)?.dataset };
     const begun = moments.fault.filter(({ kind, index }) => kind === "start" && index <= cursor.step);
-    const active = begun.map(({ source }) => source).filter(({ to }) => to === null || cursor.time < to);
+    const active = begun.flatMap(({ type, source }) => type === "fault" ? [source] : []).filter(({ to }) => to === null || cursor.time < to);
     caption.textContent = remark();
     content.replaceChildren(
       html("p", { class: "chips" },
@@ -94,9 +108,13 @@ function nodeStates({ nodes, gaps, moments, traceEnd }, view) {
     if (offset < 0 || offset > content.clientHeight - 20) content.scrollTop += offset - content.clientHeight / 2;
   }
 
-  // The index of the last step before the cursor that changed a field.
+  /**
+   * The index of the last step before the cursor that changed a field.
+   * @param {string} id @param {string} name
+   */
   function origin(id, name) {
-    const { versions } = nodes.find((node) => node.id === id);
+    const versions = nodes.find((node) => node.id === id)?.versions ?? [];
+    /** @param {Version} version @param {number} i */
     const sets = ({ index, fields }, i) => index < cursor.step && fields && !isSame(fields[name], versions[i - 1].fields?.[name]);
     return versions.findLast(sets)?.index ?? cursor.step;
   }

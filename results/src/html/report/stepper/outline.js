@@ -12,37 +12,50 @@ const SILENCE = 1e6;
 // How many steps are unfolded before an anomaly, and before the end of each of its operations.
 const CONTEXT = 10;
 
+/** @param {{ fields: Fields | null }} version */
 const isLeading = (version) => typeof version.fields?.role === "string" && LEADING.test(version.fields.role);
 
-// A heartbeat is a message that has such a name, or that repeats the last one of its kind on its link.
-// A message is never a heartbeat if its fate is new, or if the receiver's next step changes its state.
+/**
+ * A heartbeat is a message that has such a name, or that repeats the last one of its kind on its link.
+ * A message is never a heartbeat if its fate is new, or if the receiver's next step changes its state.
+ * @param {Step[]} steps
+ */
 function markHeartbeats(steps) {
-  const previous = new Map(), inputs = new Map(), timers = new Map();
+  /** @type {Map<string, { content: string | undefined, fate: string }>} */
+  const previous = new Map();
+  /** @type {Map<string | null, Step>} */
+  const inputs = new Map();
+  /** @type {Map<string | null, Step>} */
+  const timers = new Map();
   for (const step of steps) {
     const { type, node, source } = step;
+    const input = inputs.get(node), timer = timers.get(node);
     if (type === "message") {
       const content = HEARTBEAT.test(step.kind) ? "heartbeat" : source.text?.replace(COUNTERS, "");
       let repeats = content !== undefined;
       for (const { to, fate } of step.copies) {
         const key = `${node} ${to} ${step.kind}`, last = previous.get(key);
-        repeats &&= last?.content === content && last.fate === fate;
+        repeats &&= last?.content === content && last?.fate === fate;
         previous.set(key, { content, fate });
       }
       step.isHeartbeat = repeats || Boolean(source.transport);
     } else if (type === "delivery") step.isHeartbeat = source.isHeartbeat;
-    else if (type === "state" && step.at - inputs.get(node)?.at < LATE) inputs.get(node).isHeartbeat = false;
+    else if (type === "state" && input && step.at - input.at < LATE) input.isHeartbeat = false;
     inputs.delete(node);
-    step.copies?.forEach(({ to, isLost }) => isLost || inputs.set(to, step));
+    step.copies.forEach(({ to, isLost }) => isLost || inputs.set(to, step));
 
     // A timer counts as a heartbeat unless its node then does something else.
     if (type === "timer") {
       step.isHeartbeat = true;
       if (!HEARTBEAT.test(step.kind)) timers.set(node, step);
-    } else if (!step.isHeartbeat && step.at - timers.get(node)?.at <= BROADCAST) timers.get(node).isHeartbeat = false;
+    } else if (!step.isHeartbeat && timer && step.at - timer.at <= BROADCAST) timer.isHeartbeat = false;
   }
 }
 
-// The kinds to which a step belongs; none if it is never routine.
+/**
+ * The kinds to which a step belongs; none if it is never routine.
+ * @param {Step} step
+ */
 function kindsOf(step) {
   switch (step.type) {
     case "state": return step.source.full ? [] : step.changes;
@@ -55,13 +68,15 @@ function kindsOf(step) {
   }
 }
 
+/** @param {Step[]} steps @param {NodeHistory[]} nodes */
 function markRoutine(steps, nodes) {
-  const tallies = new Map(nodes.map(({ id }) => [id, new Map()]));
+  /** @type {Map<string, { count: number, seen: Map<string | boolean, number> }>} By node and kind. */
+  const tallies = new Map();
   const talliesOf = steps.map((step) => kindsOf(step).map((kind) => {
-    const ofNode = tallies.get(step.type === "answer" ? CLIENTS : step.node);
-    if (!ofNode.has(kind)) ofNode.set(kind, { count: 0, seen: new Map() });
-    const tally = ofNode.get(kind);
-    tally.count += !step.isHeartbeat;
+    const key = `${step.type === "answer" ? CLIENTS : step.node} ${kind}`;
+    const tally = tallies.get(key) ?? { count: 0, seen: new Map() };
+    tallies.set(key, tally);
+    tally.count += Number(!step.isHeartbeat);
     return tally;
   }));
   const rare = Math.max(RARE, 2 * new Set(steps.map(({ at }) => Math.floor(at / 1e6))).size);
@@ -89,12 +104,17 @@ function markRoutine(steps, nodes) {
   if (last) last.isRoutine = false;
 }
 
-// Unfolds what the nodes of an anomaly did just before it, and the calls around a message that a fault has hit.
+/**
+ * Unfolds what the nodes of an anomaly did just before it, and the calls around a message that a fault has hit.
+ * @param {Step[]} steps @param {NodeHistory[]} nodes
+ */
 function unfoldEvidence(steps, nodes) {
+  /** @param {string} text */
   const named = (text) => {
     const words = new Set(text.split(/[^\w-]+/));
     return new Set(nodes.map(({ id }) => id).filter((id) => id !== CLIENTS && (words.has(id) || words.has(nameOf(id)))));
   };
+  /** @param {Step} start @param {number} direction @param {(step: Step) => boolean} wanted */
   const unfold = (start, direction, wanted, since = 0) => {
     for (let i = start.index + direction, left = CONTEXT; left > 0 && steps[i]?.at >= since; i += direction) {
       if (!wanted(steps[i])) continue;
@@ -102,7 +122,9 @@ function unfoldEvidence(steps, nodes) {
       left--;
     }
   };
-  const isOfClient = ({ type }) => type === "request" || type === "answer";
+  /** @param {Step} step */
+  const isOfClient = (step) => step.type === "request" || step.type === "answer";
+  /** @param {Step} step */
   const isInternal = (step) => !isOfClient(step) && !step.isHeartbeat;
   for (const step of steps) {
     const { type, source } = step;
@@ -111,17 +133,19 @@ function unfoldEvidence(steps, nodes) {
       unfold(step, -1, (other) => isInternal(other) && (!ids.size || involves(other, ids)));
     } else if (type === "intercepted" && ["hit", "followed"].includes(step.kind)) {
       const caller = new Set([source.reply ? source.link.to : source.link.from]);
+      /** @param {Step} other */
       const isCall = (other) => other.type === "message" && !other.source.transport && involves(other, caller);
       for (const direction of [-1, 1]) unfold(step, direction, isCall);
     } else if (type === "operation" && step.isEvidence && step.kind !== "start") {
       // Earlier attempts were refused, so the last one matters.
       let since = source.from;
       for (let i = step.index; steps[i]?.at >= since; i--) {
-        if (!isOfClient(steps[i]) || steps[i].source.process !== source.process) continue;
+        const other = steps[i];
+        if (!isOfClient(other) || other.source.process !== source.process) continue;
         // The client may send its next request at once.
-        if (steps[i].type === "request" && steps[i].at >= step.at - 1) continue;
-        Object.assign(steps[i], { isEvidence: true, isRoutine: false });
-        if (steps[i].type === "request") since = steps[i].at + 1;
+        if (other.type === "request" && other.at >= step.at - 1) continue;
+        Object.assign(other, { isEvidence: true, isRoutine: false });
+        if (other.type === "request") since = other.at + 1;
       }
       const ids = named(source.server);
       unfold(step, -1, (other) => isInternal(other) && involves(other, ids), since);
@@ -129,30 +153,39 @@ function unfoldEvidence(steps, nodes) {
   }
 }
 
-// The periods in which the state of a node says that it leads, and the steps at which a node becomes the leader.
+/**
+ * The periods in which the state of a node says that it leads, and the steps at which a node becomes the leader.
+ * @param {Step[]} steps @param {NodeHistory[]} nodes
+ */
 function findLeaders(steps, nodes) {
   const periods = [];
   for (const node of nodes) {
+    /** @type {Model["periods"][number] | null} */
     let open = null;
     for (const version of node.versions) {
       if (isLeading(version) === Boolean(open)) continue;
       if (open) open.to = steps[version.index].at;
-      open = open ? null : { step: steps[version.index], to: run.end };
+      open = open ? null : { step: steps[version.index], node: node.id, to: run.end };
       if (open) periods.push(open);
     }
   }
   periods.sort((a, b) => a.step.index - b.step.index);
   // The first state after a gap is no change. Probes remain in gaps, and programs have only probes.
   const changes = periods.map(({ step }) => step).filter((step) => step.before);
+  /** @param {Step} probe */
   const isKnown = (probe) => changes.some(({ node, at }) => node === probe.node && Math.abs(at - probe.at) < SILENCE / 4);
   const probes = steps.filter((step) => step.type === "probe" && step.kind === "leader" && !isKnown(step));
   return { periods, changes: [...changes, ...probes].sort((a, b) => a.index - b.index) };
 }
 
-// The steps to which a reader can jump, and the one at which the page opens.
+/**
+ * The steps to which a reader can jump, and the one at which the page opens.
+ * @param {Step[]} steps @param {Step[]} leaders
+ */
 function findMoments(steps, leaders) {
   const fault = steps.filter(({ type }) => type === "fault" || type === "intercepted");
   const anomaly = steps.filter((step) => step.type === "anomaly" || (step.type === "operation" && step.isEvidence && step.kind !== "start"));
+  /** @param {Step} step */
   const predecessor = (step) => leaders.findLast(({ index, node }) => index < step.index && roleOf(node) === roleOf(step.node));
   const failover = leaders.find((step) => step.at >= (fault[0]?.at ?? 0) && (predecessor(step) ?? step).node !== step.node);
   leaders.forEach((step) => { step.isRoutine = false; });
@@ -161,10 +194,11 @@ function findMoments(steps, leaders) {
   return { moments: { anomaly, leader: leaders, fault }, opening };
 }
 
+/** @param {Pick<Model, "steps" | "nodes" | "traceEnd">} built @returns {Model} */
 function outline({ steps, nodes, traceEnd }) {
   markHeartbeats(steps);
   markRoutine(steps, nodes);
   unfoldEvidence(steps, nodes);
   const { periods, changes } = findLeaders(steps, nodes);
-  return { steps, nodes, traceEnd, periods, gaps: steps.filter(({ type }) => type === "gap"), ...findMoments(steps, changes) };
+  return { steps, nodes, traceEnd, periods, gaps: steps.filter((step) => step.type === "gap"), ...findMoments(steps, changes) };
 }

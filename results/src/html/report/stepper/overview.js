@@ -1,16 +1,26 @@
 // The whole run in one strip: faults, leaders, the rate of operations, anomalies and gaps. Dragging moves the cursor.
+/** @param {Model} model */
 function overview({ periods, gaps, moments }) {
-  const strip = document.querySelector(".overview"), needle = html("div", { class: "needle" });
+  const strip = element(document, ".overview", HTMLElement), needle = html("div", { class: "needle" });
   const LEFT = 66, LANE = 14, RATE = 20, AXIS = 14, MAX_LEADER_LANES = 3;
   let width = 0;
+  /** @param {number} time */
   const x = (time) => LEFT + Math.min(1, time / run.end) * (width - LEFT - 8);
 
-  // The nested drawing cuts off a label that is too long.
+  /**
+   * The nested drawing cuts off a label that is too long.
+   * @param {string} style
+   * @param {number} from
+   * @param {number} to
+   * @param {number} y
+   * @param {string} text
+   */
   function bar(style, from, to, y, text) {
     const box = { class: style, x: x(from), y, width: Math.max(2, x(to) - x(from)), height: LANE - 1 };
     return svg("svg", box, svg("title", {}, text), svg("rect", { width: "100%", height: "100%" }), svg("text", { x: 3, y: 10 }, text));
   }
 
+  /** @param {number} bottom */
   function rate(bottom) {
     const { counts, width: bucket } = run.rate, base = counts[0].map(() => bottom);
     const most = ceiling(counts[0].map((ok, i) => ok + counts[1][i] + counts[2][i]));
@@ -26,9 +36,10 @@ function overview({ periods, gaps, moments }) {
 
   function layOut() {
     width = strip.clientWidth;
-    const leaders = inLanes(periods.map(({ step, to }) => ({ from: step.at, to, name: `${nameOf(step.node)} ${roleOf(step.node)}` })));
+    const leaders = inLanes(periods.map(({ step, node, to }) => ({ from: step.at, to, name: `${nameOf(node)} ${roleOf(node)}` })));
     const leaderLanes = Math.min(MAX_LEADER_LANES, Math.max(Math.sign(moments.leader.length), ...leaders.map(({ lane }) => lane + 1)));
     const leaderTop = 2 + lanes * LANE, bottom = leaderTop + leaderLanes * LANE + RATE + 1;
+    /** @param {string} text @param {number} left @param {number} y */
     const label = (text, left, y) => svg("text", { x: left, y }, text);
     const root = svg("svg", { width, height: bottom + AXIS }, ...rate(bottom),
       label(lanes ? "faults" : "", 4, 12), label(leaderLanes ? "leaders" : "", 4, leaderTop + 10), label("operations", 4, bottom - 5));
@@ -46,6 +57,7 @@ function overview({ periods, gaps, moments }) {
     for (let time = 0; x(time) < width - 40; time += tick) {
       root.append(svg("path", { class: "tick", d: `M${x(time)} ${bottom}v8` }), label(instant(time, tick), x(time) + 3, bottom + 11));
     }
+    /** @param {string} style @param {number} from @param {number} to @param {string} title */
     const band = (style, from, to, title) => html("div", { class: style, title, style: `left:${x(from)}px;width:${x(to) - x(from)}px` });
     strip.replaceChildren(root,
       ...gaps.map((gap) => band("dropped", gap.at, micros(gap.source.until), stepText(gap))),
@@ -54,15 +66,16 @@ function overview({ periods, gaps, moments }) {
 
   function follow() {
     needle.style.left = `${x(cursor.time)}px`;
-    strip.setAttribute("aria-valuenow", cursor.time / 1e6);
+    strip.setAttribute("aria-valuenow", String(cursor.time / 1e6));
   }
 
+  /** @param {PointerEvent} event */
   function scrub(event) {
     if (event.type === "pointerdown") strip.setPointerCapture(event.pointerId);
     if (!strip.hasPointerCapture(event.pointerId)) return;
     cursor.move((event.clientX - strip.getBoundingClientRect().left - LEFT) / (width - LEFT - 8) * run.end);
   }
-  strip.setAttribute("aria-valuemax", run.end / 1e6);
+  strip.setAttribute("aria-valuemax", String(run.end / 1e6));
   strip.addEventListener("pointerdown", scrub);
   strip.addEventListener("pointermove", scrub);
   return { layOut, follow };
