@@ -59,6 +59,8 @@ pub enum Source {
     Fault,
     /// An event of a node.
     Event,
+    /// An event that every write causes, and that would bury the other lines.
+    Routine,
     /// An operation of an anomaly.
     Operation,
     /// The anomaly with this index on the page.
@@ -74,6 +76,7 @@ impl Source {
             Source::Gap => "gap",
             Source::Fault => "fault",
             Source::Event => "event",
+            Source::Routine => "routine",
             Source::Operation => "op",
             Source::Anomaly(_) => "anomaly",
         }

@@ -5,11 +5,6 @@
   const list = element(document, "#logs .merged", HTMLElement), status = element(form, "output", HTMLOutputElement);
   const text = element(form, "[name=text]", HTMLInputElement), node = element(form, "[name=node]", HTMLSelectElement);
   const routine = element(form, "[name=routine]", HTMLInputElement);
-  /**
-   * Every write causes these events, so they would bury the other lines.
-   * @param {HTMLElement} row
-   */
-  const isRoutine = (row) => row.dataset.is === "event" && /^(ack|sync)[ ,]/.test(row.lastChild?.textContent ?? "");
   const rows = elements(list, "p", HTMLElement).map((row) => (
     { row, owner: element(row, "b", HTMLElement).textContent, words: row.textContent.toLowerCase() }));
   let shown = rows.map(({ row }) => row), current = shown.at(0);
@@ -18,7 +13,7 @@
     const query = text.value.trim().toLowerCase();
     let found = 0;
     for (const { row, owner, words } of rows) {
-      const isWanted = (!node.value || owner === node.value) && (routine.checked || !isRoutine(row));
+      const isWanted = (!node.value || owner === node.value) && (routine.checked || row.dataset.is !== "routine");
       const matches = isWanted && words.includes(query);
       found += Number(matches);
       row.hidden = !matches && owner !== "";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use rashomon_core::{Anomaly, History, LaneState, Time};
+use rashomon_core::{Anomaly, History, LaneState, ProbeKind, Time};
 
 use super::Parts;
 use super::data::{ANOMALIES, micros};
@@ -92,7 +92,8 @@ fn event_rows(parts: &Parts<'_>) -> Vec<Row> {
                 1 => format!("{name} {fields}"),
                 _ => format!("{name}, {count} times until {}", describe::instant(*until)),
             };
-            rows.push(row(node, *time, Source::Event, text));
+            let is_routine = [ProbeKind::ACK.name, ProbeKind::SYNC.name].contains(&name);
+            rows.push(row(node, *time, if is_routine { Source::Routine } else { Source::Event }, text));
         }
     }
     rows
@@ -125,7 +126,7 @@ pub(super) fn merged(parts: &Parts<'_>, anomalies: &[&Anomaly], spans: &[FaultSp
 
 /// Removes the module from a line of a reference system, as in `INFO rashomon_consensus::raft: text`. It
 /// would take half the width of the pane.
-fn without_module(line: &str) -> String {
+pub(super) fn without_module(line: &str) -> String {
     let parts = line.split_once(" rashomon_").filter(|(level, _)| !level.trim().contains(' '));
     let short = parts.and_then(|(level, rest)| Some(format!("{level} {}", rest.split_once(": ")?.1)));
     short.unwrap_or_else(|| line.to_owned())
@@ -148,7 +149,7 @@ pub(super) fn pane(parts: &Parts<'_>) -> Markup {
                         option { (describe::clean(&log.node, 40)) }
                     }
                 }
-                label hidden[!has(Source::Event)] { input type="checkbox" name="routine"; " ack and sync" }
+                label hidden[!has(Source::Routine)] { input type="checkbox" name="routine"; " ack and sync" }
                 output.hint name="status" {}
             }
             div.merged tabindex="0" role="region" aria-label="Log lines" {

@@ -1,9 +1,6 @@
 // Decides which steps a reader sees first. These rules know no protocol, and only hide what a checkbox brings back.
+// They use the fields of events and the order of steps. Texts are only compared with each other.
 const HEARTBEAT = /heart-?beat|keep-?alive|\b(ping|pong)\b/i;
-// Fields that only number or date a message.
-const COUNTERS = /\b(round|beat|sent|sent_at|now|nonce): [^,)]+/g;
-// The kind of a packet has its ports, and a client gets a new port for each connection.
-const CLIENT_PORT = /\b[3-6]\d{4}\b/g;
 const LEADING = /^(leader|leading|primary|active)\b/;
 // A kind of step is routine if a node takes it more than twice in each second of the trace, and more often than this.
 const RARE = 20;
@@ -16,12 +13,47 @@ const CONTEXT = 10;
 const isLeading = (version) => typeof version.fields?.role === "string" && LEADING.test(version.fields.role);
 
 /**
- * A heartbeat is a message that has such a name, or that repeats the last one of its kind on its link.
- * A message is never a heartbeat if its fate is new, or if the receiver's next step changes its state.
- * @param {Step[]} steps
+ * Removes the numbers of a name or text, such as ports, keys and counters.
+ * @param {string} text
  */
-function markHeartbeats(steps) {
-  /** @type {Map<string, { content: string | undefined, fate: string }>} */
+const withoutNumbers = (text) => text.replace(/\d+/g, "");
+
+/**
+ * Finds the messages that a node sends on a timer without changing its state, and the replies that are sent without
+ * a change either.
+ * @param {Step[]} steps @param {NodeHistory[]} nodes
+ */
+function findPeriodic(steps, nodes) {
+  /** @type {Set<Step>} */
+  const periodic = new Set();
+  // For each node that describes its state: when its timer fired, and who awaits a reply to a periodic message.
+  const causes = new Map(nodes.filter(({ names }) => names.size).map(({ id }) => [id, { timerAt: -Infinity, waiting: new Set() }]));
+  for (const step of steps) {
+    const own = causes.get(step.node ?? "");
+    if (own && step.type === "timer") own.timerAt = step.at;
+    if (own && step.type === "state") Object.assign(own, { timerAt: -Infinity, waiting: new Set() });
+    const isOnTimer = own && step.type === "message" && step.at - own.timerAt <= BROADCAST;
+    const isReply = own && step.type === "message" && step.copies.every(({ to }) => own.waiting.delete(to));
+    if (isOnTimer || isReply) periodic.add(step);
+    for (const { to } of step.copies.filter(({ isLost }) => !isLost)) {
+      const receiver = causes.get(to);
+      if (!receiver) continue;
+      receiver.timerAt = -Infinity;
+      if (isOnTimer) receiver.waiting.add(step.node); else receiver.waiting.delete(step.node);
+    }
+  }
+  return periodic;
+}
+
+/**
+ * A heartbeat is a message that has such a name, or that repeats the last one of its kind on its link. A periodic
+ * message may repeat it with other numbers, since protocols often count their rounds.
+ * A message is never a heartbeat if its fate is new, or if the receiver's next step changes its state.
+ * @param {Step[]} steps @param {NodeHistory[]} nodes
+ */
+function markHeartbeats(steps, nodes) {
+  const periodic = findPeriodic(steps, nodes);
+  /** @type {Map<string, { text: string, fate: string }>} By link and kind. */
   const previous = new Map();
   /** @type {Map<string | null, Step>} */
   const inputs = new Map();
@@ -31,12 +63,14 @@ function markHeartbeats(steps) {
     const { type, node, source } = step;
     const input = inputs.get(node), timer = timers.get(node);
     if (type === "message") {
-      const content = HEARTBEAT.test(step.kind) ? "heartbeat" : source.text?.replace(COUNTERS, "");
-      let repeats = content !== undefined;
+      const isNamed = HEARTBEAT.test(step.kind), { text = "" } = source;
+      /** @param {string} earlier */
+      const isRepeated = (earlier) => periodic.has(step) ? withoutNumbers(earlier) === withoutNumbers(text) : earlier === text;
+      let repeats = isNamed || text !== "";
       for (const { to, fate } of step.copies) {
         const key = `${node} ${to} ${step.kind}`, last = previous.get(key);
-        repeats &&= last?.content === content && last?.fate === fate;
-        previous.set(key, { content, fate });
+        repeats &&= last?.fate === fate && (isNamed || isRepeated(last.text));
+        previous.set(key, { text, fate });
       }
       step.isHeartbeat = repeats || Boolean(source.transport);
     } else if (type === "delivery") step.isHeartbeat = source.isHeartbeat;
@@ -59,11 +93,9 @@ function markHeartbeats(steps) {
 function kindsOf(step) {
   switch (step.type) {
     case "state": return step.source.full ? [] : step.changes;
-    // The first variant inside a message tells a refusal from an acknowledgement.
-    case "message": return [`message ${step.kind.replace(CLIENT_PORT, "")} ${/: ([A-Z]\w+)/.exec(step.text)?.[1]}`];
     case "probe": return step.kind === "leader" ? [] : ["probe " + step.kind];
-    case "timer": case "delivery": return [`${step.type} ${step.kind}`];
-    case "request": case "answer": case "operation": case "durable": return [step.type];
+    case "message": case "delivery": return [`${step.type} ${withoutNumbers(step.kind)}`];
+    case "request": case "answer": case "operation": case "timer": case "durable": return [step.type];
     default: return [];
   }
 }
@@ -109,11 +141,6 @@ function markRoutine(steps, nodes) {
  * @param {Step[]} steps @param {NodeHistory[]} nodes
  */
 function unfoldEvidence(steps, nodes) {
-  /** @param {string} text */
-  const named = (text) => {
-    const words = new Set(text.split(/[^\w-]+/));
-    return new Set(nodes.map(({ id }) => id).filter((id) => id !== CLIENTS && (words.has(id) || words.has(nameOf(id)))));
-  };
   /** @param {Step} start @param {number} direction @param {(step: Step) => boolean} wanted */
   const unfold = (start, direction, wanted, since = 0) => {
     for (let i = start.index + direction, left = CONTEXT; left > 0 && steps[i]?.at >= since; i += direction) {
@@ -129,8 +156,10 @@ function unfoldEvidence(steps, nodes) {
   for (const step of steps) {
     const { type, source } = step;
     if (type === "anomaly" && source.from === source.at) {
-      const ids = named(source.because);
-      unfold(step, -1, (other) => isInternal(other) && (!ids.size || involves(other, ids)));
+      // A violated invariant has the time of the probe that shows it, and a crash has the time of the end.
+      const last = steps.findLast((other) => other.at === step.at && (other.type === "probe" || other.type === "end"));
+      const ids = new Set([last?.node ?? null]);
+      unfold(step, -1, (other) => isInternal(other) && (!last || involves(other, ids)));
     } else if (type === "intercepted" && ["hit", "followed"].includes(step.kind)) {
       const caller = new Set([source.reply ? source.link.to : source.link.from]);
       /** @param {Step} other */
@@ -147,7 +176,7 @@ function unfoldEvidence(steps, nodes) {
         Object.assign(other, { isEvidence: true, isRoutine: false });
         if (other.type === "request") since = other.at + 1;
       }
-      const ids = named(source.server);
+      const ids = new Set(nodes.map(({ id }) => id).filter((id) => nameOf(id) === source.server));
       unfold(step, -1, (other) => isInternal(other) && involves(other, ids), since);
     }
   }
@@ -196,7 +225,7 @@ function findMoments(steps, leaders) {
 
 /** @param {Pick<Model, "steps" | "nodes" | "traceEnd">} built @returns {Model} */
 function outline({ steps, nodes, traceEnd }) {
-  markHeartbeats(steps);
+  markHeartbeats(steps, nodes);
   markRoutine(steps, nodes);
   unfoldEvidence(steps, nodes);
   const { periods, changes } = findLeaders(steps, nodes);

@@ -150,7 +150,7 @@ function eventStep(event) {
     case "intercepted": return interceptedStep(event);
     case "state": return newStep(at, "state", event.node, "", "", event);
     case "probe": return newStep(at, "probe", event.node, event.probe.probe, "", event);
-    case "timer": return newStep(at, "timer", event.node, event.timer.split(" ", 1)[0], "timer " + event.timer, event);
+    case "timer": return newStep(at, "timer", event.node, event.timer, "timer " + event.timer, event);
     case "durable": {
       const text = `synced ${event.writes} ${event.writes === 1 ? "write" : "writes"} to disk`;
       return newStep(at, "durable", event.node, "", text, event);
