@@ -150,9 +150,10 @@ impl Output {
 
 impl TraceGuard {
     /// Ends the trace. It keeps the surroundings of the first anomaly of each checker before all else: its
-    /// operations, its window, and the last fault before it.
+    /// operations, its window, and the last fault before it. It also keeps the trails of the anomalies.
     pub(crate) fn finish(self, verdict: &RunVerdict, history: &History, faults: &[InjectedFault]) {
         let Some(writer) = &mut self.0.output(true).writer else { return };
+        writer.keep_trails(verdict, history);
         for anomaly in verdict.checkers.iter().filter_map(|row| row.anomalies.first()) {
             let ops = history.ops();
             let time = |index| Some(ops[ops.binary_search_by_key(index, |op| op.index).ok()?].time);

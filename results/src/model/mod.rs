@@ -14,6 +14,7 @@ pub(crate) mod plan;
 pub(crate) mod suite;
 pub(crate) mod shard;
 pub mod services;
+pub(crate) mod trails;
 pub mod trials;
 pub mod untested;
 pub mod verdict;

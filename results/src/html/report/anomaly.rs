@@ -14,6 +14,7 @@ use super::{Parts, stepper, swimlanes};
 use crate::Blame;
 use crate::model::anomalies::{Group, moment};
 use crate::model::faults::FaultSpan;
+use crate::model::trails::{Subject, Trails};
 use crate::text::describe::{self, Pair};
 
 /// Maximum number of operations drawn and listed per anomaly.
@@ -25,7 +26,7 @@ const EVIDENCE: usize = 12_000;
 /// Maximum number of isolation levels, or of further anomalies, in a list.
 const LINES: usize = 20;
 
-pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails) -> Markup {
     let all = parts.groups();
     if all.is_empty() {
         return html! {};
@@ -34,7 +35,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
         section #anomaly {
             h2 { @if all.len() > 1 { "Anomalies" } @else { "Anomaly" } }
             @for (number, group) in all.iter().take(ANOMALIES).enumerate() {
-                (one(group, parts, spans, number))
+                (one(group, parts, spans, trails, number))
                 @if all.len() > 1 {
                     p.tools { button type="button" data-core=(number) hidden { "Show " (describe::clean(&group.first.name, 40)) " in the timeline" } }
                 }
@@ -48,7 +49,7 @@ pub(crate) fn section(parts: &Parts<'_>, spans: &[FaultSpan]) -> Markup {
 
 /// Renders a group of anomalies with the same name: the first in full, and the others as a list. `number` is
 /// the index of the group on the page.
-fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize) -> Markup {
+fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trails, number: usize) -> Markup {
     let (checker, anomaly) = (group.checker, group.first);
     let id = format!("why-{}", number + 1);
     let cycle = Cycle::of(anomaly);
@@ -56,11 +57,19 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
     let impossible = describe::impossible(anomaly, &core);
     let shown = shown(&core, &impossible);
     let marked = transactions::marked(anomaly, parts.history, &impossible);
+    let link = |subject: &Subject, text: Markup| {
+        Some(stepper::trail_link(trails.position(subject)?, trail_start(subject, &core)?, &text))
+    };
+    let titled = |subject: Subject| link(&subject, trail_title(&subject, cycle.as_ref(), &parts.noun()));
+    let links: Vec<Markup> = Subject::all_of(anomaly, parts.history).into_iter().filter_map(titled).collect();
     html! {
         article {
             h3 {
                 span.culprit { (describe::clean(&anomaly.name, 80)) }
-                @if let Some(key) = &anomaly.key { " on " (parts.noun()) " " code { (describe::clean(key, 80)) } }
+                @if let Some(key) = &anomaly.key {
+                    @let text = html! { (parts.noun()) " " code { (describe::clean(key, 80)) } };
+                    " on " (link(&Subject::Key(key.clone()), text.clone()).unwrap_or(text))
+                }
                 " " span.by { "found by " (describe::clean(checker, 60)) }
             }
             @if group.count > 1 {
@@ -88,6 +97,13 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                 }
             }
             @if let Some(blame) = Blame::of(anomaly) { (window(&blame, spans)) }
+            @if !links.is_empty() {
+                p {
+                    "Follow the trail of "
+                    @for (position, link) in links.iter().enumerate() { @if position > 0 { ", " } (link) }
+                    "."
+                }
+            }
             @if let Some(time) = moment(anomaly, parts.history) && stepper::is_available(parts) {
                 p { (stepper::link(time, &format!("Show the messages, states and logs at {}", describe::instant(time)))) }
             }
@@ -107,6 +123,22 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], number: usize)
                 p.empty { "Its events are not in the history that was read." }
             }
             (evidence(anomaly))
+        }
+    }
+}
+
+/// Where the link to a trail puts the cursor: at the start of its operation, or else of the anomaly's first.
+fn trail_start(subject: &Subject, core: &[Pair<'_>]) -> Option<Time> {
+    let own = core.iter().find(|(invoke, _)| *subject == Subject::Operation(invoke.index));
+    own.or(core.first()).map(|(invoke, _)| invoke.time)
+}
+
+/// The title of a trail, with the name that a transaction has in the drawing of its cycle.
+fn trail_title(subject: &Subject, cycle: Option<&Cycle>, noun: &str) -> Markup {
+    html! {
+        (subject.title(noun))
+        @if let Subject::Operation(index) = subject && let Some(name) = cycle.and_then(|cycle| cycle.name_of(*index)) {
+            " (" (name) ")"
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::model::anomalies::moment;
 use crate::model::faults;
 use crate::model::measurement::Metric;
 use crate::model::plan::PlanView;
+use crate::model::trails::Trails;
 use crate::model::trials::{self, TrialResult};
 use crate::model::verdict::{checks, is_statistic};
 use crate::store::{RunFolder, StoreError, document};
@@ -111,11 +112,13 @@ fn page(parts: &Parts<'_>) -> String {
         spans = faults::recorded(parts.history);
     }
     let operations = Operations::new(parts.history);
-    let data = Data::new(parts, &spans, &operations);
+    let traced = parts.verdict.filter(|_| parts.trace.is_some());
+    let trails = traced.map(|verdict| Trails::new(verdict, parts.history)).unwrap_or_default();
+    let data = Data::new(parts, &spans, &operations, &trails);
     let end = data::end_of_page(parts, &spans);
     let anomaly = logs::drawn(parts).into_iter().find_map(|anomaly| moment(anomaly, parts.history));
     let focus = anomaly.or(spans.first().map(|span| span.from)).unwrap_or_default();
-    let trace = parts.trace.map(|trace| stepper::pack(trace, focus)).unwrap_or_default();
+    let trace = parts.trace.map(|trace| stepper::pack(trace, &trails, focus)).unwrap_or_default();
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -137,13 +140,13 @@ fn page(parts: &Parts<'_>) -> String {
                 }
                 main {
                     (verdict(parts, &operations))
-                    (anomaly::section(parts, &spans))
+                    (anomaly::section(parts, &spans, &trails))
                     (recovery::section(parts, &spans))
                     (levels::section(parts))
                     (shrunk::section(parts, &spans))
                     div #steps {
                         (stepper::controls())
-                        (stepper::section(parts, &trace))
+                        (stepper::section(parts, &trace, &trails))
                         (charts::timeline(parts, &operations, &data.shown, end))
                         @if is_measured(parts) { (charts::curves(&operations)) }
                     }

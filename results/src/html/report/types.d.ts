@@ -9,6 +9,7 @@ interface Run {
   end: number;
   nodes: Record<string, { name: string; role: string | null } | undefined>;
   anomalies: Anomaly[];
+  trails: ({ key: string } | { op: number })[];
   faults: Fault[];
   stalls: [from: number, to: number, percent: number][];
   cores: Core[];
@@ -90,15 +91,16 @@ interface EventFields {
   paused: { node: string };
   resumed: { node: string };
   state: { node: string; fields: Fields; full?: true };
+  log: { node: string; text: string };
   fault: { id: number; text: string };
   healed: { id: number };
   intercepted: { link: Link; fault: number; kind: string; reply?: true; event: "hit" | "followed" | "released" | "closed" };
   gap: { until: number; dropped: Record<string, number> };
 }
 
-/** An event of one of these kinds, or of any kind. */
+/** An event of one of these kinds, or of any kind. `trails` are positions in the trails of the run. */
 type TraceEvent<What extends keyof EventFields = keyof EventFields> =
-  { [One in What]: { what: One; at: number } & EventFields[One] }[What];
+  { [One in What]: { what: One; at: number; trails?: number[] } & EventFields[One] }[What];
 
 // ---- What the stepper makes of both.
 
@@ -126,12 +128,15 @@ interface StepOf<Type extends keyof Sources> {
   kind: string;
   text: string;
   copies: Copy[];
+  trails: number[];
   /** For a state: the names of the changed fields, and the earlier fields if they are known. */
   changes: string[];
   before: Fields | null;
   isHeartbeat: boolean;
   isRoutine: boolean;
   isEvidence: boolean;
+  /** Whether only its trails show it, since another pane has it too. */
+  isTrailOnly: boolean;
 }
 
 /** A step of one of these types, or of any type. */
@@ -169,6 +174,8 @@ interface View {
   row: number;
   nodes: Set<string>;
   unfolded: Set<number>;
+  /** The trail that is shown in place of the whole run. */
+  trail: number | null;
 }
 
 // ---- Drawing.

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use rashomon_core::{Time, TraceEvent};
 
@@ -49,6 +50,18 @@ impl Block {
         } else {
             self.counts.insert(event.name().to_owned(), 1);
         }
+    }
+
+    /// Lets the line of an event that was added without it remain in a gap.
+    pub(super) fn keep_in_gap(&mut self, name: &str, line: &[u8]) {
+        self.landmarks.extend_from_slice(line);
+        self.counts.entry(name.to_owned()).and_modify(|count| *count -= 1);
+        self.counts.retain(|_, count| *count > 0);
+    }
+
+    /// Whether the block overlaps a period, and is not a gap yet.
+    pub(super) fn has_events_in(&self, period: &RangeInclusive<Time>) -> bool {
+        !self.is_gap && self.from <= *period.end() && self.until >= *period.start()
     }
 
     fn count_all(&mut self, counts: BTreeMap<String, u64>) {

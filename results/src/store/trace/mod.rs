@@ -6,6 +6,7 @@
 //! may be much larger until then.
 
 mod blocks;
+mod trails;
 
 #[cfg(test)]
 mod tests;
@@ -15,10 +16,12 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 
-use rashomon_core::{Map, NodeId, Time, Trace, TraceEvent, Value};
+use rashomon_core::{History, Map, NodeId, Time, Trace, TraceEvent, Value};
 
 use super::redaction::write_redacted;
 use super::{RunFolder, StoreError, folder, journal};
+use crate::RunVerdict;
+use crate::model::trails::Trails;
 use blocks::Block;
 
 const HEADER: &[u8] = b"{\"rashomon\":\"trace\",\"version\":1}\n";
@@ -75,6 +78,7 @@ pub struct TraceWriter {
     /// The latest state of each node, if it is known.
     states: BTreeMap<NodeId, Map<String, Value>>,
     anomalies: Vec<Time>,
+    trails: Trails,
 }
 
 impl TraceWriter {
@@ -91,6 +95,7 @@ impl TraceWriter {
             landmark_room: limit as usize / 4,
             states: BTreeMap::new(),
             anomalies: Vec::new(),
+            trails: Trails::default(),
         })
     }
 
@@ -167,6 +172,11 @@ impl TraceWriter {
         }
     }
 
+    /// Keeps the events that mention the keys and operations of a verdict's anomalies, even in gaps.
+    pub fn keep_trails(&mut self, verdict: &RunVerdict, history: &History) {
+        self.trails = Trails::new(verdict, history);
+    }
+
     /// Writes the events that are still in memory.
     pub fn flush(&mut self) {
         if let Ok(file) = &mut self.file {
@@ -201,8 +211,11 @@ impl TraceWriter {
     /// Replaces the file atomically by one of at most `size` bytes.
     fn reduce(&mut self, size: u64, anomalies: &[Time]) {
         let part = self.path.with_extension("jsonl.part");
-        let kept = blocks::select(&self.blocks, anomalies, size);
+        let for_trails = if self.trails.all.is_empty() { 0 } else { size / 8 };
+        let kept = blocks::select(&self.blocks, anomalies, size - for_trails);
         self.file = File::create(&part).and_then(|mut file| {
+            let mut old = File::open(&self.path)?;
+            trails::keep(&self.trails, &mut old, &mut self.blocks, &kept, for_trails as usize)?;
             self.copy(&kept, &mut file)?;
             fs::rename(&part, &self.path).map(|()| file)
         });

@@ -1,8 +1,9 @@
-use rashomon_core::{EndCause, FaultId};
-use serde_json::json;
+use rashomon_core::{EndCause, FaultId, Verdict};
+use serde_json::{from_value, json};
 use tempfile::TempDir;
 
 use super::*;
+use crate::{Ended, Totals};
 
 const LIMIT: u64 = 64 << 10;
 const NODE: NodeId = NodeId(1);
@@ -55,6 +56,33 @@ fn a_long_run_keeps_its_faults_and_anomalies_with_the_right_states() {
     for at in (4_990..5_010).chain(11_950..12_050).chain(37_950..38_050).chain([0, EVENTS - 1]) {
         assert!(changes.contains(&at), "{at}");
     }
+}
+
+#[test]
+fn a_quiet_trail_remains_in_gaps_and_a_busy_one_keeps_its_end() {
+    const EVENTS: u64 = 8_000;
+    let op = |index: u64, time: u64, key: &str| json!({"index": index, "time": time, "type": "invoke", "process": index, "f": "read", "key": key});
+    let ops = json!([op(0, 1_000, "1"), op(1, 1_000, "2"), op(2, 7_000, "1")]);
+    let history = History::new(from_value(ops).unwrap()).unwrap();
+    let anomaly = |key: &str| json!({"name": key, "because": "", "key": key, "events": [2]});
+    let anomalies = from_value(json!([anomaly("1"), anomaly("2")])).unwrap();
+    let checkers = vec![Verdict::invalid("checker", "", anomalies)];
+    let verdict = RunVerdict::new(checkers, vec![], vec![], Totals::of(&history), Ended::TimeLimit);
+
+    let (_out, run, mut writer) = start();
+    let line = |at: u64| TraceEvent::log(Time(at), NODE, if at % 500 == 250 { "key 1" } else { "key 2" });
+    (0..EVENTS).for_each(|at| writer.write(line(at)));
+    writer.keep_trails(&verdict, &history);
+    writer.finish().unwrap();
+    assert!(run.trace_file().metadata().unwrap().len() <= LIMIT);
+
+    let trace = run.trace().unwrap().unwrap();
+    for at in (1_250..7_000).step_by(500).chain(6_950..7_000) {
+        assert!(trace.events.contains(&line(at)), "{at}");
+    }
+    assert!(!trace.events.contains(&line(4_000)));
+    let kept = trace.events.iter().filter(|event| event.name() == "log").count();
+    assert_eq!(kept as u64 + trace.left_out(), EVENTS);
 }
 
 #[test]

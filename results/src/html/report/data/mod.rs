@@ -15,7 +15,7 @@ pub(super) mod state;
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Anomaly, FaultId, History, NodeId, Time, TraceEvent};
+use rashomon_core::{Anomaly, FaultId, History, NodeId, Time, TraceEvent, Value};
 use serde::Serialize;
 
 use super::transactions::Cycle;
@@ -23,6 +23,7 @@ use super::{Parts, logs};
 use crate::model::anomalies::moment;
 use crate::model::faults::FaultSpan;
 use crate::model::plan::PlanView;
+use crate::model::trails::Trails;
 use crate::text::describe::Pair;
 pub(crate) use detail::Shown;
 #[cfg(test)]
@@ -38,12 +39,17 @@ pub(crate) const MAX_FAULTS: usize = 400;
 /// Maximum number of keys of a cycle that are marked.
 const MAX_KEYS: usize = 50;
 
-/// All data of the scripts. Times are microseconds since the start of the run.
+/// The largest integer that JavaScript reads exactly.
+const MAX_EXACT: f64 = 9_007_199_254_740_991.0;
+
+/// All data of the scripts, which `types.d.ts` declares for them. Times are microseconds since the start of
+/// the run.
 #[derive(Debug, Serialize)]
 pub(crate) struct Data {
     end: u64,
     nodes: BTreeMap<NodeId, moments::Node>,
     anomalies: Vec<moments::Window>,
+    trails: Vec<moments::Trail>,
     faults: Vec<Fault>,
     /// The start, the end and the lost percentage of each stall.
     stalls: Vec<(u64, u64, u8)>,
@@ -99,7 +105,12 @@ pub(crate) fn end_of_page(parts: &Parts<'_>, spans: &[FaultSpan]) -> Time {
 }
 
 impl Data {
-    pub(crate) fn new(parts: &Parts<'_>, spans: &[FaultSpan], operations: &Operations) -> Data {
+    pub(crate) fn new(
+        parts: &Parts<'_>,
+        spans: &[FaultSpan],
+        operations: &Operations,
+        trails: &Trails,
+    ) -> Data {
         let end = end_of_page(parts, spans);
         let cores = cores(parts);
         let mark = |core| {
@@ -120,6 +131,7 @@ impl Data {
             end: micros(end),
             nodes: moments::nodes(parts),
             anomalies: moments::windows(parts),
+            trails: moments::trails(trails),
             faults: faults(spans, end),
             stalls: (parts.verdict.iter().flat_map(|verdict| verdict.stalls.within(Time::ZERO..end)))
                 .map(|stall| (micros(stall.from), micros(stall.until), (stall.share() * 100.0) as u8))
@@ -142,6 +154,18 @@ impl Data {
         // JSON has these characters only in strings, where the escapes mean the same. Older browsers reject
         // the line separators in scripts.
         text.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
+    }
+}
+
+/// JavaScript would round numbers such as hashes, and show different ones as equal.
+pub(super) fn quote_large_numbers(value: &mut Value) {
+    match value {
+        Value::Number(number) if number.as_f64().is_some_and(|number| number.abs() > MAX_EXACT) => {
+            *value = number.to_string().into();
+        }
+        Value::Array(items) => items.iter_mut().for_each(quote_large_numbers),
+        Value::Object(fields) => fields.values_mut().for_each(quote_large_numbers),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 

@@ -1,4 +1,4 @@
-//! The nodes and the anomalies, as the scripts of the stepper need them.
+//! The nodes, the anomalies and their trails, as the scripts of the stepper need them.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,11 @@ use rashomon_core::{Anomaly, NodeId};
 use serde::Serialize;
 
 use super::super::logs;
+use super::detail::LONGEST_TEXT;
 use super::{Parts, micros};
 use crate::Blame;
 use crate::model::anomalies::moment;
+use crate::model::trails::{Subject, Trails};
 use crate::text::describe;
 
 /// What the page calls a node.
@@ -27,6 +29,22 @@ pub(super) struct Window {
     from: u64,
     /// The first evidence of the anomaly.
     at: u64,
+}
+
+/// What a trail follows. The events of the trace name their trails, and operations have these fields.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Trail {
+    Key(String),
+    Op(u64),
+}
+
+pub(super) fn trails(trails: &Trails) -> Vec<Trail> {
+    let trail = |subject: &Subject| match subject {
+        Subject::Key(key) => Trail::Key(describe::clean(key, LONGEST_TEXT)),
+        Subject::Operation(index) => Trail::Op(*index),
+    };
+    trails.all.iter().map(|one| trail(&one.subject)).collect()
 }
 
 pub(super) fn nodes(parts: &Parts<'_>) -> BTreeMap<NodeId, Node> {

@@ -8,6 +8,7 @@ function stepper(model) {
   const form = element(root, "#messages form", HTMLFormElement), scroller = find(".diagram");
   const jump = element(root, "[name=jump]", HTMLSelectElement), speed = element(root, "[name=speed]", HTMLSelectElement);
   const filters = {
+    trail: element(form, "[name=trail]", HTMLSelectElement),
     routine: element(form, "[name=routine]", HTMLInputElement),
     heartbeats: element(form, "[name=heartbeats]", HTMLInputElement),
     find: element(form, "[name=find]", HTMLInputElement),
@@ -15,7 +16,7 @@ function stepper(model) {
   };
   const PAGE = 15, MAX_JUMPS = 300;
   /** @type {View} */
-  const view = { rows: [], folded: [], row: -1, nodes: new Set(), unfolded: new Set() };
+  const view = { rows: [], folded: [], row: -1, nodes: new Set(), unfolded: new Set(), trail: null };
   const messages = diagram(model, view), states = nodeStates(model, view), strip = overview(model);
   // The step that a link has asked for is shown in spite of the filters.
   let pinned = -1, player = 0;
@@ -27,16 +28,20 @@ function stepper(model) {
       const text = `${stepParties(step)} ${stepText(step)} ${step.copies.map(({ fate }) => fate).join(" ")}`;
       return words.some((word) => word.test(text));
     };
-    const withHeartbeats = filters.heartbeats.checked || words.length > 0;
+    const trail = filters.trail.value ? Number(filters.trail.value) : null;
+    const withHeartbeats = filters.heartbeats.checked || words.length > 0 || trail !== null;
     const withRoutine = filters.routine.checked || words.length > 0;
-    Object.assign(view, { rows: [], folded: [] });
+    Object.assign(view, { rows: [], folded: [], trail });
     let folded = 0;
     for (const step of steps) {
       // Faults, gaps and anomalies always stay.
       if (step.node !== null && step.index !== pinned) {
+        if (trail === null ? step.isTrailOnly : !step.trails.includes(trail)) continue;
         if (step.isHeartbeat && !withHeartbeats) continue;
         if ((view.nodes.size && !involves(step, view.nodes)) || (words.length && !matches(step))) continue;
-        if (step.isRoutine && !step.isHeartbeat && !withRoutine && !view.unfolded.has(step.index)) {
+        // A trail folds only probes, which mostly repeat its other steps.
+        const isRoutine = step.isRoutine && (trail === null || step.type === "probe");
+        if (isRoutine && !step.isHeartbeat && !withRoutine && !view.unfolded.has(step.index)) {
           folded++;
           continue;
         }
@@ -45,7 +50,8 @@ function stepper(model) {
       view.folded.push(folded);
       folded = 0;
     }
-    filters.status.value = `${count(view.rows.length)} of ${count(steps.length)} steps`;
+    const warning = trail !== null && model.gaps.length ? "; gaps may hide more" : "";
+    filters.status.value = `${count(view.rows.length)} of ${count(steps.length)} steps${warning}`;
     for (const button of elements(root, "[data-node]", HTMLElement)) {
       button.setAttribute("aria-pressed", String(view.nodes.has(button.dataset.node ?? "")));
     }
@@ -131,13 +137,17 @@ function stepper(model) {
     const fields = new URLSearchParams(hash.slice(1)), time = Math.round(parseFloat(fields.get("t") ?? "") * 1e6);
     if (!Number.isFinite(time)) return false;
     pause();
+    filters.trail.value = fields.get("trail") ?? "";
+    filters.trail.selectedIndex = Math.max(0, filters.trail.selectedIndex);
     filters.routine.checked = fields.has("routine");
     filters.heartbeats.checked = fields.has("heartbeats");
     filters.find.value = fields.get("find") ?? "";
     view.nodes = new Set(fields.getAll("node").filter((wanted) => model.nodes.some(({ id }) => id === wanted)));
     filter();
     const step = steps[parseInt(fields.get("step") ?? "")];
-    if (step?.at === time) goTo(step); else cursor.move(time);
+    // A link to a trail has the time at which an operation begins.
+    const first = view.trail === null ? undefined : view.rows.find(({ at, trails }) => at === time && trails.length);
+    if (step?.at === time) goTo(step); else if (first) goTo(first); else cursor.move(time);
     root.scrollIntoView({ behavior: "instant" });
     scroller.focus({ preventScroll: true });
     return true;
@@ -206,7 +216,7 @@ function stepper(model) {
   window.addEventListener("hashchange", () => openLink(location.hash));
   // A second click on a link does not change the address.
   document.addEventListener("click", (event) => {
-    if (targetOf(event).closest("a.moment")?.getAttribute("href") === location.hash) openLink(location.hash);
+    if (targetOf(event).closest("a.moment, a.trail")?.getAttribute("href") === location.hash) openLink(location.hash);
   });
 
   function layOut() {

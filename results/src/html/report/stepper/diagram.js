@@ -4,10 +4,18 @@ function diagram({ steps, nodes }, view) {
   const pane = element(document, "#messages", HTMLElement), scroller = element(pane, ".diagram", HTMLElement);
   const content = element(pane, ".rows", HTMLElement), header = element(pane, ".lanes", HTMLElement);
   const opened = element(pane, ".opened", HTMLElement);
-  // The height of a row and the room for its time, in pixels, and how many rows above the view may have arrows into it.
+  // The height of a line of text and the room for its time, in pixels, and how many rows above the view may have arrows into it.
   const ROW = 20, LEFT = 104, LOOK_BACK = 60;
+  // How much wider the bold parties of a step are than other text, at most.
+  const BOLD = 1.2;
   const laneIds = nodes.map(({ id }) => id);
-  let laneWidth = 0;
+  const pen = document.createElement("canvas").getContext("2d");
+  if (pen) pen.font = "12px " + colour("sans");
+  /** @type {Map<string, number>} */
+  const letterWidths = new Map();
+  let laneWidth = 0, textWidth = 0;
+  // The rows that were measured last, and the top of each. The end of the last row follows.
+  let measured = { rows: view.rows, tops: [0] };
   /** @param {string} id */
   const x = (id) => LEFT + (laneIds.indexOf(id) + 0.5) * laneWidth;
 
@@ -15,6 +23,8 @@ function diagram({ steps, nodes }, view) {
     const wanted = Math.max(36, ...nodes.map(({ id }) => id === CLIENTS ? 0 : nameOf(id).length * 7 + 8));
     laneWidth = Math.max(12, Math.min(wanted, scroller.clientWidth * 0.4 / nodes.length));
     pane.style.setProperty("--lanes", `${nodes.length * laneWidth}px`);
+    textWidth = Math.max(200, content.clientWidth - LEFT - nodes.length * laneWidth - 16);
+    measured = { rows: [], tops: [0] };
     header.classList.toggle("narrow", laneWidth < wanted * 0.75);
     header.replaceChildren(...nodes.map(({ id }) => html("button", {
       type: "button", "data-node": id, "aria-pressed": view.nodes.has(id), style: `width:${laneWidth}px`,
@@ -31,6 +41,48 @@ function diagram({ steps, nodes }, view) {
     }).join(", ");
   }
 
+  /** @param {string} text */
+  function widthOf(text) {
+    let width = 0;
+    for (const letter of text) {
+      if (pen && !letterWidths.has(letter)) letterWidths.set(letter, pen.measureText(letter).width);
+      width += letterWidths.get(letter) ?? 0;
+    }
+    return width;
+  }
+
+  /**
+   * The lines of a step's text. States and the steps of a trail are wrapped, and others are cut off. The script wraps
+   * them itself, since it needs the heights of rows that are not in view.
+   * @param {Step} step
+   */
+  function linesOf(step) {
+    const text = stepText(step), lines = [""];
+    if (step.type !== "state" && (view.trail === null || !step.trails.length)) return [text];
+    let used = widthOf(stepParties(step) + " ") * BOLD;
+    const words = text.split(/(?<= )/).flatMap((word) => widthOf(word) > textWidth / 2 ? [...word] : [word]);
+    for (const word of words) {
+      const width = widthOf(word);
+      if (used + width > textWidth) {
+        lines.push("");
+        used = 0;
+      }
+      lines[lines.length - 1] += word;
+      used += width;
+    }
+    // The fate of a message follows its text.
+    return used + widthOf(fatesText(step)) > textWidth ? [...lines, ""] : lines;
+  }
+
+  function measure() {
+    if (measured.rows === view.rows) return;
+    measured = { rows: view.rows, tops: [0] };
+    for (const [row, step] of view.rows.entries()) measured.tops.push(measured.tops[row] + linesOf(step).length * ROW);
+  }
+
+  /** @param {number} row */
+  const heightOf = (row) => measured.tops[row + 1] - measured.tops[row];
+
   /** @param {number} first @param {number} last @param {(row: number) => number} y */
   function lifelines(first, last, y) {
     return nodes.flatMap((node) => {
@@ -39,7 +91,7 @@ function diagram({ steps, nodes }, view) {
       for (let row = first; row < last; row++) {
         const version = versionAt(node, view.rows[row].index);
         const style = version.status !== "paused" && isLeading(version) ? "leading" : version.status;
-        paths[style] = `${paths[style] ?? ""}M${x(node.id)} ${y(row)}v${ROW}`;
+        paths[style] = `${paths[style] ?? ""}M${x(node.id)} ${y(row)}v${heightOf(row)}`;
       }
       return Object.entries(paths).map(([style, d]) => svg("path", { class: "lifeline " + style, d }));
     });
@@ -52,7 +104,7 @@ function diagram({ steps, nodes }, view) {
   function arrow(step, row, { to, arrives, isLost }, y) {
     const isLate = arrives !== null && arrives - step.at >= LATE && step.index !== cursor.step;
     const endRow = arrives === null || isLate ? row : Math.max(row, lastWhere(view.rows, ({ at }) => at < arrives));
-    const x1 = x(step.node ?? to), y1 = y(row), y2 = y(endRow) + ROW * 0.45, isShort = isLost || isLate;
+    const x1 = x(step.node ?? to), y1 = y(row), y2 = y(endRow) + heightOf(endRow) - ROW * 0.55, isShort = isLost || isLate;
     const x2 = x(to) - Math.sign(x(to) - x1) * (isShort ? laneWidth * 0.3 : 1);
     const way = x1 === x2 ? `M${x1} ${y1}q18 4 0 ${y2 - y1}` : `M${x1} ${y1}L${x2} ${y2}`;
     const fate = isLost ? "lost" : isLate ? "late" : arrives === null ? "unobserved" : "delivered";
@@ -64,31 +116,38 @@ function diagram({ steps, nodes }, view) {
 
   /** @param {Step} step @param {number} row */
   function classes(step, row) {
-    const place = row === view.row ? "here" : row > view.row ? "future" : "";
+    const place = row === view.row ? "here" : row > view.row && view.trail === null ? "future" : "";
     return `is-${step.type} ${place} ${step.isEvidence ? "evidence" : ""}`;
+  }
+
+  /** @param {Step} step */
+  function fatesText({ copies }) {
+    const affected = copies.filter(({ fate }) => fate), isForAll = affected.length === copies.length;
+    return printable([...new Set(affected.map(({ to, fate }) => isForAll ? fate : `${nameOf(to)}: ${fate}`))].join(", "));
   }
 
   /** @param {Step} step @param {number} row */
   function textRow(step, row) {
     const folded = view.folded[row];
-    const affected = step.copies.filter(({ fate }) => fate), isForAll = affected.length === step.copies.length;
-    const fates = [...new Set(affected.map(({ to, fate }) => isForAll ? fate : `${nameOf(to)}: ${fate}`))].join(", ");
+    const lines = linesOf(step).flatMap((line, number) => number ? [html("br", {}), line] : [line]);
     return html("div", {
       id: "step-" + step.index, class: "row " + classes(step, row), role: "option", "aria-selected": row === view.row,
-      "data-row": row, style: `top:${row * ROW}px`,
+      "data-row": row, style: `top:${measured.tops[row]}px`,
     },
     html("time", {}, (step.at / 1e6).toFixed(4)),
     html("span", folded ? { class: "fold", title: `Unfold ${count(folded)} routine steps before this one` } : {}, folded ? "+" + folded : ""),
-    html("span", { class: "words" }, html("b", {}, stepParties(step)), " ", stepText(step), " ", html("em", {}, printable(fates))));
+    html("span", { class: "words" }, html("b", {}, stepParties(step)), " ", ...lines, " ", html("em", {}, fatesText(step))));
   }
 
   function draw() {
-    const first = Math.max(0, Math.floor(scroller.scrollTop / ROW) - 4);
+    measure();
+    const { tops } = measured;
+    const first = Math.max(0, lastWhere(tops, (top) => top <= scroller.scrollTop) - 4);
     const last = Math.min(view.rows.length, first + Math.ceil(scroller.clientHeight / ROW) + 8);
     /** @param {number} row */
-    const y = (row) => (row - first + 0.5) * ROW;
-    const size = { width: LEFT + nodes.length * laneWidth + 10, height: Math.max(0, last - first) * ROW };
-    const drawing = svg("svg", { ...size, style: `top:${first * ROW}px`, "aria-hidden": true }, ...lifelines(first, last, y));
+    const y = (row) => tops[row] - tops[first] + ROW / 2;
+    const size = { width: LEFT + nodes.length * laneWidth + 10, height: tops[last] - tops[first] };
+    const drawing = svg("svg", { ...size, style: `top:${tops[first]}px`, "aria-hidden": true }, ...lifelines(first, last, y));
     for (let row = Math.max(0, first - LOOK_BACK); row < last; row++) {
       const step = view.rows[row];
       const copies = step.copies.filter(({ arrives }) => row >= first || (arrives ?? 0) > view.rows[first]?.at);
@@ -151,12 +210,16 @@ function diagram({ steps, nodes }, view) {
       html("button", { type: "button", "data-goto": other.index }, `${stepParties(other)} ${stepText(other)}`)));
   }
 
-  // Causes come first, so after a jump most of the view shows earlier steps.
+  // Causes come first, so after a jump most of the view shows earlier steps. A trail is read forwards instead.
   function follow() {
-    content.style.height = `${view.rows.length * ROW + ROW}px`;
-    const top = view.row * ROW, height = scroller.clientHeight, offset = top - scroller.scrollTop;
-    if (offset < -ROW || offset > height + ROW) scroller.scrollTop = top - Math.round(height * 0.8 / ROW) * ROW;
-    else scroller.scrollTop = top - Math.max(ROW, Math.min(offset, height - 3 * ROW));
+    const isNewTrail = view.trail !== null && measured.rows !== view.rows;
+    measure();
+    content.style.height = `${measured.tops[view.rows.length] + ROW}px`;
+    const top = measured.tops[view.row] ?? -ROW, tall = view.row < 0 ? ROW : heightOf(view.row);
+    const height = scroller.clientHeight, offset = top - scroller.scrollTop;
+    const isJump = isNewTrail || offset < -tall || offset > height + ROW;
+    const wanted = isJump ? Math.round(height * (view.trail === null ? 0.8 : 0.2) / ROW) * ROW : offset;
+    scroller.scrollTop = top - Math.max(ROW, Math.min(wanted, height - tall - 2 * ROW));
     scroller.setAttribute("aria-activedescendant", "step-" + view.rows[view.row]?.index);
     draw();
     open(view.rows[view.row]);

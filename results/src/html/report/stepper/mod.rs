@@ -13,13 +13,13 @@
 //! | `controls.js` | buttons, keys, filters and links |
 //!
 //! The page shows no state or delivery that the trace does not support. `browser` and `step-through` in
-//! `.ci/scripts` test the scripts.
+//! `.ci/scripts` test the scripts, and `.ci/steps/types` checks them against `types.d.ts`.
 
 mod pack;
 mod panes;
 
 pub(super) use pack::pack;
-pub(super) use panes::{controls, is_available, link, section};
+pub(super) use panes::{controls, is_available, link, section, trail_link};
 
 pub(super) const STYLE: &str = include_str!("stepper.css");
 pub(super) const SCRIPT: &str = concat!(

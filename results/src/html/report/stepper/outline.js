@@ -61,6 +61,7 @@ function markHeartbeats(steps, nodes) {
   const timers = new Map();
   for (const step of steps) {
     const { type, node, source } = step;
+    if (step.isTrailOnly) continue;
     const input = inputs.get(node), timer = timers.get(node);
     if (type === "message") {
       const isNamed = HEARTBEAT.test(step.kind), { text = "" } = source;
@@ -132,7 +133,7 @@ function markRoutine(steps, nodes) {
     }
   });
   // Steps are folded into the row after them, so there must be one.
-  const last = steps.findLast((step) => !step.isHeartbeat);
+  const last = steps.findLast((step) => !step.isHeartbeat && !step.isTrailOnly);
   if (last) last.isRoutine = false;
 }
 
@@ -152,7 +153,7 @@ function unfoldEvidence(steps, nodes) {
   /** @param {Step} step */
   const isOfClient = (step) => step.type === "request" || step.type === "answer";
   /** @param {Step} step */
-  const isInternal = (step) => !isOfClient(step) && !step.isHeartbeat;
+  const isInternal = (step) => !isOfClient(step) && !step.isHeartbeat && !step.isTrailOnly;
   for (const step of steps) {
     const { type, source } = step;
     if (type === "anomaly" && source.from === source.at) {

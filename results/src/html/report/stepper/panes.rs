@@ -5,6 +5,7 @@ use rashomon_core::{Time, Trace};
 
 use super::super::{Parts, logs, state};
 use super::pack::Packed;
+use crate::model::trails::Trails;
 use crate::text::describe;
 
 const KEYS: [(&str, &str); 10] = [
@@ -27,8 +28,17 @@ pub(crate) fn is_available(parts: &Parts<'_>) -> bool {
 
 /// A link that moves the cursor to a time.
 pub(crate) fn link(time: Time, text: &str) -> Markup {
+    html! { a.moment href=(fragment(time)) { (text) } }
+}
+
+/// A link that shows only the trail at `position`, and moves the cursor to a time.
+pub(crate) fn trail_link(position: usize, time: Time, text: &Markup) -> Markup {
+    html! { a.trail href={ (fragment(time)) "&trail=" (position) } title="Show the steps that mention it" { (text) } }
+}
+
+fn fragment(time: Time) -> String {
     let micros = time.0 / 1000;
-    html! { a.moment href=(format!("#t={}.{:06}", micros / 1_000_000, micros % 1_000_000)) { (text) } }
+    format!("#t={}.{:06}", micros / 1_000_000, micros % 1_000_000)
 }
 
 /// The buttons and the overview, which stay on the screen above everything that follows the cursor.
@@ -68,14 +78,14 @@ pub(crate) fn controls() -> Markup {
     }
 }
 
-pub(crate) fn section(parts: &Parts<'_>, packed: &Packed) -> Markup {
+pub(crate) fn section(parts: &Parts<'_>, packed: &Packed, trails: &Trails) -> Markup {
     let dropped = parts.trace.map_or(0, Trace::left_out);
     html! {
         section #panes aria-label="The run, step by step" hidden[!is_available(parts)] {
             noscript { p.note { "A script draws the messages and states, and scripts are off." } }
             div.panes {
                 div.pane #messages {
-                    (filters())
+                    (filters(trails, &parts.noun()))
                     div.lanes {}
                     div.diagram tabindex="0" role="listbox" aria-label="Steps" { div.rows {} }
                     div.opened tabindex="0" role="region" aria-label="This step" aria-live="polite" {}
@@ -99,10 +109,16 @@ pub(crate) fn section(parts: &Parts<'_>, packed: &Packed) -> Markup {
     }
 }
 
-fn filters() -> Markup {
+fn filters(trails: &Trails, noun: &str) -> Markup {
     html! {
         form.bar {
             h3 { "Messages" }
+            select name="trail" aria-label="Trail" hidden[trails.all.is_empty()] {
+                option value="" { "Whole run" }
+                @for (position, trail) in trails.all.iter().enumerate() {
+                    option value=(position) { "Trail of " (trail.subject.title(noun)) }
+                }
+            }
             label title="Steps of a kind that a node takes all the time (r)" {
                 input type="checkbox" name="routine"; " routine steps"
             }

@@ -43,13 +43,42 @@ function inReadingOrder(names, lengthOf) {
 }
 
 /**
- * `1 → 2`. Of a map, only the entries that differ. It may be an excerpt, so a missing entry is not `none`.
+ * The items of a list that another list lacks. An item may be in a list more than once.
+ * @param {Json[]} list @param {Json[]} other
+ */
+function itemsNotIn(list, other) {
+  const unmatched = [...other];
+  return list.filter((item) => {
+    const position = unmatched.findIndex((one) => isSame(one, item));
+    if (position >= 0) unmatched.splice(position, 1);
+    return position < 0;
+  });
+}
+
+/**
+ * `−[a] +[b, c]`. In a list of numbers that keeps its length, the positions matter: `{2: 7 → 8}`.
+ * @param {Json[]} before @param {Json[]} after
+ */
+function listChangeText(before, after) {
+  const removed = itemsNotIn(before, after), added = itemsNotIn(after, before);
+  const isTable = before.length === after.length && after.every((item) => typeof item === "number");
+  if (isTable || !(removed.length || added.length)) {
+    return changeText(Object.fromEntries(before.entries()), Object.fromEntries(after.entries()));
+  }
+  return [removed.length ? "−" + valueText(removed) : "", added.length ? "+" + valueText(added) : ""].join(" ").trim();
+}
+
+/**
+ * `1 → 2`. Of a list or map, only the items that differ. A map may be an excerpt, so a missing entry is not `none`.
  * @param {Json | undefined} before @param {Json | undefined} after @returns {string}
  */
 function changeText(before, after) {
-  if (!isMap(before) || !isMap(after)) return [before, after].map((value) => value === undefined ? "–" : valueText(value, true)).join(" → ");
-  const keys = Object.keys({ ...before, ...after }).filter((key) => !isSame(before[key], after[key]));
-  return `{${keys.map((key) => `${key}: ${changeText(before[key], after[key])}`).join(", ")}}`;
+  if (Array.isArray(before) && Array.isArray(after)) return listChangeText(before, after);
+  if (isMap(before) && isMap(after)) {
+    const keys = Object.keys({ ...before, ...after }).filter((key) => !isSame(before[key], after[key]));
+    return `{${keys.map((key) => `${key}: ${changeText(before[key], after[key])}`).join(", ")}}`;
+  }
+  return [before, after].map((value) => value === undefined ? "–" : valueText(value, true)).join(" → ");
 }
 
 /** @returns {Promise<TraceEvent[]>} */
@@ -74,8 +103,8 @@ async function unpackTrace() {
 function newStep(at, type, node, kind, text, source) {
   return {
     at, type, node, kind, text, source,
-    index: 0, copies: [], changes: [], before: null,
-    isHeartbeat: false, isRoutine: false, isEvidence: false,
+    index: 0, copies: [], trails: [], changes: [], before: null,
+    isHeartbeat: false, isRoutine: false, isEvidence: false, isTrailOnly: false,
   };
 }
 
@@ -163,6 +192,7 @@ function eventStep(event) {
     }
     case "paused": return newStep(at, "paused", event.node, "", "is paused", event);
     case "resumed": return newStep(at, "resumed", event.node, "", "continues", event);
+    case "log": return { ...newStep(at, "log", event.node, "", "log: " + event.text, event), isTrailOnly: true };
     case "gap": {
       const text = `gap until ${instant(micros(event.until), 1000)}; dropped events: ${valueText(event.dropped)}`;
       return newStep(at, "gap", null, "", text, event);
@@ -187,6 +217,7 @@ function traceSteps(events) {
   for (const event of events) {
     const step = eventStep(event);
     if (!step) continue;
+    step.trails = event.trails ?? [];
     for (const { at, because } of (event.what === "message" && undelivered.get(identity(event))) || []) {
       const open = step.copies.filter((copy) => !copy.isLost);
       const copy = open.findLast(({ arrives }) => (arrives ?? 0) <= micros(at)) ?? open[0];
@@ -202,7 +233,7 @@ function traceSteps(events) {
       last.copies.push(...step.copies);
     } else {
       steps.push(step);
-      latest.set(step.node, step);
+      if (!step.isTrailOnly) latest.set(step.node, step);
     }
   }
   return steps;
@@ -215,7 +246,7 @@ function lateDeliveries(steps) {
     for (const { to, arrives } of step.copies) {
       if (arrives === null || arrives - step.at < LATE) continue;
       const text = `delivery from ${nameOf(step.node)} after ${span(arrives - step.at)}: ${step.text}`;
-      late.push(newStep(arrives, "delivery", to, step.kind, text, step));
+      late.push({ ...newStep(arrives, "delivery", to, step.kind, text, step), trails: step.trails });
     }
   }
   return late;
@@ -242,7 +273,8 @@ function faultSteps(events) {
 }
 
 /**
- * The starts and ends of the operations of anomalies, and of all others if `withOthers` is set.
+ * The starts and ends of the operations of anomalies, and of all others if `withOthers` is set. A trail always has
+ * the ends of its operations, since the requests of an external program have no content.
  * @param {boolean} withOthers
  */
 function operationSteps(withOthers) {
@@ -252,13 +284,17 @@ function operationSteps(withOthers) {
   const core = new Set(run.cores.flatMap((one) => one.ops)), impossible = new Set(run.cores.flatMap((one) => one.impossible));
   const noun = document.querySelector("[data-keys]")?.getAttribute("data-keys");
   ops.index.forEach((index, op) => {
-    if (!withOthers && !core.has(index)) return;
+    const trails = run.trails.flatMap((trail, position) => (
+      ("key" in trail ? keysOf(op).includes(trail.key) : trail.op === index) ? [position] : []));
+    const isEvidence = core.has(index), isTrailOnly = !withOthers && !isEvidence;
+    if (isTrailOnly && !trails.length) return;
     const key = onlyKey(op), server = strings[ops.node[op]];
     const action = strings[ops.action[op]] + (key && ` on ${noun} ${key}`);
     const source = { process: ops.process[op], from: ops.from[op], server };
     /** @param {Step[]} list @param {number} at @param {string} kind @param {string} text */
-    const add = (list, at, kind, text) => list.push({ ...newStep(at, "operation", CLIENTS, kind, text, source), isEvidence: core.has(index) });
-    add(starts, source.from, "start", `begins ${action} (op ${index})`);
+    const add = (list, at, kind, text) => (
+      list.push({ ...newStep(at, "operation", CLIENTS, kind, text, source), trails, isEvidence, isTrailOnly }));
+    if (!isTrailOnly) add(starts, source.from, "start", `begins ${action} (op ${index})`);
     if (ops.took[op] < 0) return;
     const remark = `(op ${index}${server && " at " + server})${impossible.has(index) ? ": impossible" : ""}`;
     // Durations are rounded up, which must not put an operation after the anomaly that it reveals.
