@@ -509,6 +509,18 @@ fn a_plan_of_any_shape_is_shown() {
 }
 
 #[test]
+fn numbers_that_a_script_would_round_are_strings() {
+    const LARGE: u64 = (1 << 53) + 1;
+    let history = History::new(vec![op(0, 0, Kind::Invoke, LARGE, "read", Value::Null)]).unwrap();
+    let lanes = json!([{"subject": "hash", "changes": [[0, 7], [1000, LARGE]]}]);
+    let state = views(&json!([{"name": "Hashes", "summary": "", "lanes": lanes}]));
+    let data = data(&render_parts(&Parts { state: &state, ..Parts::new("large", &history) }));
+    for place in ["/detail/process/0", "/rows/0/first", "/state/0/lanes/0/state/1"] {
+        assert_eq!(data.pointer(place), Some(&json!(LARGE.to_string())), "{place}");
+    }
+}
+
+#[test]
 fn absurd_times_are_drawn() {
     let ops = vec![
         op(0, 0, Kind::Invoke, 0, "read", Value::Null),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rashomon_core::{History, Op, Time, Value};
 use serde::Serialize;
 
+use super::exact;
 use super::operations::{Operation, Operations, Outcome, bucket_width};
 use super::rows::Rows;
 use crate::text::describe;
@@ -43,7 +44,7 @@ pub(crate) struct Detail {
     /// The index of the completion; -1 for none.
     completion: Vec<i64>,
     row: Vec<usize>,
-    process: Vec<u64>,
+    process: Vec<Value>,
     from: Vec<u64>,
     /// The duration; -1 if the history ends first.
     took: Vec<i64>,
@@ -117,8 +118,8 @@ pub(crate) fn choose(
         detail.completion.push(operation.completion.map_or(-1, |index| index as i64));
         detail.row.push(rows.of(invoke.process).unwrap_or_default());
         detail.process.push(match invoke.process {
-            rashomon_core::Process::Client(number) => number,
-            rashomon_core::Process::Nemesis => 0,
+            rashomon_core::Process::Client(number) => exact(number),
+            rashomon_core::Process::Nemesis => exact(0),
         });
         detail.from.push(operation.from / 1000);
         detail.took.push(operation.to.map_or(-1, |to| (to - operation.from).div_ceil(1000) as i64));

@@ -169,6 +169,13 @@ pub(super) fn quote_large_numbers(value: &mut Value) {
     }
 }
 
+/// A number from outside the harness: a string if JavaScript would round it.
+fn exact(number: u64) -> Value {
+    let mut value = number.into();
+    quote_large_numbers(&mut value);
+    value
+}
+
 fn faults(spans: &[FaultSpan], end: Time) -> Vec<Fault> {
     let injected = spans.iter().filter(|span| span.was_injected()).take(MAX_FAULTS);
     injected

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{History, Process};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// Maximum number of rows drawn.
 const MAX: usize = 64;
@@ -13,11 +13,17 @@ const MAX: usize = 64;
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     /// The first process of the thread.
+    #[serde(serialize_with = "serialize_exact")]
     first: u64,
     /// Number of processes of the thread.
     processes: u64,
     /// The node that received most of the thread's operations, if there is one.
     node: Option<String>,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn serialize_exact<S: Serializer>(number: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    super::exact(*number).serialize(serializer)
 }
 
 /// The rows, and the row of each process.

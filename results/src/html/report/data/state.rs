@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use rashomon_core::{Anomaly, Lane, LaneState, RecordedView, Time, Value};
 use serde::Serialize;
 
-use super::{ANOMALIES, Parts, micros};
+use super::{ANOMALIES, Parts, exact, micros};
 use crate::text::describe;
 
 /// Maximum number of views, and of lanes per view.
@@ -153,7 +153,7 @@ pub(super) struct Violation {
 
 pub(super) fn views(parts: &Parts<'_>) -> Vec<View> {
     let state = |state: &LaneState| match state {
-        LaneState::Quantity(quantity) => (*quantity).into(),
+        LaneState::Quantity(quantity) => exact(*quantity),
         LaneState::Text(_) | LaneState::Ring { .. } => text(state).into(),
         LaneState::Events { until, .. } => serde_json::json!([micros(*until), text(state)]),
     };
