@@ -73,3 +73,19 @@ fn a_record_has_vanished_only_if_it_was_found_and_the_system_went_on_without_it(
     assert!(!has_vanished("7", ""), "the server may still be starting");
     assert!(!has_vanished(MISSING, &other), "the record is only late");
 }
+
+#[test]
+fn a_write_once_key_may_lag_until_its_final_read() {
+    for code in 0..216_usize {
+        let all = [1, 6, 36].map(|unit| code / unit % 6).map(|n| (n >= 3, ["7", "8", "null"][n % 3]));
+        let expected = if all.iter().any(|&(is_final, result)| result == "8" || is_final && result != "7") {
+            Validity::Invalid
+        } else if all[2].1 == "7" {
+            Validity::Valid
+        } else {
+            Validity::Unknown
+        };
+        let history = fetches(&all).replace("create 1", "create 7").replace("create", "write");
+        assert_eq!(check("write-once", &history.replace("fetch", "read")).valid, expected, "{all:?}");
+    }
+}

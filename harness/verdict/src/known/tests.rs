@@ -491,3 +491,31 @@ fn only_calls_that_were_held_in_the_window_or_just_before_are_named() {
     let named = super::blame::held_between(&[fault], time(4), time(8));
     assert_eq!(named.iter().map(|call| call.thread).collect::<Vec<_>>(), [6, 7, 3, 2]);
 }
+
+#[test]
+fn an_entry_for_lag_accepts_no_loss() {
+    let lag = entry("stale-read lost-write lost-update", None, None);
+    let loss = entry("stale-read lost-write lost-update data-loss", None, None);
+    let status = |last_read: &str, entry: &KnownEntry| {
+        checked(remainder::REGISTER, &format!("{STALE}; {FINAL_READS} a read {last_read}"), entry).status
+    };
+    assert_eq!(status("2", &lag), Status::Known);
+    assert_eq!(status("1", &lag), Status::Invalid);
+    assert_eq!(status("1", &loss), Status::Known);
+}
+
+#[test]
+fn a_verdict_quotes_repeated_errors_or_new_tracebacks() {
+    let traceback = |at, message| [(at, "  File \"kv.py\", line 3, in put"), (at, message)];
+    let repeated = [(2, "error: request 1 timed out"), (3, "error: request 2 timed out"), (4, "error: once")];
+    let lines = [&repeated[..], &traceback(5, "OSError: old"), &traceback(21, "KeyError: new")].concat();
+    let history = history("60 a write 1");
+    let quoted = |row: Verdict| {
+        let verdict = triage(vec![row], &history, &entry("other", None, None), &Log(&lines));
+        verdict.notes.into_iter().find(|note| note.kind == NoteKind::LogErrors).unwrap().excerpt
+    };
+    let valid = Log(&[]).check(remainder::REGISTER, &self::history("1 a write 1; 2 a read 1"));
+    assert_eq!(quoted(valid), ["n1: KeyError: new (1 time)"]);
+    let unknown = Log(&[]).check(remainder::REGISTER, &self::history(""));
+    assert_eq!(quoted(unknown), ["n1: error: request 1 timed out (2 times)"]);
+}

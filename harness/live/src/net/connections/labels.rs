@@ -129,3 +129,38 @@ fn shown(data: &[u8], message: Option<&Value>) -> String {
     let rest = if text.chars().nth(MAX_SHOWN).is_some() { "…" } else { "" };
     format!("{text:.MAX_SHOWN$}{rest}")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddrV4;
+
+    use super::*;
+    use crate::net::packet::Control;
+
+    /// The kind and the text of a request of the class `name`, at its last segment.
+    fn request(name: &str, segments: &[&str]) -> (String, String) {
+        let (mut labels, address) = (Labels::default(), SocketAddrV4::new(0.into(), 1));
+        let mut class = serde_json::from_value(serde_json::json!({"request": name})).ok();
+        let mut all = segments.iter().filter_map(|text| {
+            let (control, data) = (Control::Push, text.as_bytes());
+            let segment =
+                Segment { from: address, to: address, control, sequence: 0, ack: None, window: 1, data };
+            labels.next(CALLER, &segment, class.take().as_ref(), false)
+        });
+        all.next().map(|label| (label.kind, label.text)).unwrap()
+    }
+
+    #[test]
+    fn a_request_gets_the_type_of_a_body_that_follows_its_head() {
+        let body = r#"{"method":"vote","term":3}"#;
+        let head = format!("POST /rpc HTTP/1.1\r\nContent-Length: {}\r\n\r\n", body.len());
+        assert_eq!(request("POST /rpc", &[&head, body]).0, "POST /rpc vote");
+        assert_eq!(request("POST /vote", &[&(head + body)]).0, "POST /vote");
+    }
+
+    #[test]
+    fn a_message_with_a_credential_is_not_shown() {
+        let label = request("{", &[r#"{"type":"join","password":"hunter2"}"#]);
+        assert_eq!(label, ("join".to_owned(), String::new()));
+    }
+}
