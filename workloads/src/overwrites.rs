@@ -9,6 +9,7 @@
 //! writes stays the same, and writes continue even if no read succeeds.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use rand::RngExt;
 use rashomon_core::generator::Keys;
@@ -21,9 +22,9 @@ const RECENT: usize = 32;
 const INDETERMINATE: usize = 8;
 /// Maximum number of keys that wait for a read.
 const MAX_UNREAD: usize = 256;
-/// The first of the keys that are written only once. If the ordinary keys ever reach this number, a key
-/// serves both purposes, which does no harm.
-const FIRST_WRITE_ONCE: u64 = 100_000;
+/// How far the keys that are written only once are above the first ordinary key. If the ordinary keys ever get
+/// that far, a key serves both purposes, which does no harm.
+const WRITE_ONCE_OFFSET: u64 = 100_000;
 /// One of this many operations uses a write-once key.
 const WRITE_ONCE_RATIO: u32 = 16;
 /// Maximum number of writes between two crashes that are randomly redirected to a write-once key.
@@ -70,8 +71,8 @@ pub(crate) struct OverwriteGuard {
     due: VecDeque<u64>,
     /// Write-once keys with an acknowledged write: a sample that favours the latest.
     kept: Vec<u64>,
-    /// The number of write-once keys so far.
-    created: u64,
+    /// The write-once keys so far.
+    created: Range<u64>,
     /// How many writes were randomly redirected to a write-once key since the last crash.
     drawn: u32,
 }
@@ -105,8 +106,10 @@ impl OverwriteGuard {
             // The first keys stay, since they have the oldest data.
             self.kept.remove(rng.random_range(MAX_KEPT / 8..MAX_KEPT / 2));
         }
-        self.created += 1;
-        Some(name(FIRST_WRITE_ONCE + self.created - 1, keys))
+        let first = keys.first() + WRITE_ONCE_OFFSET;
+        let key = self.created.end.max(first);
+        self.created = first..key + 1;
+        Some(name(key, keys))
     }
 
     fn is_unread(&self, key: &str) -> bool {
@@ -121,7 +124,7 @@ impl OverwriteGuard {
         }
         let Some(Access { reads, writes }) = self.open.remove(&thread) else { return };
         for key in writes {
-            let is_write_once = (FIRST_WRITE_ONCE..FIRST_WRITE_ONCE + self.created).contains(&key);
+            let is_write_once = self.created.contains(&key);
             match kind {
                 Kind::Ok => move_to_front(&mut self.recent, key, RECENT),
                 Kind::Info => move_to_front(&mut self.indeterminate, key, INDETERMINATE),

@@ -25,6 +25,8 @@ pub struct Records {
     /// Whether this is `write-once`. The key of a record is then its id, and differs from its value.
     is_write_once: bool,
     created: i64,
+    /// What is added to the number of each record, to keep it from the keys of earlier runs.
+    offset: i64,
     /// The acknowledged records.
     by_value: BTreeMap<i64, Record>,
     /// The records that were not seen complete yet, in the order in which clients fetch them.
@@ -95,8 +97,8 @@ impl Records {
 
     fn create(&mut self) -> Invocation {
         self.created += 1;
-        let number = FIRST + self.created;
-        let value = if self.is_write_once { number + VALUE_OFFSET } else { number };
+        let number = FIRST + self.offset + self.created;
+        let value = if self.is_write_once { FIRST + self.created + VALUE_OFFSET } else { number };
         Invocation::new(self.write_operation(), number.to_string(), value)
     }
 
@@ -135,7 +137,8 @@ impl Generator<Invocation> for Records {
         // Fetches of the backlog outnumber new records, so that it grows only if the system is behind.
         let draw = context.rng.random_range(0..6_u8);
         let due = (draw < 3).then(|| self.next_due()).flatten();
-        let any = self.by_value.range(FIRST + context.rng.random_range(0..=self.created)..).next();
+        let any =
+            self.by_value.range(FIRST + self.offset + context.rng.random_range(0..=self.created)..).next();
         let invocation = match due.or(any.map(|(number, _)| *number).filter(|_| draw == 3)) {
             Some(number) => self.fetch(number),
             None => self.create(),
@@ -158,6 +161,13 @@ impl Generator<Invocation> for Records {
 }
 
 impl Workload for Records {
+    fn start_keys_at(&mut self, first: u64) {
+        // Otherwise the server chooses the ids.
+        if self.is_write_once {
+            self.offset = first.cast_signed();
+        }
+    }
+
     fn request(&self, invocation: &Invocation) -> Request {
         if self.is_write_once {
             return Register::plain_request(invocation, invocation.key.clone().unwrap_or_default().into());

@@ -173,6 +173,19 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
+    /// Called before the first operation if the system may have the data of earlier runs. No run has used the
+    /// keys from `first` on. A workload with a fixed set of keys ignores this.
+    #[doc(hidden)]
+    fn start_keys_at(&mut self, first: u64) {
+        if let Some(keys) = self.keys() {
+            keys.start_at(first);
+        }
+    }
+
+    /// Stops sending the operation `f`, if the workload has others and checks no data.
+    #[doc(hidden)]
+    fn leave_out(&mut self, _f: &str) {}
+
     /// Adapts an operation that was recorded in another run, so that `thread` can replay it. By default it is
     /// unchanged.
     ///

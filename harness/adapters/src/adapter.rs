@@ -1,5 +1,6 @@
 //! The `[client.*]` table of a system file, which says how to send a workload's requests to a program.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +39,11 @@ pub trait Adapter: Debug + Send + Sync {
     /// The base URL of all requests, if the protocol has URLs.
     fn base(&self) -> Option<&Template> {
         None
+    }
+
+    /// The types of request, each with its own value of [`HTTP_PORT`] if it has one.
+    fn ports(&self) -> BTreeMap<&str, Option<u16>> {
+        BTreeMap::new()
     }
 
     /// The TLS configuration, which HTTPS checks of nodes also use.

@@ -79,6 +79,7 @@ keys! {
         "post": Text, "the path of a POST request";
         "delete": Text, "the path of a DELETE request";
         "patch": Text, "the path of a PATCH request";
+        "port": Number, "the value of `{http-port}` for this request";
         "headers": Entries(&Text), "more headers";
         "json": Any, "the body, as JSON";
         "text": Text, "the body, as text";

@@ -37,7 +37,7 @@ pub use error::{AdapterError, MissingSecret, StreamError, TemplateError};
 pub use http::http_status;
 pub use reply::beginning;
 pub use requests::ANY_FIELD;
-pub use server::{Endpoint, NewSocket};
+pub use server::{Endpoint, NewSocket, PendingAttempt};
 pub use shared_state::SharedState;
 pub use template::{Template, plain, split_command};
 pub use timeout::{TimeLeft, within};

@@ -25,7 +25,8 @@ pub(crate) const MAX_REPLY: usize = 4 * 1024 * 1024;
 /// Creates a socket in the network of the clients.
 pub type NewSocket<'a> = &'a (dyn Fn() -> io::Result<TcpSocket> + Sync);
 
-pub(crate) type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send + 'a>>;
+/// An attempt that has not ended yet.
+pub type PendingAttempt<'a> = Pin<Box<dyn Future<Output = Attempt> + Send + 'a>>;
 
 /// The clients' way to send requests to one node.
 pub trait Endpoint: Debug + Send + Sync {

@@ -40,6 +40,10 @@ pub struct Config {
     pub copies_data: bool,
     /// The kinds of fault that the run may inject. Pods and hosts get only the agents for these.
     pub kinds: Vec<rashomon_core::FaultKind>,
+    /// The Leases for the pods of the program, if it has any.
+    pub lease: Option<Arc<crate::PodLease>>,
+    /// For how long faults are injected. No pod is replaced after that.
+    pub time_limit: Duration,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -94,6 +98,8 @@ impl Config {
             traps: Traps::ALL,
             copies_data: false,
             kinds: Vec::new(),
+            lease: None,
+            time_limit: Duration::MAX,
             nodes,
             seed,
             run,

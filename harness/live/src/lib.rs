@@ -59,7 +59,7 @@ pub use disk::{acquire_disk, best_disk, check_disk, check_fuse};
 pub use error::Unsupported;
 pub use net::connections::fuzz_packets;
 pub use net::tun::{Access, MachineCounters, acquire as acquire_tun, check as check_tun, try_out as try_tun};
-pub use pods::{set_agent_image, survey_pods};
+pub use pods::{PodLease, set_agent_image, survey_pods};
 pub use process::control::NodeCounters;
 pub use process::log_watch::{LogFindings, LogMatches};
 pub use process::sdk::{FalseAssertion, SdkFindings};

@@ -34,6 +34,8 @@ pub struct NewTrial {
     pub name: String,
     /// Whether the trial injects no fault on purpose.
     pub is_quiet: bool,
+    /// Whether the trial is more than one ordinary outage: a long one, many, or one with other faults.
+    pub is_special: bool,
 }
 
 /// The nemesis that adapts the timing of its faults to the reactions of the system.
@@ -71,7 +73,9 @@ impl AdaptiveNemesis {
         crashes.begin_trial(now, &trial, &steps);
         self.executor.begin(now, steps, round, self.agenda.deadlines());
         *self.executor.reached.learned.trials.entry(trial.to_string()).or_default() += 1;
-        self.new_trial = Some(NewTrial { name: trial.to_string(), is_quiet: trial == Trial::Quiet });
+        let is_special = !matches!(trial, Trial::Alone(..) | Trial::Together(..) | Trial::Link(..));
+        self.new_trial =
+            Some(NewTrial { name: trial.to_string(), is_quiet: trial == Trial::Quiet, is_special });
     }
 }
 
@@ -86,6 +90,7 @@ impl Strategy for AdaptiveNemesis {
             Observation::Progress(invoked) => executor.observe_progress(invoked),
             Observation::Calls(calls) => agenda.observe_calls(calls),
             Observation::Silent(nodes) => agenda.silence.nodes.clone_from(nodes),
+            Observation::Unobserved(roles) => agenda.silence.unobserved.clone_from(roles),
             Observation::NoEffect(kind) => agenda.retry(kind, &executor.crashes),
             Observation::Recovered => {
                 agenda.observe_recovery_check(executor.pass_recovery_check(now));
@@ -149,7 +154,7 @@ impl Strategy for AdaptiveNemesis {
         TrialReport {
             reached: Reached { learned, ..*reached },
             remaining: self.agenda.remaining(),
-            postponed: self.agenda.silence.postponed.iter().map(Trial::to_string).collect(),
+            postponed: self.agenda.silence.left_out(),
             has_dropped_kinds: self.is_done && self.agenda.has_dropped_kinds(),
         }
     }

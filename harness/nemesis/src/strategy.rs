@@ -28,6 +28,8 @@ pub enum Observation<'a> {
     Calls(&'a BTreeSet<(String, String)>),
     /// The nodes that have exchanged no message with another node so far.
     Silent(&'a BTreeSet<NodeId>),
+    /// The roles whose absence nothing in the test has noticed, and that need no further trials.
+    Unobserved(&'a BTreeSet<String>),
     /// A client has sent a write.
     Sent(Write<'a>),
     /// A node has acknowledged a write.

@@ -68,6 +68,8 @@ pub enum Event<'a> {
     Violation(&'a str),
     /// Something went wrong that will be in the verdict.
     Problem(&'a str),
+    /// The run is waiting for this, which may take minutes.
+    Waiting(&'a str),
     /// The time in the run, at least ten times a second.
     Tick(Time),
 }
@@ -104,6 +106,7 @@ impl Observer for Logged<'_> {
             Event::Trial(result) => tracing::info!("trial: {result}"),
             Event::Violation(text) => tracing::warn!("violation: {text}"),
             Event::Problem(text) => tracing::warn!("{text}"),
+            Event::Waiting(text) => tracing::info!("waiting for {text}"),
             Event::Op(_) | Event::Tick(_) | Event::FreshCluster => {}
         }
         match event {
@@ -112,6 +115,7 @@ impl Observer for Logged<'_> {
             }
             Event::Violation(text) => self.0.event(&Event::Violation(&self.1.apply(text))),
             Event::Problem(text) => self.0.event(&Event::Problem(&self.1.apply(text))),
+            Event::Waiting(text) => self.0.event(&Event::Waiting(&self.1.apply(text))),
             _ => self.0.event(event),
         }
     }

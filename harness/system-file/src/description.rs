@@ -61,17 +61,24 @@ impl Program {
         matches!(&self.client, rashomon_adapters::ClientProtocol::Adapter(adapter) if adapter.has_jobs())
     }
 
-    /// Like [`Program::describe`], with the full URL at `host`. `port` is the value of `{http-port}`. Returns
-    /// `kind` if the protocol has no name for the request.
+    /// Like [`Program::describe`], with the full URL at `host`. `port` is the value of `{http-port}`, unless
+    /// the request has its own. Returns `kind` if the protocol has no name for the request.
     pub fn describe_at(&self, kind: &str, host: &str, port: &str) -> String {
         let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else {
             return kind.to_owned();
         };
-        let value = |name: &str| if name == rashomon_adapters::HTTP_PORT { port } else { host };
+        let port =
+            adapter.ports().get(kind).copied().flatten().map_or(port.to_owned(), |own| own.to_string());
+        let value = |name: &str| if name == rashomon_adapters::HTTP_PORT { port.as_str() } else { host };
         let base = adapter.base().map(|base| base.expand(value)).unwrap_or_default();
         adapter.describe(kind).map_or(kind.to_owned(), |text| {
             text.replacen(' ', &format!(" {}", base.trim_end_matches('/')), 1)
         })
+    }
+
+    /// Whether the test of a Compose file alone has only guessed that this type of request can succeed.
+    pub fn is_guess(&self, kind: &str) -> bool {
+        self.new_command.is_some() && !["home", "health"].contains(&kind)
     }
 
     /// The faults that its file defines.

@@ -12,7 +12,7 @@ use super::InjectedFault;
 use crate::{Record, Rules};
 
 /// Fills the table from the faults that hit one service while no other outage was active. Other faults are
-/// included only if a finding names them.
+/// included only if a finding names them. The times are those of ordinary trials.
 pub fn table(record: &Record, rules: &Rules, services: &Roles, findings: &[RunFinding]) -> ServiceTable {
     let name = |node| services.of(node).map_or_else(|| node.to_string(), |role| role.name.clone());
     let connection =
@@ -38,7 +38,9 @@ pub fn table(record: &Record, rules: &Rules, services: &Roles, findings: &[RunFi
         if (!is_alone || is_in_first_start) && status == Status::Valid {
             continue;
         }
-        let recovery = Recovery::after(fault.id, &record.recoveries);
+        let mut special = record.trials.iter().filter(|trial| trial.is_special);
+        let is_typical = !special.any(|trial| (trial.from..trial.until).contains(&fault.from));
+        let recovery = Recovery::after(fault.id, &record.recoveries).filter(|_| is_typical);
         let longest = longest_outage(&record.outages, fault.from..next, recovery);
         for service in &fault.services {
             table.add(ServiceCell {
@@ -46,7 +48,7 @@ pub fn table(record: &Record, rules: &Rules, services: &Roles, findings: &[RunFi
                 fault: fault.kind,
                 tries: 1,
                 took_effect: fault.took_effect,
-                outage: rules.has_clients.then(|| longest.into()),
+                outage: (rules.has_clients && is_typical).then(|| longest.into()),
                 recovery: recovery.and_then(Recovery::length).map(Time::from),
                 status,
             });

@@ -427,3 +427,20 @@ fn only_a_service_that_others_connect_to_may_hide_a_fault() {
         assert_eq!(verdict.valid, valid, "{kind}, n{from} to n{to}");
     }
 }
+
+#[test]
+fn the_table_has_the_outages_of_ordinary_trials() {
+    let rules =
+        Rules { roles: vec![("web".into(), 1)], is_program: true, has_clients: true, ..Rules::default() };
+    let outage = |is_special| {
+        let mut run = record(&[Kill], None);
+        run.faults[0].services = vec!["web".into()];
+        run.outages.push(time(10)..time(26));
+        let (name, from, until) = (String::new(), time(9), time(30));
+        let span =
+            crate::TrialSpan { name, is_quiet: false, is_special, from, until, has_passed: true, refused: 0 };
+        run.trials.push(span);
+        crate::services::table(&run, &rules, &rules.program_roles().unwrap(), &[]).cells[0].outage
+    };
+    assert_eq!([false, true].map(outage), [Some(time(16)), None]);
+}

@@ -22,6 +22,9 @@ pub struct TrialSpan {
     pub name: String,
     /// Whether the trial injects no fault on purpose.
     pub is_quiet: bool,
+    /// Whether the trial is more than one ordinary outage: a long one, many, or one with other faults.
+    #[serde(default)]
+    pub is_special: bool,
     /// When the trial began.
     pub from: Time,
     /// When the trial ended. [`Time::MAX`] while it is running.
@@ -161,8 +164,15 @@ mod tests {
     fn only_a_trial_with_a_suspect_fails() {
         let fails = |has_passed, suspects: &[u32]| {
             let (from, until) = (Time(1), Time(2));
-            let trial =
-                TrialSpan { name: "kill".into(), is_quiet: false, from, until, has_passed, refused: 0 };
+            let trial = TrialSpan {
+                name: "kill".into(),
+                is_quiet: false,
+                is_special: false,
+                from,
+                until,
+                has_passed,
+                refused: 0,
+            };
             let suspects = suspects.iter().copied().map(FaultId).collect();
             let blame = Some(Blame { from, until, suspects, is_guess: false, held: Vec::new() });
             trial.is_blamed(&[4, 5, 6, 7].map(FaultId), &RunFinding { blame, ..RunFinding::default() })

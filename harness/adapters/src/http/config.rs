@@ -59,6 +59,8 @@ pub(crate) struct HttpRequest {
     pub(crate) method: &'static str,
     /// The path, appended to the base URL.
     pub(crate) path: Template,
+    /// The value of `{http-port}`, if it is not the port that was found.
+    port: Option<u16>,
     pub(crate) body: HttpBody,
     /// The headers of this request, including the common headers.
     pub(crate) headers: Headers,
@@ -124,7 +126,10 @@ impl HttpClient {
             known.fields.extend(token.map(str::to_owned));
             Ok((field.name.clone(), HttpRequest::read(&field, &known, headers.clone())?))
         };
-        let mut requests: BTreeMap<_, _> = table.rest().map(read).collect::<Result<_, _>>()?;
+        let mut requests: BTreeMap<String, HttpRequest> = table.rest().map(read).collect::<Result<_, _>>()?;
+        if let Some((name, _)) = requests.iter().find(|(_, request)| request.port.is_some() && !is_probed) {
+            return Err(field.error(format!("`{name}` has a `port`, so this needs {{{HTTP_PORT}}}")));
+        }
         let affixes =
             requests.values().flat_map(|request| request.body.templates()).filter_map(affixes).collect();
         if let Some(login) = &login {
@@ -218,6 +223,7 @@ impl HttpRequest {
             }
         }
         let headers = read_headers(&mut table, &placeholders, common)?;
+        let port = table.read("port", |port| port.number(1..u16::MAX))?;
         if known.is_open {
             for field in table.rest() {
                 if field.name == "type" {
@@ -232,6 +238,7 @@ impl HttpRequest {
         let request = HttpRequest {
             method,
             path,
+            port,
             body,
             headers,
             expect,
@@ -316,6 +323,10 @@ impl Adapter for HttpClient {
 
     fn base(&self) -> Option<&Template> {
         Some(&self.base)
+    }
+
+    fn ports(&self) -> BTreeMap<&str, Option<u16>> {
+        self.requests.iter().map(|(kind, request)| (kind.as_str(), request.port)).collect()
     }
 
     fn tls(&self) -> Option<&Tls> {

@@ -93,8 +93,13 @@ pub(super) type Rule = (&'static str, &'static str, &'static [&'static str]);
 pub(super) fn rules(kinds: &BTreeSet<FaultKind>) -> BTreeSet<Rule> {
     const ROLL: &[&str] = &["get", "patch"];
     // A Role reaches no other namespace than its own.
-    const OBSERVE: [Rule; 3] =
-        [("", "pods", &["get", "list", "watch"]), ("", "pods/log", &["get"]), ("", "namespaces", &["get"])];
+    const ALWAYS: [Rule; 5] = [
+        ("", "pods", &["get", "list", "watch"]),
+        ("", "pods/log", &["get"]),
+        ("", "events", &["list"]),
+        ("", "namespaces", &["get"]),
+        ("coordination.k8s.io", "leases", &["get", "create", "update", "patch", "delete"]),
+    ];
     let of_fault = |kind: &FaultKind| -> &'static [Rule] {
         match kind {
             FaultKind::Stop => &[("", "pods/eviction", &["create"])],
@@ -109,5 +114,5 @@ pub(super) fn rules(kinds: &BTreeSet<FaultKind>) -> BTreeSet<Rule> {
             _ => &[],
         }
     };
-    kinds.iter().flat_map(of_fault).copied().chain(OBSERVE).collect()
+    kinds.iter().flat_map(of_fault).copied().chain(ALWAYS).collect()
 }

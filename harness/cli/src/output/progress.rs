@@ -116,7 +116,7 @@ impl Status {
             Event::FreshCluster => {
                 *self = Status { limit: self.limit, has_trials: self.has_trials, ..Status::default() }
             }
-            Event::Trial(_) | Event::Problem(_) | Event::Violation(_) => {}
+            Event::Trial(_) | Event::Problem(_) | Event::Violation(_) | Event::Waiting(_) => {}
             Event::Tick(now) => {
                 self.now = *now;
                 let seconds = now.since(self.window.0).as_secs_f64();
@@ -165,6 +165,7 @@ impl Observer for Line {
                 self.bar.println(format!("  {:.3} s  violation: {text}", self.status.now.as_secs_f64()));
             }
             Event::Trial(result) => self.bar.println(format!("  {result}")),
+            Event::Waiting(text) => self.bar.println(format!("  waiting for {text}")),
             Event::Problem(problem) => self.bar.println(format!("  {problem}")),
             Event::Phase(_) | Event::Injected(..) | Event::Healed(_) | Event::Tick(_) => {
                 self.bar.set_message(self.status.line());
@@ -205,6 +206,7 @@ impl Observer for Log {
                 self.last = self.status.now;
                 errln!("  {result}");
             }
+            Event::Waiting(text) => errln!("  waiting for {text}"),
             Event::Problem(problem) => errln!("problem: {problem}"),
             Event::Tick(now) => {
                 let interval = Duration::from_secs(if self.status.has_trials { 30 } else { 5 });
@@ -249,6 +251,7 @@ impl Observer for TrialLines<'_> {
                 result.to_string()
             }
             Event::FreshCluster => FRESH_CLUSTER.to_owned(),
+            Event::Waiting(text) => format!("waiting for {text}"),
             Event::Phase(Phase::Repeating) => Phase::Repeating.title().to_owned(),
             _ => return,
         };

@@ -100,7 +100,7 @@ impl ToleranceRule {
                 allows: true,
                 covers: "the exits that `restart` names, if the node gets ready again",
                 span: "in the first start, after a fault, or [after jobs](#restart-policies)",
-                reason: "`restart` in the system file allows that",
+                reason: "its restart policy allows that",
             },
             ToleranceRule::DamagedFile => ToleranceSpec {
                 allows: false,

@@ -22,6 +22,8 @@ pub struct Keys {
     max_infos: u64,
     /// Minimum name length. Shorter names are padded with leading zeros.
     length: usize,
+    /// The number of the first key.
+    first: u64,
     /// The position of each active key in `active`.
     positions: BTreeMap<String, usize>,
     /// Number of keys created so far.
@@ -69,21 +71,42 @@ impl Keys {
     /// Creates `active` keys. Each retires after `max_ops` ops or `max_infos` ops with unknown outcome.
     pub fn with_limits(active: usize, max_ops: u64, max_infos: u64) -> Keys {
         assert!(active > 0 && max_ops > 0 && max_infos > 0, "the limits must be positive");
-        Keys::of_length(active, max_ops, max_infos, 0)
+        Keys::of_length(active, max_ops, max_infos, 0, 0)
     }
 
     /// Resets the keys with new sizes.
     #[doc(hidden)]
     pub fn resize(&mut self, KeySizes { ops, length }: KeySizes) {
         let (max_ops, length) = (ops.map_or(self.max_ops, u64::from), length.map_or(0, usize::from));
-        *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length);
+        *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length, self.first);
     }
 
-    fn of_length(active: usize, max_ops: u64, max_infos: u64, length: usize) -> Keys {
+    /// Resets the keys, so that their numbers begin at `first`.
+    #[doc(hidden)]
+    pub fn start_at(&mut self, first: u64) {
+        *self = Keys::of_length(self.active.len(), self.max_ops, self.max_infos, self.length, first);
+    }
+
+    /// The number of the first key.
+    #[doc(hidden)]
+    pub fn first(&self) -> u64 {
+        self.first
+    }
+
+    fn of_length(active: usize, max_ops: u64, max_infos: u64, length: usize, first: u64) -> Keys {
         let (active_keys, positions, all) = (Vec::new(), BTreeMap::new(), Vec::new());
         let (created, has_adopted) = (0, false);
-        let mut keys =
-            Keys { active: active_keys, max_ops, max_infos, length, positions, created, all, has_adopted };
+        let mut keys = Keys {
+            active: active_keys,
+            max_ops,
+            max_infos,
+            length,
+            first,
+            positions,
+            created,
+            all,
+            has_adopted,
+        };
         for position in 0..active {
             let key = keys.create(position);
             keys.active.push(key);
@@ -92,7 +115,7 @@ impl Keys {
     }
 
     fn create(&mut self, position: usize) -> Key {
-        let name = format!("{:01$}", self.created, self.length);
+        let name = format!("{:01$}", self.first + self.created, self.length);
         self.created += 1;
         self.positions.insert(name.clone(), position);
         if self.all.len() as u64 == MAX_REMEMBERED {
@@ -100,7 +123,7 @@ impl Keys {
             let latest = self.created - MAX_REMEMBERED / 2;
             let distance = (self.created / (MAX_REMEMBERED / 4)).next_power_of_two();
             let is_kept = |number: u64| number >= latest || number.is_multiple_of(distance);
-            self.all.retain(|name| name.parse().is_ok_and(is_kept));
+            self.all.retain(|name| name.parse().is_ok_and(|number: u64| is_kept(number - self.first)));
         }
         self.all.push(name.clone());
         Key { name, ops: 0, infos: 0 }

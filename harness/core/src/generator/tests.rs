@@ -77,6 +77,8 @@ fn keys_can_have_other_sizes() {
     keys.resize(KeySizes { ops: std::num::NonZeroU64::new(2), length: Some(3) });
     assert_eq!([(); 3].map(|()| keys.draw(&mut rng)), ["000", "000", "001"]);
     assert_eq!(keys.all(), ["000", "001"]);
+    keys.start_at(5000);
+    assert_eq!([(); 3].map(|()| keys.draw(&mut rng)), ["5000", "5000", "5001"]);
 }
 
 #[test]

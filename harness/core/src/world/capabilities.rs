@@ -76,6 +76,11 @@ pub trait Diagnostics {
     /// printed nothing.
     fn last_output(&self, node: NodeId) -> String;
 
+    /// Describes a node that something other than the harness must bring back, and its state.
+    fn awaited(&self) -> Option<String> {
+        None
+    }
+
     /// The nodes with a file that a fault has damaged, and that was not restored.
     fn damaged(&self) -> Vec<NodeId>;
 

@@ -11,6 +11,7 @@
 //! small messages, for which their own epoll loops are cheaper.
 
 mod command;
+mod ports;
 mod trace;
 
 mod diversion;
@@ -46,6 +47,7 @@ use crate::supervisor::stdio;
 pub(crate) use command::ClientEnvironment;
 use command::CommandClient;
 pub(crate) use diversion::Diversion;
+use ports::Ports;
 use trace::TracedAttempt;
 
 /// A node, with the protocol that its clients speak.
@@ -95,20 +97,28 @@ impl AnyServer {
         shared: &SharedState,
         http_port: Option<u16>,
     ) -> Result<AnyServer, String> {
-        let value = |name: &str| match (name, http_port) {
-            (HTTP_PORT, Some(port)) => port.to_string(),
-            (HTTP_HOST, Some(port)) => context.published_host(port),
-            _ => context.value(name),
+        let endpoint = |port: Option<u16>| {
+            let value = |name: &str| match (name, port) {
+                (HTTP_PORT, Some(port)) => port.to_string(),
+                (HTTP_HOST, Some(port)) => context.published_host(port),
+                _ => context.value(name),
+            };
+            let endpoint = Arc::clone(adapter).endpoint(&|text: &Template| text.expand(value), shared);
+            endpoint.map_err(|reason| secrets::redact(&reason.to_string()))
+        };
+        let all_ports = || -> Result<Box<dyn Endpoint>, String> {
+            let own_ports = adapter.ports().into_iter().filter(|(_, port)| port.is_some());
+            let own = own_ports.map(|(kind, port)| Ok((kind.to_owned(), endpoint(port)?)));
+            let by_request = own.collect::<Result<_, String>>()?;
+            Ok(Box::new(Ports { by_request, default: endpoint(http_port)? }))
         };
         for (&node, &ip) in context.addresses {
             let other = NodeContext { node, ..context };
             shared.add_host(ip, other.names(), &other.published_ports());
         }
-        let endpoints = (0..2)
-            .map(|_| Arc::clone(adapter).endpoint(&|text: &Template| text.expand(value), shared))
-            .collect::<Result<_, _>>()
-            .map_err(|reason| secrets::redact(&reason.to_string()))?;
-        let values = context.program.in_requests.iter().map(|name| (name.clone(), value(name).into()));
+        let endpoints = vec![all_ports()?, all_ports()?];
+        let values =
+            context.program.in_requests.iter().map(|name| (name.clone(), context.value(name).into()));
         Ok(AnyServer::Tcp(endpoints, values.collect()))
     }
 

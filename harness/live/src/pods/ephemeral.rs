@@ -1,7 +1,7 @@
 //! Runs agents in ephemeral containers of a pod.
 //!
-//! A pod gets two agents. The one for partitions shares only the pod's network, so it survives a kill. The
-//! one for kills and pauses sees the processes of the main container, and ends with them.
+//! The agent for partitions shares only the pod's network, so it survives a kill. For kills and pauses, each
+//! container gets an agent, which sees its processes and ends with them.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -32,7 +32,7 @@ fn image() -> Result<&'static str, &'static str> {
     let of_own_pod = || {
         std::env::var_os("KUBERNETES_SERVICE_HOST")?;
         let pod = Pod::new(requests::get(&["pod", &std::env::var("HOSTNAME").ok()?]).ok()?, None);
-        pod.container()?["image"].as_str().map(str::to_owned)
+        pod.json["spec"]["containers"][0]["image"].as_str().map(str::to_owned)
     };
     let image = IMAGE.get_or_init(|| std::env::var("RASHOMON_AGENT_IMAGE").ok().or_else(of_own_pod));
     image.as_deref().ok_or("its agent needs an image with Rashomon; use `--kubernetes IMAGE`")
@@ -49,16 +49,16 @@ pub(super) fn for_network() -> Value {
 
 /// The container of an agent for kills and pauses. Without `SYS_PTRACE`, it needs the same user and
 /// capabilities as the processes.
-pub(super) fn for_processes(pod: &Pod, allows_ptrace: bool) -> Value {
-    let mut context = pod.container().map(|main| main["securityContext"].clone()).unwrap_or_default();
-    let setting =
-        |name: &str| context.get(name).unwrap_or(&pod.json["spec"]["securityContext"][name]).clone();
+pub(super) fn for_processes(pod: &Pod, name: &str, allows_ptrace: bool) -> Value {
+    let target = pod.specifications().find(|container| container["name"] == name);
+    let mut context = target.map(|target| target["securityContext"].clone()).unwrap_or_default();
+    let setting = |key: &str| context.get(key).unwrap_or(&pod.json["spec"]["securityContext"][key]).clone();
     if allows_ptrace {
         context = as_root(&["SYS_PTRACE", "DAC_OVERRIDE"]);
     } else if setting("runAsNonRoot") == true && setting("runAsUser").is_null() {
         context["runAsUser"] = NOBODY.into();
     }
-    json!({"securityContext": context, "targetContainerName": pod.main})
+    json!({"securityContext": context, "targetContainerName": name})
 }
 
 /// Adds an ephemeral container to a pod.
@@ -88,16 +88,17 @@ pub(crate) fn network_agent(
     connect(pod, for_network(), latest, executable, cancelled)
 }
 
-/// Starts the agent for kills and pauses.
+/// Starts the agent for kills and pauses of the container `name`.
 pub(crate) fn process_agent(
     pod: &Pod,
+    name: &str,
     allows_ptrace: bool,
     target: &Target,
     latest: &Latest,
     executable: &Path,
     cancelled: &AtomicBool,
 ) -> Result<Agent, String> {
-    let mut container = for_processes(pod, allows_ptrace);
+    let mut container = for_processes(pod, name, allows_ptrace);
     let agent = connect(pod, container.clone(), latest, executable, cancelled)?;
     if allows_ptrace || agent.ask(&Order::Check(target.clone())).is_ok() {
         return Ok(agent);
@@ -122,7 +123,7 @@ fn connect(
         let arguments = ["exec", "--stdin", pod.name(), "--container", name, "--", "rashomon"];
         Agent::connect(requests::task(&arguments, executable))
     };
-    let target = container.get("targetContainerName").and(pod.running(&pod.main));
+    let target = container["targetContainerName"].as_str().and_then(|name| pod.running(name));
     let prefix = format!(
         "rashomon-{:08x}",
         crc32c::crc32c(json!([container, image()?, target]).to_string().as_bytes())

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use super::requests;
 use crate::clock::Clock;
 use crate::command::task::TaskProcess;
+use crate::process::caught_signal::CaughtSignal;
 use crate::process::output::PipeReader;
 
 /// A running `kubectl logs`.
@@ -14,21 +15,25 @@ use crate::process::output::PipeReader;
 pub(crate) struct PodLog {
     process: TaskProcess,
     pub(crate) reader: PipeReader,
+    pub(crate) signal: CaughtSignal,
 }
 
 impl PodLog {
-    /// Appends the output that `arguments` select to `file`, and passes each line to `watch`.
-    pub(crate) fn start(
+    /// Appends the output that `arguments` select to `file`, and passes each line to the function that
+    /// `watch` returns.
+    pub(crate) fn start<Watch: Fn(&str) + Send + 'static>(
         arguments: &[&str],
         executable: &Path,
         file: &Path,
         clock: Clock,
-        watch: impl Fn(&str) + Send + 'static,
+        watch: impl FnOnce(CaughtSignal) -> Watch,
     ) -> io::Result<PodLog> {
         let task = requests::task(&[&["logs"], arguments].concat(), executable);
         let mut process = task.spawn(Stdio::null(), Stdio::piped())?;
         let output = process.child.stdout.take().expect("the command has a pipe");
-        Ok(PodLog { process, reader: PipeReader::watched(output, file, Some(clock), watch)? })
+        let signal = CaughtSignal::default();
+        let reader = PipeReader::watched(output, file, Some(clock), watch(signal.clone()))?;
+        Ok(PodLog { process, reader, signal })
     }
 
     pub(crate) fn has_ended(&mut self) -> bool {

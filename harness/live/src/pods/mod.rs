@@ -6,11 +6,13 @@ mod log;
 mod requests;
 mod ephemeral;
 mod survey;
+mod lease;
 
 pub use ephemeral::set_agent_image;
 pub(crate) use ephemeral::{network_agent, process_agent};
+pub use lease::PodLease;
 pub(crate) use log::PodLog;
 pub(crate) use pod::{Ended, Pod};
-pub(crate) use requests::{evict, roll_out};
+pub(crate) use requests::{evict, reason_for_end, roll_out};
 pub use survey::survey_pods;
 pub(crate) use watch::{Latest, Watch};

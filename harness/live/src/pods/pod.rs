@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
@@ -11,8 +12,8 @@ use serde_json::Value;
 #[derive(Clone, Debug)]
 pub(crate) struct Pod {
     pub(super) json: Arc<Value>,
-    /// The name of the container that is the node. The others are sidecars.
-    pub(crate) main: String,
+    /// The names of the containers that are the node.
+    pub(crate) containers: Vec<String>,
 }
 
 /// One run of a container that has ended.
@@ -23,10 +24,15 @@ pub(crate) struct Ended {
     /// `None` if Kubernetes no longer knows it.
     pub(crate) status: Option<ExitStatus>,
     pub(crate) is_out_of_memory: bool,
+    pub(crate) started: Option<SystemTime>,
 }
 
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+pub(super) fn time(value: &Value) -> Option<SystemTime> {
+    humantime::parse_rfc3339(value.as_str()?).ok()
 }
 
 pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
@@ -34,11 +40,11 @@ pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 impl Pod {
-    /// Without a `container`, the main container is the one that `kubectl` would choose.
+    /// Without a `container`, the node is the whole pod.
     pub(super) fn new(json: Value, container: Option<&str>) -> Pod {
-        let default = json["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
-        let main = container.or(default).unwrap_or(text(&json["spec"]["containers"][0]["name"])).to_owned();
-        Pod { json: Arc::new(json), main }
+        let pod = Pod { json: Arc::new(json), containers: Vec::new() };
+        let all = || pod.container_names().map(str::to_owned).collect();
+        Pod { containers: container.map_or_else(all, |name| vec![name.to_owned()]), ..pod }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -64,8 +70,11 @@ impl Pod {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        let mut conditions = elements(&self.json["status"]["conditions"]);
-        conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+        self.readiness().is_some_and(|condition| condition["status"] == "True")
+    }
+
+    fn readiness(&self) -> Option<&Value> {
+        elements(&self.json["status"]["conditions"]).find(|condition| condition["type"] == "Ready")
     }
 
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
@@ -86,15 +95,43 @@ impl Pod {
         Some(deployment.map_or((kind, name), |name| ("Deployment", name)))
     }
 
+    /// The name of the Lease for this pod and its successors. It does not depend on a run's selector.
+    pub(super) fn lease(&self) -> String {
+        let (kind, name) = self.owner().unwrap_or(("Pod", self.name()));
+        format!("rashomon-{}-{name}", kind.to_lowercase())
+    }
+
     /// Whether this pod can take the place of a `former` one.
     pub(crate) fn succeeds(&self, former: &Pod) -> bool {
         let keeps_name = |pod: &Pod| pod.owner().is_some_and(|(kind, _)| kind == "StatefulSet");
         self.name() == former.name() || !keeps_name(self) && !keeps_name(former)
     }
 
-    /// The specification of the main container.
-    pub(super) fn container(&self) -> Option<&Value> {
-        elements(&self.json["spec"]["containers"]).find(|container| container["name"] == *self.main)
+    /// The specifications of the containers that keep running. An init container does that if it is a
+    /// sidecar.
+    pub(super) fn specifications(&self) -> impl Iterator<Item = &Value> {
+        let spec = &self.json["spec"];
+        let sidecars = elements(&spec["initContainers"]).filter(|init| init["restartPolicy"] == "Always");
+        elements(&spec["containers"]).chain(sidecars)
+    }
+
+    pub(crate) fn container_names(&self) -> impl Iterator<Item = &str> {
+        self.specifications().map(|container| text(&container["name"]))
+    }
+
+    /// The names and ids of the node's containers, if all of them run.
+    pub(crate) fn all_running(&self) -> Option<Vec<(&str, &str)>> {
+        self.containers.iter().map(|name| Some((name.as_str(), self.running(name)?))).collect()
+    }
+
+    /// How long it may take to replace the pod: its grace period, and the time it has needed to get ready.
+    pub(crate) fn time_to_replace(&self) -> Duration {
+        let grace = self.json["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or_default();
+        let started =
+            self.statuses().filter_map(|status| time(&status["state"]["running"]["startedAt"])).max();
+        let ready = self.readiness().and_then(|condition| time(&condition["lastTransitionTime"]));
+        let start = ready.zip(started).and_then(|(ready, started)| ready.duration_since(started).ok());
+        Duration::from_secs(grace).saturating_add(start.unwrap_or_default())
     }
 
     fn statuses(&self) -> impl Iterator<Item = &Value> {
@@ -117,6 +154,7 @@ impl Pod {
                 container: text(&status["name"]).to_owned(),
                 status: end["exitCode"].as_i64().map(|code| ExitStatus::from_raw(i32::from(code as u8) << 8)),
                 is_out_of_memory: end["reason"] == "OOMKilled",
+                started: time(&end["startedAt"]),
             })
         };
         let all =
@@ -155,6 +193,22 @@ mod tests {
         assert!(!pod("b", "StatefulSet").succeeds(&pod("a", "StatefulSet")));
         assert!(pod("b", "ReplicaSet").succeeds(&pod("a", "ReplicaSet")));
         assert_eq!(pod("a", "ReplicaSet").owner(), Some(("Deployment", "db")));
+    }
+
+    #[test]
+    fn the_node_runs_when_its_containers_and_sidecars_do() {
+        let running = |name: &str| json!({"name": name, "containerID": name, "state": {"running": {}}});
+        let json = json!({
+            "spec": {
+                "initContainers": [{"name": "migrate"}, {"name": "proxy", "restartPolicy": "Always"}],
+                "containers": [{"name": "helper"}, {"name": "db"}],
+            },
+            "status": {"containerStatuses": [running("helper"), running("db")]},
+        });
+        let whole = Pod::new(json.clone(), None);
+        assert_eq!(whole.containers, ["helper", "db", "proxy"]);
+        assert_eq!(whole.all_running(), None);
+        assert_eq!(Pod::new(json, Some("db")).all_running(), Some(vec![("db", "db")]));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::Path;
 use rashomon_system_file::Pods;
 use serde_json::{Value, json};
 
-use super::pod::{Pod, elements};
+use super::pod::{Ended, Pod, elements, text, time};
 use crate::command::Task;
 use crate::command::line::CommandLine;
 use crate::kubectl;
@@ -39,6 +39,17 @@ pub(crate) fn evict(pod: &Pod, is_dry_run: bool) -> Result<(), String> {
         "deleteOptions": {"preconditions": {"uid": pod.uid()}},
     });
     run(&["create", "--raw", &path, "--filename=-"], Some(&eviction.to_string())).map(drop)
+}
+
+/// Why the kubelet has ended a container, such as `Container db failed liveness probe, will be restarted`.
+pub(crate) fn reason_for_end(pod: &Pod, ended: &Ended) -> Result<Option<String>, String> {
+    let selector = format!("involvedObject.uid={},reason=Killing", pod.uid());
+    let events = get(&["events", "--field-selector", &selector])?;
+    let is_about = |event: &&Value| {
+        text(&event["involvedObject"]["fieldPath"]).ends_with(&format!("{{{}}}", ended.container))
+            && ended.started.is_some_and(|started| time(&event["lastTimestamp"]) > Some(started))
+    };
+    Ok(elements(&events["items"]).filter(is_about).last().map(|event| text(&event["message"]).to_owned()))
 }
 
 /// Begins to replace the pods of an object such as `Deployment/api`.

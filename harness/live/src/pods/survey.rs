@@ -45,8 +45,10 @@ fn survey(role: &Pods) -> Result<Survey, String> {
     let mut pods = requests::list(role)?;
     pods.retain(Pod::is_active);
     for pod in &pods {
-        let problem = if pod.container().is_none() {
-            format!("has no container `{}`", pod.main)
+        let problem = if let Some(name) = &role.container
+            && pod.container_names().all(|other| other != name)
+        {
+            format!("has no container `{name}`")
         } else if pod.ipv4().is_none() && !pod.addresses().is_empty() {
             "has no IPv4 address, which the clients need".to_owned()
         } else if std::env::var("HOSTNAME").is_ok_and(|own| own == pod.name()) {
@@ -66,7 +68,8 @@ fn survey(role: &Pods) -> Result<Survey, String> {
             PodPermissions { refusals, ..PodPermissions::default() }
         }
     };
-    Ok((pods, permissions))
+    let leases = pods.iter().map(Pod::lease).collect();
+    Ok((pods, PodPermissions { leases, ..permissions }))
 }
 
 fn check_label(namespace: &str) -> Result<(), String> {
@@ -89,8 +92,11 @@ fn try_faults(pods: &[Pod]) -> PodPermissions {
         None => Ok(()),
     };
     let add = |container| ephemeral::add(pod, "rashomon", container, true);
-    let allows_ptrace = add(ephemeral::for_processes(pod, true)).is_ok();
-    let pause = if allows_ptrace { Ok(()) } else { add(ephemeral::for_processes(pod, false)) };
+    let add_to_all = |allows_ptrace| {
+        pod.containers.iter().try_for_each(|name| add(ephemeral::for_processes(pod, name, allows_ptrace)))
+    };
+    let allows_ptrace = add_to_all(true).is_ok();
+    let pause = if allows_ptrace { Ok(()) } else { add_to_all(false) };
     let kill =
         unless(|pod| pod.json["spec"]["restartPolicy"] == "Never", "would not restart").and(pause.clone());
     let partition =
@@ -114,7 +120,7 @@ fn try_faults(pods: &[Pod]) -> PodPermissions {
         (FaultKind::Partition, partition.and(exec)),
     ];
     let refusals = results.into_iter().filter_map(|(kind, result)| Some((kind, result.err()?))).collect();
-    PodPermissions { refusals, rollouts, allows_ptrace }
+    PodPermissions { refusals, rollouts, allows_ptrace, ..PodPermissions::default() }
 }
 
 /// The owners of these pods, if their rollouts replace all of the pods and no others.

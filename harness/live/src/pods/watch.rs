@@ -22,11 +22,11 @@ const MAX_OUTAGE: Duration = Duration::from_secs(20);
 pub(crate) struct Latest(Arc<Mutex<Vec<Pod>>>);
 
 impl Latest {
-    /// The state of a pod now, if its main container has kept running.
+    /// The state of a pod now, if the node's containers have kept running.
     pub(crate) fn unchanged(&self, pod: &Pod) -> Option<Pod> {
         let pods = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = pods.iter().find(|other| other.uid() == pod.uid() && other.is_active())?;
-        (now.running(&pod.main)? == pod.running(&pod.main)?).then(|| now.clone())
+        (now.all_running()? == pod.all_running()?).then(|| now.clone())
     }
 }
 

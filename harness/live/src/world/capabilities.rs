@@ -89,9 +89,13 @@ impl Diagnostics for LiveWorld {
     fn last_output(&self, node: NodeId) -> String {
         let client = excerpt("the standard error of the client", &self.clients.last_lines(node));
         let state = &self.states[&node];
-        let of_pod = state.pod.log.as_ref().map(|log| log.reader.last_lines(Duration::ZERO));
+        let of_pod = state.pod.last_lines();
         let lines = state.lifecycle.process().map(NodeProcess::last_lines).or(of_pod).unwrap_or_default();
         client + &excerpt(&format!("the end of the log of {node}"), &lines)
+    }
+
+    fn awaited(&self) -> Option<String> {
+        self.awaited_pod()
     }
 
     fn damaged(&self) -> Vec<NodeId> {

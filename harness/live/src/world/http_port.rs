@@ -36,8 +36,15 @@ impl LiveWorld {
         for node in self.nodes.clone() {
             let context = NodeContext { program: &program, addresses: &addresses, run: &run, node };
             if context.role().clients && program.client.needs_http_port() {
-                let port = self.find_http_port(context, interrupted)?;
-                tracing::info!("{node} answers HTTP on port {port}");
+                let mut ports = adapter.ports();
+                let served = context.role().serves.as_ref();
+                ports.retain(|kind, _| served.is_none_or(|served| served.iter().any(|own| own == kind)));
+                // A node is not probed if each of its requests has a port.
+                let port = match ports.into_values().min().flatten() {
+                    Some(port) => port,
+                    None => self.find_http_port(context, interrupted)?,
+                };
+                tracing::info!("{node} gets requests on port {port}");
                 let server = AnyServer::of_adapter(adapter, context, &self.client_state, Some(port));
                 self.clients
                     .replace_server(node, server.map_err(|reason| WorldError::Node { node, reason })?);

@@ -538,6 +538,7 @@ impl World for LiveWorld {
 
     fn end_warm_up(&mut self) -> Result<(), WorldError> {
         self.client_state.end_warm_up();
+        self.pods.warmed_up = Some(self.clock.now());
         self.stop_observing_localhosts();
         self.sync_first_starts()
     }

@@ -472,7 +472,7 @@ impl LiveWorld {
         self.pods.closing.clear();
         for state in self.states.values_mut() {
             state.agents = super::remote::Agents::default();
-            self.threads.extend(state.pod.log.take().map(|log| log.reader.into_thread()));
+            self.threads.extend(state.pod.take_logs().map(|log| log.reader.into_thread()));
             if let Some(mut check) = state.health_check.take() {
                 check.finish().or_log("ending a health check");
             }

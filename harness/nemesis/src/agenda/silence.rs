@@ -1,4 +1,5 @@
-//! Postpones the trials with partitions, for as long as their nodes have exchanged no message.
+//! Postpones the trials that would show nothing: partitions, for as long as their nodes have exchanged no
+//! message, and all trials of a service, for as long as it is unobserved.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +12,33 @@ use crate::trials::Trial;
 pub(crate) struct Silence {
     /// The nodes that have exchanged no message with another node.
     pub(crate) nodes: BTreeSet<NodeId>,
-    pub(crate) postponed: Vec<Trial>,
+    /// The roles whose absence the test has not noticed.
+    pub(crate) unobserved: BTreeSet<String>,
+    postponed: Vec<Trial>,
     /// Whether storms and mixed trials leave partitions out too.
     is_total: bool,
 }
 
 impl Silence {
+    /// The names of the trials that are postponed because their nodes are silent.
+    pub(crate) fn left_out(&self) -> Vec<String> {
+        self.postponed.iter().filter(|trial| !self.is_unobserved(trial)).map(Trial::to_string).collect()
+    }
+
+    fn is_unobserved(&self, trial: &Trial) -> bool {
+        match trial {
+            Trial::Alone(_, Some(role)) | Trial::Together(_, Some(role)) | Trial::Long(_, role) => {
+                self.unobserved.contains(role)
+            }
+            Trial::Link(one, other) => self.unobserved.contains(one) || self.unobserved.contains(other),
+            _ => false,
+        }
+    }
+
     pub(super) fn rules_out(&self, trial: &Trial, roles: &Roles) -> bool {
         let is_silent = |role| roles.nodes(role).iter().all(|node| self.nodes.contains(node));
         match trial {
+            _ if self.is_unobserved(trial) => true,
             Trial::Alone(FaultKind::Partition, Some(role)) => is_silent(role),
             Trial::Link(one, other) => is_silent(one) || is_silent(other),
             Trial::FailoverDuring { fault: FaultKind::Partition, .. } => self.is_total,
@@ -34,6 +53,9 @@ impl Agenda {
         // If partitions are all that was asked for, no other trial could use their time.
         if self.kinds == [FaultKind::Partition] || !self.options.only.is_empty() {
             self.silence.nodes.clear();
+        }
+        if !self.options.only.is_empty() {
+            self.silence.unobserved.clear();
         }
         let is_total = roles.fault_targets().iter().all(|node| self.silence.nodes.contains(node));
         if std::mem::replace(&mut self.silence.is_total, is_total) != is_total {

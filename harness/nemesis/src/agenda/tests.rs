@@ -10,6 +10,7 @@ struct Runs {
     roles: Roles,
     budget_end: Time,
     calls: BTreeSet<(String, String)>,
+    unobserved: BTreeSet<String>,
 }
 
 impl Runs {
@@ -23,6 +24,7 @@ impl Runs {
             roles,
             budget_end: Time::MAX,
             calls: BTreeSet::new(),
+            unobserved: BTreeSet::new(),
         }
     }
 
@@ -36,11 +38,12 @@ impl Runs {
 
     /// The names of the trials of one more run, with this time limit.
     fn run(&mut self, seconds: u64) -> Vec<String> {
-        let Runs { plan, nodes, roles, budget_end, calls } = self;
+        let Runs { plan, nodes, roles, budget_end, calls, unobserved } = self;
         let rng = &mut Seed(1).rng();
         let limit = Duration::from_secs(seconds);
         let mut agenda = Agenda::new(plan, plan.adaptive().unwrap(), roles, limit, rng);
         agenda.observe_calls(calls);
+        agenda.silence.unobserved.clone_from(unobserved);
         agenda.set_deadline(*budget_end, false);
         let cluster = Cluster { nodes, roles, running: nodes, leader: None, source: None };
         let mut now = Time::ZERO;
@@ -227,4 +230,12 @@ fn a_search_holds_threads_before_its_queue_is_empty() {
     search.plan.kinds.push(FaultKind::Preempt);
     let names = search.run(300);
     assert_eq!(names[3..6], ["quiet minute", "preempt", "kill worker"], "{names:?}");
+}
+
+#[test]
+fn an_unobserved_service_gets_no_trials() {
+    for search in [false, true] {
+        let names = Runs { unobserved: ["worker".into()].into(), ..Runs::of_services(search) }.run(300);
+        assert!(count(&names, "worker") == 0 && count(&names, "app") >= 3, "{names:?}");
+    }
 }

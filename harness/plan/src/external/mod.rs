@@ -110,6 +110,9 @@ pub trait ExternalProgram {
     /// The command to suggest for creating a system file, if the user has given only a Compose file.
     fn new_command(&self) -> Option<&str>;
 
+    /// Whether this type of request goes to a published port of a Compose file that may not speak HTTP.
+    fn is_guess(&self, kind: &str) -> bool;
+
     /// Appends advice to an error message, if the user has no system file in which to fix the error.
     fn with_advice(&self, reason: &str) -> String;
 

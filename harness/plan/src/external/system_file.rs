@@ -156,6 +156,10 @@ impl ExternalProgram for Program {
         self.new_command.as_deref()
     }
 
+    fn is_guess(&self, kind: &str) -> bool {
+        Program::is_guess(self, kind)
+    }
+
     fn with_advice(&self, reason: &str) -> String {
         Program::with_advice(self, reason)
     }

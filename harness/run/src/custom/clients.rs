@@ -248,6 +248,10 @@ impl Workload for Clients {
         Ok(())
     }
 
+    fn leave_out(&mut self, f: &str) {
+        Arc::make_mut(&mut self.workload).operations.retain(|operation| operation.name != f);
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |operation: &CustomOperation| {
             let mut requests = vec![Body::new()];

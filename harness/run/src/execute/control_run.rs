@@ -142,6 +142,7 @@ mod tests {
                 refused: 0,
                 name: String::new(),
                 is_quiet: false,
+                is_special: false,
                 from,
                 until: Time::MAX,
                 has_passed: true,

@@ -92,6 +92,7 @@ impl Observer for Follower<'_> {
             | Event::Healed(_)
             | Event::Trial(_)
             | Event::FreshCluster
+            | Event::Waiting(_)
             | Event::Problem(_) => {}
         }
         self.observer.event(event);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
@@ -9,7 +10,7 @@ use rashomon_core::{
     AnyProbe, DataLoss, DiskKind, FaultKind, Need, NodeId, ProbeKind, Roles, RunId, Validity, WorldError,
 };
 use rashomon_live::logging::{self, OrLog};
-use rashomon_live::{Config, LiveWorld, Traps};
+use rashomon_live::{Config, LiveWorld, PodLease, Traps};
 use rashomon_plan::{Nemesis, Plan, SystemKind};
 use rashomon_results::RunFolder;
 
@@ -19,7 +20,7 @@ use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
 use crate::interpreter::shell::language::{Console, Language};
-use crate::progress::{Logged, Observer};
+use crate::progress::{Event, Logged, Observer};
 
 /// Runs the commands of a console against real processes. Of the plan's workload, only the closing phase and
 /// the final reads are used.
@@ -42,6 +43,13 @@ pub(super) fn run(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Result<FinishedRun, RunError> {
+    let lease = match plan.system.kind.program() {
+        Some(program) => {
+            PodLease::acquire(program, interrupted, &mut |text| observer.event(&Event::Waiting(text)))
+                .map_err(RunError::Lease)?
+        }
+        None => None,
+    };
     let folder = RunFolder::create_fresh(&settings.out, &plan.system.name)?;
     rashomon_system_file::secrets::keep_path(&settings.out.join(&plan.system.name));
     let _log = settings.host.is_real().then(|| start_log(&folder)).transpose()?;
@@ -49,9 +57,14 @@ pub(super) fn run(
         plan.system.kind.program().and_then(|program| {
             CustomTest::new(program, &plan.workload, folder.path(), &settings.executable)
         });
-    let subject = custom.map_or_else(|| Subject::of(plan, false), Subject::custom);
+    let mut subject = custom.map_or_else(|| Subject::of(plan, false), Subject::custom);
+    let is_shell = shell.is_some();
+    // In a shell, the user chooses the keys.
+    if plan.is_exclusive() && !is_shell {
+        subject.clients.start_keys_at(unused_key());
+    }
     // A shell may inject any fault.
-    let kinds = if shell.is_some() { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
+    let kinds = if is_shell { plan.possible_kinds().into_iter().collect() } else { plan.kinds() };
     let subject = Subject { repeats, shell, ..subject };
     let mut follower;
     let observer = if settings.full_length {
@@ -96,6 +109,8 @@ pub(super) fn run(
                 disk,
                 traps: if program.is_some() { traps(plan, &kinds, disk) } else { Traps::ALL },
                 kinds: kinds.iter().copied().collect(),
+                lease: lease.clone(),
+                time_limit: if is_shell { Duration::MAX } else { plan.time_limit },
                 copies_data: plan.measure.is_none(),
                 policy,
                 ready_timeout,
@@ -174,6 +189,15 @@ fn traps(plan: &Plan, kinds: &BTreeSet<FaultKind>, disk: Option<DiskKind>) -> Tr
         syncs: acts_on_syncs(plan, kinds) || counts_syncs || is_fuse && kinds.contains(&FaultKind::PowerOff),
         clocks: kinds.contains(&FaultKind::Clock),
     }
+}
+
+/// A number above all keys of earlier runs, which use far fewer than 100 keys in a millisecond. It cannot come
+/// from the seed, because a seed may be repeated.
+///
+/// It has at most 14 digits until 2056, so it stays exact in programs that have only floating-point numbers.
+fn unused_key() -> u64 {
+    const YEAR_2025: Duration = Duration::from_hours(482_136);
+    (SystemTime::UNIX_EPOCH + YEAR_2025).elapsed().unwrap_or_default().as_millis() as u64 * 100
 }
 
 /// The id of a new run.

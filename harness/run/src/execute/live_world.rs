@@ -31,7 +31,7 @@ impl RunWorld for LiveWorld {
 
     fn add_facts(&self, record: &mut Record) {
         add_log_findings(self.logs(), record);
-        record.notes.extend(self.pod_notes().map(|text| Note::new(NoteKind::Scope, text.clone())));
+        record.notes.extend(self.pod_notes().map(|text| Note::new(NoteKind::Pods, text.clone())));
         record.notes.extend(self.localhost_hints().into_iter().map(|hint| Note::new(NoteKind::Advice, hint)));
     }
 

@@ -141,6 +141,9 @@ pub enum RunError {
         /// The folder with the nodes' output.
         folder: PathBuf,
     },
+    /// Another run is using the same pods, or the cluster does not grant their Lease.
+    #[error("{0}")]
+    Lease(String),
     /// The world may have caused a failure of the system, so the run has no verdict.
     #[error("{source}\nthe run has no verdict; its output is in {}", folder.display())]
     World {
@@ -165,6 +168,7 @@ impl RunError {
         matches!(
             self,
             RunError::NoService { .. }
+                | RunError::Lease(_)
                 | RunError::Start { source: WorldError::Node { .. }, .. }
                 | RunError::World { source: WorldError::Node { .. }, .. }
         )

@@ -1,8 +1,9 @@
-//! Generates the test for a Compose file that has no system file, by guessing which service answers the
+//! Generates the test for a Compose file that has no system file, by guessing which services answer the
 //! users' HTTP requests.
 //!
 //! Users want to test their own code. So services with `build` and the proxies in front of them are
-//! preferred, and dashboards are never chosen.
+//! preferred, and dashboards are never chosen. The best service must answer. The other published ports get
+//! requests if they do.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,7 @@ const TOOLS: &str = "flower adminer pgadmin pgweb phpmyadmin mongo-express comma
 const SECONDARY: &str = "frontend client ui static docs dashboard admin monitor health worker";
 /// Words in the images of databases and brokers, whose HTTP ports are for administration.
 const STORES: &str = "postgres postgresql postgis mysql mariadb mongo mongodb redis valkey memcached rabbitmq \
-    kafka zookeeper etcd nats cassandra redpanda";
+    kafka zookeeper etcd nats cassandra redpanda elasticsearch opensearch minio";
 /// Words in the names of services that usually run once.
 const JOBS: &str = "init initdb migrate migrator migration migrations setup seed seeder bootstrap prestart";
 
@@ -131,14 +132,30 @@ fn needed(service: &Service, all: &[Service]) -> usize {
     found.len()
 }
 
-/// The service that gets the requests.
+/// The services that may answer the requests of users.
+fn servers(all: &[Service]) -> impl DoubleEndedIterator<Item = &Service> {
+    let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
+    all.iter().filter(move |one| one.keys.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one))
+}
+
+/// The published ports that may speak HTTP, except for the one on which the `front` is expected to answer.
+fn other_ports<'a>(all: &'a [Service], front: &Service) -> Vec<(&'a str, u16)> {
+    let mut ports = BTreeSet::new();
+    for service in servers(all).filter(|service| service.refused.is_empty()) {
+        ports.extend(service.options.published.iter().map(|(_, port)| (service.role.as_str(), *port)));
+    }
+    let is_home = |role: &str, port| role == front.role && Some(port) == front.http_port();
+    ports
+        .into_iter()
+        .filter(|(role, port)| !OTHER_PROTOCOLS.contains(port) && !is_home(role, *port))
+        .collect()
+}
+
+/// The service that must answer requests.
 fn front(all: &[Service]) -> Option<&Service> {
     let is_own = |service: &Service| all.iter().any(|other| other.is_built && other.image == service.image);
-    let is_store = |service: &Service| service.has_image(STORES) && !service.has_image("app api web server");
-    let servers =
-        all.iter().filter(|one| one.keys.count > 0 && !one.is_job() && !one.is_tool() && !is_store(one));
     // Skip a proxy that cannot run. Requests can go directly to a service behind it.
-    let servers = servers.filter(|one| one.refused.is_empty() || !one.is_one_of(PROXIES));
+    let servers = servers(all).filter(|one| one.refused.is_empty() || !one.is_one_of(PROXIES));
     // The image may open a port that the Compose file does not mention.
     let may_answer =
         |one: &&Service| one.http_port().is_some() || one.ports.is_empty() && !has_word(&one.role, SECONDARY);
@@ -201,31 +218,43 @@ impl Project {
         let service = front(&self.services)?;
         // If the health check has a URL with this port, the port is known to speak HTTP and needs no probing.
         let health = service.health_url().filter(|(port, _)| service.http_port() == Some(*port));
-        let address = match health {
-            Some((port, _)) => {
-                let outside = service.options.published_as(port).unwrap_or(port);
-                format!("base = \"http://{{ip}}:{port}\"\nheaders.Host = \"localhost:{outside}\"")
-            }
-            None => "base = \"http://{ip}:{http-port}\"".to_owned(),
-        };
-        let health = health.filter(|(_, path)| path != "/");
-        let health = health.map(|(_, path)| format!("health = {{ get = \"{path}\" }}\n")).unwrap_or_default();
+        let port = health.as_ref().map(|(port, _)| format!(", port = {port}")).unwrap_or_default();
+        let mut requests = vec![(service.role.as_str(), "home".to_owned(), format!("\"/\"{port}"))];
+        if let Some((_, path)) = health.filter(|(_, path)| path != "/") {
+            requests.push((&service.role, "health".to_owned(), format!("\"{path}\"{port}")));
+        }
+        for (role, port) in other_ports(&self.services, service) {
+            requests.push((role, format!("{role}-{port}"), format!("\"/\", port = {port}")));
+        }
+        let roles: BTreeSet<&str> = requests.iter().map(|(role, ..)| *role).collect();
+        let mut lines = Vec::new();
+        for role in roles.iter().filter(|_| roles.len() > 1) {
+            let own = requests.iter().filter(|(server, ..)| server == role);
+            let names: Vec<&String> = own.map(|(_, name, _)| name).collect();
+            lines.push(format!("roles.{role}.serves = {names:?}\n"));
+        }
+        if !lines.is_empty() {
+            lines
+                .insert(0, "# Which service gets which request. Add each new request here too.\n".to_owned());
+        }
+        let serves = lines.concat();
+        let requests = requests.iter().map(|(_, name, get)| format!("{name} = {{ get = {get} }}\n"));
+        let requests = requests.collect::<Vec<_>>().concat();
         Some(format!(
-            r#"{}defaults = {{ rate = 20, concurrency = 1 }}
+            r#"{}{serves}defaults = {{ rate = 20, concurrency = 1 }}
 
 # Each request must succeed again after every fault. Add requests that need your other services.
 [client.http]
-{address}
+base = "http://{{ip}}:{{http-port}}"
 timeout = "3s"
 any-status = true
-home = {{ get = "/" }}
-{health}
+{requests}
 # This checks no data. Your own tests can, and so can the workloads of `rashomon list workloads`.
 # [tests]
 # load = "locust --headless --run-time 5s"
 # verify = "pytest tests/e2e"
 "#,
-            self.file_head(name, compose, "recovery", &[&service.role])
+            self.file_head(name, compose, "recovery", &Vec::from_iter(roles))
         ))
     }
 }
@@ -280,6 +309,17 @@ mod tests {
             all[name] = keys;
             assert_eq!(chosen(&all), expected, "with {name}");
         }
+    }
+
+    #[test]
+    fn the_other_published_ports_get_requests_too() {
+        let all = read(&json!({
+            "edge": service("nginx:1", &[80, 443, 81], &[]),
+            "api": service("", &[8000, 9229], &["db"]),
+            "db": service("postgres:17", &[5432], &[]),
+            "sql": service("adminer", &[8080], &["db"]),
+        }));
+        assert_eq!(other_ports(&all, front(&all).unwrap()), [("api", 8000), ("edge", 81)]);
     }
 
     #[test]

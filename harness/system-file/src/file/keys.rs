@@ -101,7 +101,7 @@ keys! {
         "pods": Text, "instead of `command`: the label selector of pods that run already, such as \
             `\"app=etcd\"`",
             link "pods that run already" => "remote.md#pods";
-        "container": Text, "with `pods`: the container that is the node [the pod's default container]";
+        "container": Text, "with `pods`: the container that is the node [the whole pod]";
         "clients": Flag, "`false` if clients send no requests to these nodes [true]";
         "serves": TEXTS, "the types of the requests that these nodes get, such as `[\"ledger\"]` [all]";
         "after": TEXTS, "the roles that must be ready before these nodes start. This applies to the first \

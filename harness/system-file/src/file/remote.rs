@@ -1,6 +1,6 @@
 //! The keys of a role whose nodes run already: `hosts` and `pods`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_adapters::Template;
 use rashomon_adapters::fields::{Field, ProgramError, Table};
@@ -15,7 +15,7 @@ use super::launch::{Common, Launch, LogPatterns, MAX_NODES, count};
 pub struct Pods {
     /// The label selector.
     pub selector: String,
-    /// The container that is the node, if the file names it.
+    /// The container that is the node, if the file names one. Otherwise the whole pod is.
     pub container: Option<String>,
     /// The number of pods, if the file states it.
     pub count: Option<u16>,
@@ -33,6 +33,8 @@ pub struct PodPermissions {
     pub refusals: BTreeMap<FaultKind, String>,
     /// The objects whose rollouts restart exactly these pods, such as `StatefulSet/etcd`.
     pub rollouts: Vec<String>,
+    /// The names of the Leases that a run must hold to use these pods.
+    pub leases: BTreeSet<String>,
     /// Whether an agent may run as root with `SYS_PTRACE`.
     pub allows_ptrace: bool,
 }

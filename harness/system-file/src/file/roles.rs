@@ -27,7 +27,7 @@ pub struct Role {
     pub launch: Launch,
     pub clients: bool,
     /// The request types that the role serves; `None` for all.
-    pub(crate) serves: Option<Vec<String>>,
+    pub serves: Option<Vec<String>>,
     pub faults: bool,
     pub first_start_faults: bool,
     /// Whether a key or a file of the role names `{shared}`.

@@ -73,6 +73,8 @@ pub enum NoteKind {
     SilentConnections,
     /// A node exited in an allowed way and was restarted.
     Exits,
+    /// Kubernetes has restarted or kept a pod on its own, or a part of a pod was not tested.
+    Pods,
     /// An inconclusive run was repeated without the suspected cause of its failure.
     ControlRun,
     /// After a failure, the test continued with a fresh cluster.
@@ -129,6 +131,7 @@ impl NoteKind {
         match self {
             // These notes give evidence or report something unexpected, so they are always shown.
             NoteKind::ControlRun
+            | NoteKind::Pods
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog
             | NoteKind::LogErrors

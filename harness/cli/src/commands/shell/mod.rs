@@ -79,6 +79,7 @@ impl Observer for Messages {
             | Event::Tick(_) => return,
             Event::Phase(phase) => return errln!("{}", phase.title()),
             Event::Violation(text) => format!("violation: {text}"),
+            Event::Waiting(text) => format!("waiting for {text}"),
             Event::Problem(text) => format!("problem: {text}"),
         };
         match &self.printer {

@@ -36,8 +36,9 @@ pub(crate) struct Agents {
 enum Connection {
     #[default]
     None,
-    Starting(Job<Agent>),
-    Open(Agent),
+    Starting(Job<Vec<(Agent, Target)>>),
+    /// The processes of a pod have one agent for each container.
+    Open(Vec<(Agent, Target)>),
     Failed(String),
 }
 
@@ -55,13 +56,13 @@ impl Agents {
         connection
     }
 
-    /// The agent, if it has started.
-    pub(super) fn open(&mut self, purpose: Purpose) -> Option<&mut Agent> {
-        if let Connection::Open(agent) = self.connection(purpose) { Some(agent) } else { None }
+    /// The agents, if they have started.
+    pub(super) fn open(&mut self, purpose: Purpose) -> Option<&[(Agent, Target)]> {
+        if let Connection::Open(agents) = self.connection(purpose) { Some(agents) } else { None }
     }
 
-    /// Drops what belonged to the former container of a pod.
-    pub(super) fn forget_container(&mut self) {
+    /// Drops what belonged to the former containers of a pod.
+    pub(super) fn forget_containers(&mut self) {
         self.processes = Connection::None;
         self.is_killing = false;
         if self.open(Purpose::Network).is_none() {
@@ -74,19 +75,6 @@ impl LiveWorld {
     /// Whether agents inject the faults of this node.
     pub(crate) fn has_agent(&self, node: NodeId) -> bool {
         self.context(node).is_some_and(|context| context.role().launch.has_agent())
-    }
-
-    /// The processes of a node, if it has any.
-    pub(super) fn target(&self, node: NodeId) -> Option<Target> {
-        let context = self.context(node)?;
-        if let Launch::Hosts(_, Some(control)) = &context.role().launch {
-            return Some(Target::Host {
-                find: context.expand(&control.find),
-                start: context.expand(&control.start),
-            });
-        }
-        // An id has the form `containerd://ID`.
-        Some(Target::Container(self.states[&node].pod.container.as_ref()?.rsplit('/').next()?.to_owned()))
     }
 
     /// Begins to start the agents that the plan needs at a node.
@@ -128,29 +116,45 @@ impl LiveWorld {
         let is_needed = match self.state_mut(node).agents.connection(purpose) {
             Connection::None | Connection::Failed(_) => true,
             Connection::Starting(_) => false,
-            Connection::Open(agent) => agent.has_ended(),
+            Connection::Open(agents) => agents.iter_mut().any(|(agent, _)| agent.has_ended()),
         };
-        let (true, Some(context), Some(target)) = (is_needed, self.context(node), self.target(node)) else {
-            return;
-        };
+        let Some(context) = self.context(node).filter(|_| is_needed) else { return };
         let state = &self.states[&node];
         let job = match (&context.role().launch, state.pod.pod.clone()) {
             (Launch::Hosts(_, Some(control)), _) => {
                 let mut task = self.task(context, &control.agent);
                 task.processes = Processes::Harness;
-                Job::start(&state.machine, move |_| checked(Agent::connect(task)?, purpose, target))
+                let (find, start) = (context.expand(&control.find), context.expand(&control.start));
+                Job::start(&state.machine, move |_| {
+                    Ok(vec![checked(Agent::connect(task)?, purpose, Target::Host { find, start })?])
+                })
             }
-            (Launch::Pods(role), Some(pod)) => {
+            (Launch::Pods(role), Some(pod)) if pod.all_running().is_some() => {
                 let allows_ptrace = role.permissions.allows_ptrace;
                 let (latest, executable) = (state.pod.latest.clone(), self.config.executable.clone());
                 Job::start(&state.machine, move |cancelled| {
-                    let agent = match purpose {
-                        Purpose::Network => pods::network_agent(&pod, &latest, &executable, cancelled),
-                        Purpose::Processes => {
-                            pods::process_agent(&pod, allows_ptrace, &target, &latest, &executable, cancelled)
+                    let running = pod.all_running().ok_or("a container of its pod does not run")?;
+                    let wanted = if purpose == Purpose::Network { 1 } else { running.len() };
+                    let start = |(name, id): (&str, &str)| {
+                        // An id has the form `containerd://ID`.
+                        let target = Target::Container(id.rsplit('/').next().unwrap_or(id).to_owned());
+                        if purpose == Purpose::Network {
+                            let agent = pods::network_agent(&pod, &latest, &executable, cancelled)?;
+                            return checked(agent, purpose, target);
                         }
+                        pods::process_agent(
+                            &pod,
+                            name,
+                            allows_ptrace,
+                            &target,
+                            &latest,
+                            &executable,
+                            cancelled,
+                        )
+                        .and_then(|agent| checked(agent, purpose, target))
+                        .map_err(|reason| format!("the container `{name}`: {reason}"))
                     };
-                    checked(agent?, purpose, target)
+                    running.into_iter().take(wanted).map(start).collect()
                 })
             }
             _ => return,
@@ -166,12 +170,18 @@ impl LiveWorld {
         }
     }
 
-    /// Sends an order, and returns its result. That is 0 if the agent has ended with the node's container.
-    pub(super) fn ask(&mut self, node: NodeId, purpose: Purpose, order: &Order) -> Result<u64, WorldError> {
+    /// Sends an order to each agent, and returns the sum of the results. That is 0 if an agent has ended with
+    /// its container.
+    pub(super) fn ask(
+        &mut self,
+        node: NodeId,
+        purpose: Purpose,
+        order: impl Fn(&Target) -> Order,
+    ) -> Result<u64, WorldError> {
         let state = self.state_mut(node);
         let connection = state.agents.connection(purpose);
         let result = match connection {
-            Connection::Open(agent) => agent.ask(order),
+            Connection::Open(agents) => agents.iter().map(|(agent, target)| agent.ask(&order(target))).sum(),
             Connection::Failed(reason) => Err(reason.clone()),
             Connection::None | Connection::Starting(_) => Ok(0),
         };
@@ -191,7 +201,7 @@ impl LiveWorld {
 }
 
 /// Returns the agent if it is able to inject its faults.
-fn checked(agent: Agent, purpose: Purpose, target: Target) -> Result<Agent, String> {
+fn checked(agent: Agent, purpose: Purpose, target: Target) -> Result<(Agent, Target), String> {
     if purpose == Purpose::Network {
         // No packet comes from the broadcast address.
         for sources in [vec![Ipv4Addr::BROADCAST.into()], Vec::new()] {
@@ -202,9 +212,9 @@ fn checked(agent: Agent, purpose: Purpose, target: Target) -> Result<Agent, Stri
             Target::Host { .. } => "`find` prints the id of no running process",
             Target::Container(_) => "the agent sees no process of the container",
         };
-        if agent.ask(&Order::Check(target))? == 0 {
+        if agent.ask(&Order::Check(target.clone()))? == 0 {
             return Err(reason.to_owned());
         }
     }
-    Ok(agent)
+    Ok((agent, target))
 }

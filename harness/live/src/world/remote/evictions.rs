@@ -39,19 +39,32 @@ impl LiveWorld {
     }
 
     /// Begins a rollout in place of the next turns of a rolling restart, if it restarts exactly the same
-    /// nodes. Returns whether a rollout or an eviction is under way.
+    /// nodes and is likely to end in time. It cannot be cut short, as evictions can. Returns whether a rollout or an eviction is under way.
     pub(crate) fn roll_out(&mut self) -> bool {
         let Some(&(fault, first)) = self.operational.waiting.front() else { return false };
         if self.awaits_pods(fault) {
             return true;
         }
-        let owners = self.pods_of(first).map(|pods| pods.permissions.rollouts.clone()).unwrap_or_default();
+        let Some(owners) = self.pods_of(first).map(|pods| pods.permissions.rollouts.clone()) else {
+            return false;
+        };
+        let used = self.pods.warmed_up.map_or(Duration::ZERO, |start| self.clock.now().since(start));
+        let Some(left) = self.config.time_limit.checked_sub(used) else {
+            self.drop_turns();
+            return false;
+        };
         let mut roles = self.pods.watches.iter().map(|(_, nodes)| nodes);
         let nodes = roles.find(|nodes| nodes.contains(&first)).cloned().unwrap_or_default();
         let is_due = |node: &NodeId| {
             self.operational.waiting.contains(&(fault, *node)) && self.states[node].is_serving()
         };
         if owners.is_empty() || !nodes.iter().all(is_due) {
+            return false;
+        }
+        let needed = self.time_to_replace(&nodes);
+        if needed > left {
+            let detail = format!("the pods are evicted in turn, since a rollout may take {needed:.0?}");
+            self.count(fault, |impact| impact.details.push(detail));
             return false;
         }
         self.operational.waiting.retain(|(other, node)| *other != fault || !nodes.contains(node));
@@ -64,6 +77,20 @@ impl LiveWorld {
                 Some(Removal { fault, is_rollout: true, request: request.take() });
         }
         true
+    }
+
+    /// How long it may take to replace the pods of these nodes, one after the other.
+    fn time_to_replace(&self, nodes: &[NodeId]) -> Duration {
+        let pods = nodes.iter().filter_map(|node| self.states[node].pod.pod.as_ref());
+        let times = pods.map(|pod| self.pods.time_to_replace.unwrap_or_else(|| pod.time_to_replace()));
+        times.fold(Duration::ZERO, Duration::saturating_add)
+    }
+
+    /// Ends a rolling restart at the time limit.
+    fn drop_turns(&mut self) {
+        for (_, node) in std::mem::take(&mut self.operational.waiting) {
+            self.pods.notes.insert(format!("untested: the rolling restart of {node}, for lack of time"));
+        }
     }
 
     /// Gives up a removal that the cluster has refused.
@@ -85,6 +112,7 @@ impl LiveWorld {
 
     pub(super) fn pod_deleted(&mut self, node: NodeId, pod: &Pod) {
         self.pods.changed = self.clock.now();
+        self.state_mut(node).pod.deleted_at = Some(self.clock.now());
         tracing::info!("the pod {} of {node} is being deleted", pod.name());
         if let Some(Removal { fault, .. }) = self.state_mut(node).pod.removal.take() {
             self.state_mut(node).pod.ended_by = Some(fault);

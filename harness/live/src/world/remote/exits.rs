@@ -6,26 +6,27 @@ use libc::{SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 use rashomon_core::{EndCause, Event, JobsDone, NodeId, ProcessExit, Time, excerpt};
 use rashomon_system_file::{describe, fatal_signal};
 
-use crate::pods::{Ended, Pod, PodLog};
+use super::pods::Container;
+use crate::pods::{self, Ended, Pod, PodLog};
 use crate::process::lifecycle::ProcessState;
 use crate::world::LiveWorld;
 
-/// A pod is in a crash loop after this many failures that no active fault explains. The kubelet's back-off
+/// A container is in a crash loop after this many failures that no active fault explains. The kubelet's back-off
 /// spreads them over more than a minute.
 const CRASH_LOOP: u32 = 5;
 /// How long the last lines of a container may take to arrive.
 const LAST_LINES: Duration = Duration::from_secs(5);
 
-/// The exits of one pod's containers since the last fault began.
+/// The exits of one container of a pod since the last fault began.
 #[derive(Debug, Default)]
 pub(super) struct Exits {
     failures: u32,
-    /// When the node's container would have ended last, if the kubelet never waited.
+    /// When the container would have ended last, if the kubelet never waited.
     last_end: Option<Time>,
 }
 
 impl Exits {
-    /// Records a run of the node's container, and returns when it would have started without back-off. The
+    /// Records a run of the container, and returns when it would have started without back-off. The
     /// judge decides by that time whether a fault may explain the exit.
     fn start_without_back_off(&mut self, started: Time, ended: Time) -> Time {
         let start = self.last_end.map_or(started, |end| end.min(started));
@@ -35,17 +36,24 @@ impl Exits {
 }
 
 impl LiveWorld {
-    /// Handles the end of the container that was a node's process.
-    pub(super) fn container_ended(&mut self, node: NodeId, pod: &Pod, id: String) {
+    /// Handles the end of one of a node's containers. The node is down until all of them run again.
+    pub(super) fn container_ended(&mut self, node: NodeId, pod: &Pod, name: String, container: Container) {
+        let Container { id, log, .. } = container;
         let known = pod.ended().into_iter().find(|ended| ended.id == id);
-        let ended =
-            known.unwrap_or(Ended { id, container: pod.main.clone(), status: None, is_out_of_memory: false });
+        let ended = known.unwrap_or(Ended {
+            id,
+            container: name,
+            status: None,
+            is_out_of_memory: false,
+            started: None,
+        });
         if self.states[&node].lifecycle.is_external() {
             self.trace_end(node, EndCause::Crashed(ended.status.map_or("ended".to_owned(), describe)));
             self.remove_process(node, ProcessState::Killed);
+            // This also ends a pause of the other containers.
+            self.state_mut(node).agents.forget_containers();
         }
         self.witnesses.container_ended();
-        let log = self.state_mut(node).pod.log.take();
         self.report_end(node, pod, &ended, log.as_ref());
         self.pods.closing.extend(log);
     }
@@ -53,24 +61,24 @@ impl LiveWorld {
     /// Reports the end of any container once, unless it was asked for. `log` exists if the world has seen the
     /// container run.
     pub(super) fn report_end(&mut self, node: NodeId, pod: &Pod, ended: &Ended, log: Option<&PodLog>) {
-        let is_main = ended.container == pod.main;
+        let is_of_node = pod.containers.contains(&ended.container);
         let is_own = self.node_of(pod).is_some();
         let is_success = ended.status.is_some_and(|status| status.success());
-        if !self.pods.ended.insert(ended.id.clone()) || is_success && !is_main {
+        if !self.pods.ended.insert(ended.id.clone()) || is_success && !is_of_node {
             return;
         }
         let now = self.clock.now();
         self.pods.changed = now;
-        let signal = |world: &LiveWorld| {
-            let caught = world.states[&node].pod.signal.recent(now).filter(|_| !is_success);
+        let signal = |log: Option<&PodLog>| {
+            let caught = log.and_then(|log| log.signal.recent(now)).filter(|_| !is_success);
             caught.map(|signal| signal.number).or(ended.status.and_then(fatal_signal))
         };
         let is_deleted = pod.is_deleted() || ended.status.is_none() && self.states[&node].pod.is_deleted;
-        if is_deleted && matches!(signal(self), None | Some(SIGTERM | SIGINT | SIGQUIT | SIGKILL)) {
-            if is_main && is_own && signal(self) == Some(SIGKILL) {
-                self.pods
-                    .notes
-                    .insert(format!("{node} did not stop within its grace period, and was killed"));
+        if is_deleted && matches!(signal(log), None | Some(SIGTERM | SIGINT | SIGQUIT | SIGKILL)) {
+            if is_of_node && is_own && signal(log) == Some(SIGKILL) {
+                let name = &ended.container;
+                let text = format!("{node}: `{name}` did not stop within the grace period, and was killed");
+                self.pods.notes.insert(text);
             }
             return;
         }
@@ -82,30 +90,35 @@ impl LiveWorld {
         };
         let lines = log.or(fetched.as_ref()).map(|log| log.reader.last_lines(LAST_LINES)).unwrap_or_default();
         let startup = &self.states[&node].startup;
-        let started = if log.is_some() || !is_main { startup.started_at() } else { now };
+        let started = if log.is_some() || !is_of_node { startup.started_at() } else { now };
         let ready_for = if log.is_some() { startup.ready_for(now) } else { Duration::ZERO };
         // A worker may exit when it has done some jobs, but it must not hold up a rollout for ever.
         let is_replacing = self.states.values().any(|state| state.pod.removal.is_some());
         let may_be_planned = is_success && !ready_for.is_zero() && !is_replacing;
-        let exits = self.pods.exits.entry(pod.uid().to_owned()).or_default();
+        let exits = self.pods.exits.entry((pod.uid().to_owned(), ended.container.clone())).or_default();
         exits.failures += u32::from(!may_be_planned && !self.faults.is_disruptive());
         let is_loop = exits.failures >= CRASH_LOOP;
-        let started = if is_main { exits.start_without_back_off(started, now) } else { started };
-        let ending = ended.status.map_or("ended".to_owned(), describe);
+        let started = if is_of_node { exits.start_without_back_off(started, now) } else { started };
+        let ending = describe_end(pod, ended);
         let report = format!(
-            "{ending}{}{} in the container {} of the pod {}{}",
-            if ended.is_out_of_memory { " (out of memory)" } else { "" },
+            "{ending}{} in the container {} of the pod {}{}",
             if is_loop { " again and again" } else { "" },
             ended.container,
             pod.name(),
             excerpt("the end of its log", &lines)
         );
+        if is_own && self.has_started && !self.pods.hit.contains(&node) {
+            let name = &ended.container;
+            self.pods
+                .notes
+                .insert(format!("{node} was restarted although no fault had hit it: `{name}` {ending}"));
+        }
         tracing::info!("{node} {report}");
         let exit = ProcessExit {
             node,
             started,
             at: now,
-            signal: signal(self),
+            signal: signal(log.or(fetched.as_ref())),
             is_success,
             ready_for,
             has_served: log.is_some() && startup.has_served(),
@@ -122,6 +135,19 @@ impl LiveWorld {
         }
         self.pods.unexcused_exits += 1;
         self.events.push_back(Event::Exit { exit: Box::new(exit), ending, report });
+    }
+}
+
+/// How a container has ended, with the reason that Kubernetes gives.
+fn describe_end(pod: &Pod, ended: &Ended) -> String {
+    let ending = ended.status.map_or("ended".to_owned(), describe);
+    if ended.is_out_of_memory {
+        return format!("{ending} (out of memory)");
+    }
+    match pods::reason_for_end(pod, ended) {
+        Ok(Some(reason)) => format!("{ending} ({reason})"),
+        Ok(None) => ending,
+        Err(error) => format!("{ending} (the pod's events cannot be read: {error})"),
     }
 }
 

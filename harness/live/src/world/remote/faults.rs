@@ -35,6 +35,10 @@ impl LiveWorld {
         self.follow_pods();
         self.pods.changed = self.clock.now();
         self.pods.exits.clear();
+        if self.faults.active().next().is_none() {
+            self.pods.hit.clear();
+        }
+        self.pods.hit.extend(disruption.nodes());
         for node in self.nodes.clone() {
             let purpose = match disruption {
                 Disruption::Kill { nodes } | Disruption::Pause { nodes } if nodes.contains(&node) => {
@@ -53,13 +57,14 @@ impl LiveWorld {
     /// Stops the processes of a node. Returns false if it has none.
     pub(crate) fn hold(&mut self, node: NodeId, is_fatal: bool) -> Result<bool, WorldError> {
         let state = &self.states[&node];
-        let Some(target) = self.target(node).filter(|_| state.lifecycle.is_external()) else {
+        if !state.lifecycle.is_external() {
             return Ok(false);
-        };
+        }
         if state.agents.is_killing {
             return Ok(true);
         }
-        if self.ask(node, Purpose::Processes, &Order::Hold { target, is_fatal })? == 0 {
+        if self.ask(node, Purpose::Processes, |target| Order::Hold { target: target.clone(), is_fatal })? == 0
+        {
             return Ok(false);
         }
         self.state_mut(node).agents.is_killing = is_fatal;
@@ -67,7 +72,7 @@ impl LiveWorld {
     }
 
     pub(crate) fn release(&mut self, node: NodeId) -> Result<(), WorldError> {
-        self.ask(node, Purpose::Processes, &Order::Release).map(drop)
+        self.ask(node, Purpose::Processes, |_| Order::Release).map(drop)
     }
 
     /// Counts a node as needed during its fault, because the messages of its peers cannot be seen.
@@ -84,15 +89,16 @@ impl LiveWorld {
         let fault = self.latest_fault;
         let state = self.state_mut(node);
         state.agents.is_killing = false;
-        if let Some(id) = state.pod.container.clone() {
-            // The agent dies with the container. The fault lasts until the watch shows another container.
-            if let Some(agent) = state.agents.open(Purpose::Processes) {
+        let ids: Vec<String> = state.pod.containers.values().map(|container| container.id.clone()).collect();
+        if ids.is_empty() {
+            self.release(node)?;
+        } else {
+            // Each agent dies with its container. The fault lasts until the watch shows other containers.
+            for (agent, _) in state.agents.open(Purpose::Processes).unwrap_or_default() {
                 agent.send(&Order::Release);
             }
             state.pod.ended_by = Some(fault);
-            self.pods.ended.insert(id);
-        } else {
-            self.release(node)?;
+            self.pods.ended.extend(ids);
         }
         tracing::info!("{node} was killed");
         self.trace_end(node, EndCause::Killed);
@@ -106,7 +112,7 @@ impl LiveWorld {
         if self.pods_of(node).is_some() {
             return Ok(());
         }
-        self.ask(node, Purpose::Processes, &Order::Start)?;
+        self.ask(node, Purpose::Processes, |_| Order::Start)?;
         self.launch(node)
     }
 
@@ -157,7 +163,8 @@ impl LiveWorld {
             agents.blocked.insert(id.0, sources.clone());
         }
         if sources != former {
-            let dropped = self.ask(node, Purpose::Network, &Order::Block { fault: id.0, sources })?;
+            let dropped =
+                self.ask(node, Purpose::Network, |_| Order::Block { fault: id.0, sources: sources.clone() })?;
             self.partitions.entry(id).and_modify(|partition| partition.dropped += dropped);
         }
         Ok(())

@@ -11,7 +11,6 @@ use super::exits::Exits;
 use crate::clients::{AnyServer, ClientEnvironment};
 use crate::logging::OrLog;
 use crate::pods::{Latest, Pod, PodLog, Watch};
-use crate::process::caught_signal::CaughtSignal;
 use crate::process::control::Report;
 use crate::process::lifecycle::ProcessState;
 use crate::process::watch_lines;
@@ -30,12 +29,18 @@ pub(crate) struct WatchedPods {
     pub(crate) watches: Vec<(Watch, Vec<NodeId>)>,
     /// The ids of the containers whose end needs no further report.
     pub(super) ended: BTreeSet<String>,
-    /// The recent exits of each pod, by its uid.
-    pub(super) exits: BTreeMap<String, Exits>,
+    /// The recent exits of each container, by the uid of its pod and its name.
+    pub(super) exits: BTreeMap<(String, String), Exits>,
     /// The reported exits after which the interpreter has not revived the node. No wait outlasts a crash.
     pub(crate) unexcused_exits: i64,
     /// When a fault last began, or a container started or ended.
     pub(crate) changed: Time,
+    /// The nodes that faults have hit, since the last time that no fault was active.
+    pub(super) hit: BTreeSet<NodeId>,
+    /// When the warm-up ended, and so the time limit began.
+    pub(crate) warmed_up: Option<Time>,
+    /// The longest time from the deletion of a pod until its successor was ready.
+    pub(super) time_to_replace: Option<Duration>,
     /// The logs of containers that have ended, until their last lines have arrived.
     pub(crate) closing: Vec<PodLog>,
     /// What the verdict should say about the pods.
@@ -50,14 +55,21 @@ pub(crate) struct PodNode {
     pub(crate) pod: Option<Pod>,
     /// Whether that pod is being deleted, or is gone.
     pub(super) is_deleted: bool,
-    /// The id of the container that is the node's process.
-    pub(super) container: Option<String>,
-    pub(crate) log: Option<PodLog>,
-    log_ended: Option<Time>,
-    pub(super) signal: CaughtSignal,
+    /// When the deletion began, until the next pod is ready.
+    pub(super) deleted_at: Option<Time>,
+    /// The node's containers that run, by their names. The node runs while all of them do.
+    pub(super) containers: BTreeMap<String, Container>,
     pub(super) removal: Option<Removal>,
-    /// The fault that has ended the node's container, until another container starts.
+    /// The fault that has ended the node's containers, until others have started.
     pub(super) ended_by: Option<FaultId>,
+}
+
+/// One run of a container.
+#[derive(Debug)]
+pub(super) struct Container {
+    pub(super) id: String,
+    pub(super) log: Option<PodLog>,
+    log_ended: Option<Time>,
 }
 
 impl LiveWorld {
@@ -100,10 +112,13 @@ impl LiveWorld {
             for node in nodes {
                 self.check_removal(node);
                 self.check_wait(node);
-                self.check_log(node);
+                self.check_logs(node);
             }
         }
         self.pods.closing.retain_mut(|log| !log.has_ended());
+        if let Some(reason) = self.config.lease.as_ref().and_then(|lease| lease.loss()) {
+            self.give_up(self.nodes[0], reason);
+        }
     }
 
     fn apply_change(&mut self, nodes: &[NodeId], pods: &[Pod]) {
@@ -132,21 +147,23 @@ impl LiveWorld {
         Some(states.find(|state| state.pod.pod.as_ref().is_some_and(|own| own.uid() == pod.uid()))?.node)
     }
 
-    /// Notices the deletion of a node's pod, and the end of its container.
+    /// Notices the deletion of a node's pod, and the ends of its containers.
     fn update_pod(&mut self, node: NodeId, pods: &[Pod]) {
         let own = &mut self.state_mut(node).pod;
         let Some(former) = own.pod.clone() else { return };
         let current = pods.iter().find(|pod| pod.uid() == former.uid());
         let pod = current.unwrap_or(&former);
         own.pod = Some(pod.clone());
-        let running = current.and_then(|pod| pod.running(&pod.main));
-        let ended = own.container.take_if(|id| running != Some(id));
+        let has_ended = |name: &String, container: &mut Container| {
+            current.and_then(|pod| pod.running(name)) != Some(&container.id)
+        };
+        let ended: Vec<_> = own.containers.extract_if(.., has_ended).collect();
         let was_deleted = std::mem::replace(&mut own.is_deleted, !current.is_some_and(Pod::is_active));
         if own.is_deleted && !was_deleted {
             self.pod_deleted(node, pod);
         }
-        if let Some(id) = ended {
-            self.container_ended(node, pod, id);
+        for (name, container) in ended {
+            self.container_ended(node, pod, name, container);
         }
     }
 
@@ -156,7 +173,7 @@ impl LiveWorld {
             let own = &self.states[node].pod;
             own.pod
                 .as_ref()
-                .is_none_or(|former| own.is_deleted && own.container.is_none() && pod.succeeds(former))
+                .is_none_or(|former| own.is_deleted && own.containers.is_empty() && pod.succeeds(former))
         };
         let node = nodes.iter().copied().find(is_free).filter(|_| pod.is_active())?;
         tracing::info!("{node} is the pod {}", pod.name());
@@ -171,7 +188,7 @@ impl LiveWorld {
     /// because an unrelated pod may get the old address.
     fn update_address(&mut self, node: NodeId) {
         let own = &self.states[&node].pod;
-        let pod = own.pod.as_ref().filter(|_| !own.is_deleted || own.container.is_some());
+        let pod = own.pod.as_ref().filter(|_| !own.is_deleted || !own.containers.is_empty());
         let ip = pod.and_then(Pod::ipv4).unwrap_or(*self.fabric.addresses().client_address(node).ip());
         if self.ips.insert(node, ip) == Some(ip) {
             return;
@@ -192,27 +209,52 @@ impl LiveWorld {
         }
     }
 
-    /// Records that a container has started, or that its pod has become ready.
+    /// Records that all containers of a node run, or that its pod has become ready.
     fn attach(&mut self, node: NodeId) {
         let own = &self.states[&node].pod;
         let Some(pod) = own.pod.clone().filter(|pod| !own.is_deleted && pod.ipv4().is_some()) else { return };
-        let Some(id) = pod.running(&pod.main).filter(|id| !self.pods.ended.contains(*id)) else { return };
+        let Some(running) = pod.all_running() else { return };
+        if running.iter().any(|(_, id)| self.pods.ended.contains(*id)) {
+            return;
+        }
         if self.states[&node].lifecycle.is_killed() {
             self.pods.changed = self.clock.now();
             self.launch(node).or_log("following a container");
+            self.note_narrowing(node, &pod);
             let state = self.state_mut(node);
-            state.pod.container = Some(id.to_owned());
             state.pod.ended_by = None;
-            state.pod.signal = CaughtSignal::default();
-            state.agents.forget_container();
+            state.agents.forget_containers();
             let lines = if state.startup.incarnation() == 1 { "--since=1s" } else { "--tail=-1" };
-            self.state_mut(node).pod.log = self.read_log(node, &pod, &pod.main, &["--follow", lines]);
+            for (name, id) in running {
+                if !self.states[&node].pod.containers.contains_key(name) {
+                    let log = self.read_log(node, &pod, name, &["--follow", lines]);
+                    let container = Container { id: id.to_owned(), log, log_ended: None };
+                    self.state_mut(node).pod.containers.insert(name.to_owned(), container);
+                }
+            }
             if self.has_started {
                 self.start_agents(node);
             }
         }
         if self.pod_health(node) == Some(Ok(())) && !self.states[&node].lifecycle.is_ready() {
             self.handle_report(node, self.states[&node].startup.incarnation(), Report::Ready);
+        }
+        if pod.is_ready()
+            && let Some(deleted) = self.state_mut(node).pod.deleted_at.take()
+        {
+            self.pods.time_to_replace = self.pods.time_to_replace.max(Some(self.clock.now().since(deleted)));
+        }
+    }
+
+    /// Says which containers get no faults, because the role's `container` names another.
+    fn note_narrowing(&mut self, node: NodeId, pod: &Pod) {
+        let (Some(context), [named]) = (self.context(node), &pod.containers[..]) else { return };
+        let others: Vec<&str> = pod.container_names().filter(|name| name != named).collect();
+        if !others.is_empty() {
+            let (role, others) = (&context.role().name, others.join("`, `"));
+            let text =
+                format!("kills and pauses of {role} hit only the container `{named}`, and not `{others}`");
+            self.pods.notes.insert(text);
         }
     }
 
@@ -239,9 +281,8 @@ impl LiveWorld {
         self.state_mut(node).watch = watch.clone();
         let state = &self.states[&node];
         let (tracer, notices) = (self.config.tracer.clone(), self.notices_sender.clone());
-        let signal = state.pod.signal.clone();
-        let watch =
-            watch_lines(node, state.startup.incarnation(), watch, signal, tracer, self.clock, notices);
+        let (incarnation, clock) = (state.startup.incarnation(), self.clock);
+        let watch = |signal| watch_lines(node, incarnation, watch, signal, tracer, clock, notices);
         let arguments = [&[pod.name(), "--container", container], flags].concat();
         PodLog::start(&arguments, &self.config.executable, &state.dir.join("stderr.log"), self.clock, watch)
             .inspect_err(|error| {
@@ -251,18 +292,30 @@ impl LiveWorld {
     }
 
     /// Follows a log again if its connection has ended.
-    fn check_log(&mut self, node: NodeId) {
+    fn check_logs(&mut self, node: NodeId) {
         let now = self.clock.now();
         let own = &mut self.state_mut(node).pod;
-        let has_ended = !own.is_deleted && own.log.as_mut().is_some_and(PodLog::has_ended);
-        own.log_ended = has_ended.then_some(own.log_ended.unwrap_or(now));
-        if own.log_ended.take_if(|ended| now.since(*ended) > LOG_DELAY).is_some()
-            && let Some(pod) = own.pod.clone()
-        {
-            self.pods.notes.insert(format!("`kubectl logs` ended early, so the log of {node} may have gaps"));
-            let since = format!("--since={LOG_DELAY:?}");
-            self.state_mut(node).pod.log = self.read_log(node, &pod, &pod.main, &["--follow", &since]);
+        let Some(pod) = own.pod.clone().filter(|_| !own.is_deleted) else { return };
+        let mut broken = Vec::new();
+        for (name, Container { log, log_ended, .. }) in &mut own.containers {
+            *log_ended = log.as_mut().is_some_and(PodLog::has_ended).then_some(log_ended.unwrap_or(now));
+            broken.extend(log_ended.take_if(|ended| now.since(*ended) > LOG_DELAY).map(|_| name.clone()));
         }
+        for name in broken {
+            self.pods.notes.insert(format!("`kubectl logs` ended early, so the log of {node} may have gaps"));
+            let log = self.read_log(node, &pod, &name, &["--follow", &format!("--since={LOG_DELAY:?}")]);
+            self.state_mut(node).pod.containers.entry(name).and_modify(|container| container.log = log);
+        }
+    }
+
+    /// Describes a pod for which the run is waiting.
+    pub(crate) fn awaited_pod(&self) -> Option<String> {
+        let is_awaited = |node: &NodeId| {
+            let state = &self.states[node];
+            self.pods_of(*node).is_some() && (state.pod.is_deleted || !state.lifecycle.is_ready())
+        };
+        let node = self.nodes.iter().copied().find(is_awaited)?;
+        Some(format!("{node}: {}", self.states[&node].pod.describe()))
     }
 
     /// Whether Kubernetes has yet to remove the node's pod, or to start its container.
@@ -281,8 +334,7 @@ impl LiveWorld {
         let now = self.clock.now();
         let limit = if self.has_started { MAX_WAIT } else { self.start_timeout(node) };
         if now.since(self.pods.changed) > limit {
-            let state =
-                self.states[&node].pod.pod.as_ref().map_or("there is no pod".to_owned(), Pod::describe);
+            let state = self.states[&node].pod.describe();
             self.give_up(node, format!("a restart or rollout has been stuck for {limit:?}: {state}"));
         } else if self.has_started
             && self.states[&node].lifecycle.is_killed()
@@ -303,6 +355,20 @@ impl LiveWorld {
 }
 
 impl PodNode {
+    fn describe(&self) -> String {
+        self.pod.as_ref().map_or("there is no pod".to_owned(), Pod::describe)
+    }
+
+    /// The last lines of each container. `None` if no log is being read.
+    pub(crate) fn last_lines(&self) -> Option<Vec<String>> {
+        let logs = self.containers.values().filter_map(|container| container.log.as_ref());
+        logs.map(|log| log.reader.last_lines(Duration::ZERO)).reduce(|all, more| [all, more].concat())
+    }
+
+    pub(crate) fn take_logs(&mut self) -> impl Iterator<Item = PodLog> {
+        self.containers.values_mut().filter_map(|container| container.log.take())
+    }
+
     /// Whether the node has a pod in which the kubelet will start a container. A pod that does not exist yet
     /// may be waiting for another to get ready.
     fn is_starting(&self) -> bool {

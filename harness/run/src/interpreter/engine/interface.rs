@@ -193,6 +193,7 @@ impl<'a> Interpreter<'a> {
         if self.policy.awaits_kubelet {
             // Kubernetes restarts the containers by itself, which can take minutes.
             self.check_interruption()?;
+            self.reporter.report_wait(self.world, Duration::ZERO);
         }
         while let Err(error) = self.world.verify_healed() {
             // If a node is down, a pending event says why. Handling a tolerated exit restarts the node, so
@@ -398,6 +399,11 @@ impl<'a> Interpreter<'a> {
 
     pub(crate) fn workload(&self) -> &dyn Workload {
         self.clients.workload()
+    }
+
+    /// Stops sending one of the requests of the workload `recovery`.
+    pub(crate) fn leave_out(&mut self, f: &str) {
+        self.clients.workload_mut().leave_out(f);
     }
 
     pub(crate) fn record(&self) -> &Record {

@@ -21,6 +21,9 @@ use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
 use crate::progress::Event;
 
+/// After this long, the user is told what the run is waiting for.
+const LONG_WAIT: Duration = Duration::from_secs(10);
+
 /// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
 /// served a request. A process may look ready while it still reads its files.
 const STARTING: Duration = Duration::from_secs(5);
@@ -148,6 +151,7 @@ impl Interpreter<'_> {
             if self.services.needs_health_checks(&self.record().faults) && !self.measurement.is_running() {
                 start_health_checks(self.world);
             }
+            self.reporter.report_wait(self.world, LONG_WAIT);
             self.reporter.observer.event(&Event::Tick(now));
         }
         Ok(())

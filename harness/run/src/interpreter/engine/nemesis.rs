@@ -72,6 +72,8 @@ impl Interpreter<'_> {
             self.faults.scheduler.observe(now, Observation::Calls(&calls));
             let silent = self.services.silent_nodes(&delivered(self.world));
             self.faults.scheduler.observe(now, Observation::Silent(&silent));
+            let unobserved = self.services.given_up(&self.reporter.record);
+            self.faults.scheduler.observe(now, Observation::Unobserved(&unobserved));
         }
     }
 
@@ -132,6 +134,7 @@ impl Interpreter<'_> {
             let span = TrialSpan {
                 name: trial.name,
                 is_quiet: trial.is_quiet,
+                is_special: trial.is_special,
                 from: now,
                 until: Time::MAX,
                 has_passed: false,

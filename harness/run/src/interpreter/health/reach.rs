@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Fallback, Kind, NodeId, TestCommand, Value};
+use rashomon_core::{Deadline, Fallback, Kind, NodeId, Op, TestCommand, Value};
 use rashomon_plan::{ExternalProgram, secrets};
 use rashomon_results::{Note, NoteKind};
 
@@ -12,20 +12,33 @@ use super::warm_up::await_open;
 use crate::interpreter::capabilities::opened_connections;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
 
-/// Waits until every request succeeds, and notes the replies.
+/// Waits until every request succeeds, and notes the replies. A request that was only guessed is left out if
+/// it keeps failing.
 pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgram) -> Step {
-    let requests = run.workload().final_reads();
-    let mut described = Vec::new();
+    let mut requests = run.workload().final_reads();
+    requests.sort_by_key(|request| program.is_guess(&request.f));
+    let (mut described, mut notes) = (Vec::new(), Vec::new());
     let thread = run.new_client(run.nodes()[0]);
+    let mut end = Deadline::NEVER;
     for request in &requests {
-        let reply = await_reply(run, thread, request)?;
+        // The guesses come last, and share one timeout with the request before them.
+        if !program.is_guess(&request.f) {
+            end = run.deadline(run.now(), run.baseline().warm_up_timeout);
+        }
+        let op = await_reply(run, thread, request, &end)?;
         let node = serving(run.roles(), &run.workload().request(request).body)[0];
         let host = run.roles().of(node).map_or("", |role| &role.name);
-        let port = used_ports(run, host);
-        let url = program.describe_at(&request.f, host, &port);
-        described.push(format!("`{url}`{}", describe_reply(&reply)));
+        let url = program.describe_at(&request.f, host, &used_ports(run, host));
+        if op.kind == Kind::Ok {
+            described.push(format!("`{url}`{}", describe_reply(&op.value)));
+        } else if program.is_guess(&request.f) {
+            notes.push(format!("left out `{url}`, which failed without a fault: {}", first_line(&op)));
+            run.leave_out(&request.f);
+        } else {
+            return Err(never_succeeds(run, request, &op).into());
+        }
     }
-    let mut notes = vec![format!("clients sent {}", described.join(" and "))];
+    notes.insert(0, format!("clients sent {}", described.join(" and ")));
     if run.plan().test_command(TestCommand::Verify).is_none() {
         let file = program
             .new_command()
@@ -62,38 +75,38 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
     Vec::from_iter(ports).join("|")
 }
 
-fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
-    let end = run.deadline(run.now(), run.baseline().warm_up_timeout);
+/// Repeats a request until it succeeds or the `end` has passed, and returns its last result.
+fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation, end: &Deadline) -> Step<Op> {
     let mut is_first = true;
     loop {
         run.invoke(thread, request.clone(), Fallback::Always)?;
         let op = await_open(run)?.pop().expect("one operation was open").op;
         if op.kind == Kind::Ok {
-            return Ok(op.value);
+            return Ok(op);
         }
         run.check_nodes()?;
         if end.has_passed(run.now()) {
-            let key = if run.plan().system.recovery.is_adaptive {
-                "the role's `timeout`"
-            } else {
-                "`recovery-timeout`"
-            };
-            let text = format!(
-                "`{}` does not succeed before any fault, within {:?} ({key}){}",
-                op.f,
-                run.baseline().warm_up_timeout,
-                evidence(run, request, &op)
-            );
-            return Err(InterpreterError::NoService(text).into());
+            return Ok(op);
         }
-        if is_first {
-            is_first = false;
-            run.report(Report::Warning(format!(
-                "`{}` does not succeed yet: {}",
-                op.f,
-                op.error.unwrap_or_default().lines().next().unwrap_or_default()
-            )));
+        if std::mem::take(&mut is_first) {
+            run.report(Report::Warning(format!("`{}` does not succeed yet: {}", op.f, first_line(&op))));
         }
         run.wait(TICK * 5)?;
     }
+}
+
+/// The first line of the error of an operation.
+fn first_line(op: &Op) -> &str {
+    op.error.as_deref().and_then(|error| error.lines().next()).unwrap_or_default()
+}
+
+fn never_succeeds(run: &Interpreter<'_>, request: &Invocation, op: &Op) -> InterpreterError {
+    let is_adaptive = run.plan().system.recovery.is_adaptive;
+    let key = if is_adaptive { "the role's `timeout`" } else { "`recovery-timeout`" };
+    InterpreterError::NoService(format!(
+        "`{}` does not succeed before any fault, within {:?} ({key}){}",
+        op.f,
+        run.baseline().warm_up_timeout,
+        evidence(run, request, op)
+    ))
 }

@@ -52,6 +52,8 @@ pub(crate) struct Reporter<'a> {
     shown: BTreeSet<String>,
     /// The topics of the notes that are not repeated.
     noted: BTreeSet<&'static str>,
+    /// What the world is waiting for, and since when. The time is dropped once the wait is reported.
+    awaited: Option<(String, Option<Time>)>,
 }
 
 impl<'a> Reporter<'a> {
@@ -75,6 +77,7 @@ impl<'a> Reporter<'a> {
             last_served: Time::ZERO,
             shown: BTreeSet::new(),
             noted: BTreeSet::new(),
+            awaited: None,
         }
     }
 
@@ -85,6 +88,17 @@ impl<'a> Reporter<'a> {
     pub(crate) fn enter(&mut self, phase: Phase) {
         self.phase = phase;
         self.observer.event(&Event::Phase(phase));
+    }
+
+    /// Says once what the world is waiting for, if that has not changed for this `long`.
+    pub(crate) fn report_wait(&mut self, world: &dyn World, long: Duration) {
+        let (now, awaited) = (world.now(), world.diagnostics().ok().and_then(Diagnostics::awaited));
+        self.awaited.take_if(|(text, _)| Some(&*text) != awaited.as_ref());
+        let Some(awaited) = awaited else { return };
+        let (text, since) = self.awaited.get_or_insert((awaited, Some(now)));
+        if since.take_if(|since| now.since(*since) >= long).is_some() {
+            self.observer.event(&Event::Waiting(text));
+        }
     }
 
     /// Counts the time since the last success as service, unless it was an outage. It is none if the clients

@@ -38,6 +38,8 @@ pub(super) struct Services<'a> {
     has_jobs: bool,
     /// The nodes that may never talk to another, and whose packets all pass the harness.
     maybe_silent: Vec<NodeId>,
+    /// The nodes that have answered a request.
+    answering: BTreeSet<NodeId>,
     /// `None` if the verdict shows no outages.
     outages: Option<Outages>,
     absence: Absence,
@@ -56,6 +58,7 @@ impl<'a> Services<'a> {
             workers: program.map(ExternalProgram::workers).unwrap_or_default(),
             has_jobs: program.is_some_and(ExternalProgram::has_jobs),
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
+            answering: BTreeSet::new(),
             outages: program.map(|_| Outages::default()),
             absence: Absence::new(clock),
             traffic: TestTraffic::default(),
@@ -99,6 +102,7 @@ impl<'a> Services<'a> {
         if let Some(outages) = &mut self.outages {
             outages.observe(completed, completed.is_mismatch && self.plan.custom_workload().is_none());
         }
+        self.answering.extend(completed.answered);
         let hidden_error = completed.open.hidden_error.as_ref().map(|reason| reason.kind);
         let is_error = (completed.failure.or(hidden_error))
             .is_some_and(|kind| ReasonKind::ERRORS.contains(&kind) || kind == ReasonKind::Rejected);
@@ -135,7 +139,10 @@ impl<'a> Services<'a> {
 
     fn observer_of(&self, service: &str) -> Observed {
         let nodes = self.roles.nodes(service);
+        // The workload `recovery` may have left out the only request of a service.
+        let is_left_out = self.plan.is_unchecked() && !nodes.iter().any(|node| self.answering.contains(node));
         let gets_requests = self.plan.has_clients()
+            && !is_left_out
             && self.roles.iter().any(|(role, _)| role.name == service && role.serves != Serves::Nothing);
         if gets_requests || self.traffic.reaches(nodes) || self.absence.is_noticed(service) {
             Observed::ByOthers
@@ -144,6 +151,46 @@ impl<'a> Services<'a> {
         } else {
             Observed::No
         }
+    }
+
+    /// The services that get no further trials, because nothing noticed when all their nodes were down.
+    ///
+    /// Only the test of a Compose file alone gives up services. A user's own tests and workloads may show
+    /// damage later, although they do not notice the outage.
+    pub(super) fn given_up(&self, record: &Record) -> BTreeSet<String> {
+        if self.new_command().is_none() {
+            return BTreeSet::new();
+        }
+        let was_down = |service: &str| {
+            record.faults.iter().any(|fault| {
+                fault.kind.ends_process()
+                    && fault.services == [service]
+                    && self.roles.nodes(service).iter().all(|node| fault.nodes.contains(node))
+                    && fault.until < Time::MAX
+                    && !record.stalls.has_long_stall(fault.from..fault.until)
+            })
+        };
+        let unobserved = self.names.iter().filter(|name| self.observer_of(name) == Observed::No);
+        unobserved.filter(|name| was_down(name)).map(|name| (*name).to_owned()).collect()
+    }
+
+    fn new_command(&self) -> Option<&str> {
+        self.plan.system.kind.external()?.new_command()
+    }
+
+    /// Says which lines would make the test reach the services that it has given up.
+    fn advice(&self, record: &Record) -> Option<Note> {
+        let names: Vec<String> = self.given_up(record).into_iter().collect();
+        let command = self.new_command().filter(|_| !names.is_empty())?;
+        let text = format!(
+            "no request needs {}, so their further trials were left out. Run `{command}`, and add one of these",
+            names.join(", ")
+        );
+        let excerpt = vec![
+            format!("data = {{ get = \"/PATH\" }}   # to [client.http]: a page that needs {}", names[0]),
+            "verify = \"COMMAND\"         # to [tests]: your own tests".to_owned(),
+        ];
+        Some(Note { kind: NoteKind::Scope, text, excerpt })
     }
 
     /// The dependencies between roles, as pairs of caller and callee. They come from `after` in the system
@@ -208,6 +255,7 @@ impl<'a> Services<'a> {
     /// Records the observations of a run that ends `now`.
     pub(super) fn finish(self, now: Time, record: &mut Record) {
         record.observed = self.observed();
+        record.notes.extend(self.advice(record));
         record.outages = self.outages.unwrap_or_default().finish(now);
     }
 }
