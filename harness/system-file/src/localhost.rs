@@ -178,7 +178,7 @@ mod tests {
                     ready = 'tcp://{ip}:900{index}'";
         assert_eq!(
             shared(node, "{ip}:900{index}"),
-            "clients []>[7000, 7001, 9001, 9002], n1 [7000, 9001]>[7001, 9002], n2 [7001, 9002]>[7000, 9001]"
+            "n1 [7000, 9001]>[7001, 9002], n2 [7001, 9002]>[7000, 9001], clients []>[7000, 7001, 9001, 9002]"
         );
     }
 
@@ -197,7 +197,7 @@ mod tests {
         // The app has a connection pool of its own at the port of the database.
         for db in ["{db.ip}", "db:5432"] {
             let pooled = roles(&format!("{{ip}} --pool localhost:5432 --db {db}"));
-            assert_eq!(shared(&pooled, "{ip}:8000"), "clients []>[5432, 8000], n1 []>[8000]");
+            assert_eq!(shared(&pooled, "{ip}:8000"), "n1 []>[8000], clients []>[5432, 8000]");
         }
     }
 }

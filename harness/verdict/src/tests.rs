@@ -437,8 +437,15 @@ fn the_table_has_the_outages_of_ordinary_trials() {
         run.faults[0].services = vec!["web".into()];
         run.outages.push(time(10)..time(26));
         let (name, from, until) = (String::new(), time(9), time(30));
-        let span =
-            crate::TrialSpan { name, is_quiet: false, is_special, from, until, has_passed: true, refused: 0 };
+        let span = crate::trials::TrialSpan {
+            name,
+            is_quiet: false,
+            is_special,
+            from,
+            until,
+            has_passed: true,
+            refused: 0,
+        };
         run.trials.push(span);
         crate::services::table(&run, &rules, &rules.program_roles().unwrap(), &[]).cells[0].outage
     };

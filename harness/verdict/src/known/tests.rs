@@ -439,7 +439,7 @@ fn a_lost_append_comes_before_its_cycle() {
     let log = Log(&[]);
     let rows = vec![log.check("list-append", &history), durability.check(&history, &Budget::unlimited())];
     let verdict = triage(rows, &history, &entry("", None, None), &log);
-    assert_eq!((verdict.findings.len(), &*verdict.findings[0].signature), (2, "lost-write after kill"));
+    assert_eq!((verdict.findings.len(), &*verdict.findings[0].signature), (2, "data-loss after kill"));
     assert_eq!(blame(Blame::of(&verdict.checkers[0].anomalies[0])), ([19, 23], vec![20]));
     assert_eq!(verdict.checkers[0].checker, "durability");
 }

@@ -143,7 +143,8 @@ fn a_success_is_ok() {
 
 #[test]
 fn a_key_that_does_not_exist_reads_null() {
-    ok(&read(&reply(404, "no such key")), &json!({"type": "read_ok", "value": null}));
+    let raw = "GET /v1/kv/a%20b: status 404: no such key; see kv.toml:10: `read`";
+    ok(&read(&reply(404, "no such key")), &json!({"type": "read_ok", "value": null, "raw-reply": raw}));
     info(&write(&reply(404, "no such key")), "status 404: no such key");
 }
 
