@@ -20,6 +20,11 @@ pub(super) struct Selector {
 impl Selector {
     pub(super) fn read(field: &Field, written: &str) -> Result<Selector, ProgramError> {
         let text = written.trim_end_matches('?');
+        if text.contains("{key}") {
+            return Err(
+                field.error("a selector has no placeholders; a JSONPath such as `$.data.*` matches any key")
+            );
+        }
         let path = match text.chars().next() {
             None | Some('/') => None,
             // The parser needs exponential time for nested filters.

@@ -55,7 +55,8 @@ impl CommandLine {
     }
 
     /// The same command in another working directory, which may be relative to the present one. Outside of a
-    /// container, its program and the paths that begin with `./` or `../` keep their meaning.
+    /// container, its program and the existing paths that begin with `./` or `../` keep their meaning. Any
+    /// other such path is one that the program will create, such as its data.
     pub(crate) fn moved_to(mut self, folder: &Path) -> CommandLine {
         if self.container.is_none() {
             let old = std::path::absolute(&self.folder).unwrap_or_else(|_| self.folder.clone());
@@ -63,7 +64,10 @@ impl CommandLine {
             if let Some(program) = self.words.first_mut().filter(|program| program.contains('/')) {
                 *program = absolute(program);
             }
-            let is_relative = |part: &str| part.starts_with("./") || part.starts_with("../");
+            let is_relative = |part: &str| {
+                (part.starts_with("./") || part.starts_with("../"))
+                    && old.join(part.trim_end_matches([':', '=', '*'])).exists()
+            };
             for text in self.words.iter_mut().chain(self.env.iter_mut().map(|(_, value)| value)) {
                 // A path may be part of a word, as in `--config=./a.conf` or in a class path.
                 let parts = text.split_inclusive(['=', ':']);

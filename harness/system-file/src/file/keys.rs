@@ -131,7 +131,7 @@ keys! {
             to `nodes/<id>/stderr.log` in the folder of the run";
         "workdir": Text, "the working folder of `init` and of the commands that start a node, such as \
             `\"{dir}\"`. Their arguments and variables that begin with `./` or `../` still refer to the \
-            folder of the system file [that folder, or the working folder of the image]";
+            folder of the system file, if they exist there [that folder, or the working folder of the image]";
         "once": Flag => false, "`true` for a job such as a migration. It is ready when its command has \
             succeeded, and gets no requests or faults";
         "hostname": Text, "the host name of a node [`\"{node}\"`]";

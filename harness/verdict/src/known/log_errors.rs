@@ -93,13 +93,19 @@ impl Triage<'_> {
                     // The frames of several threads may be mixed with other lines.
                     let is_message = follows_frames && is_exception(&line);
                     follows_frames &= !is_message;
-                    previous = (is_message || is_error(&line)).then_some(line);
+                    previous = (is_message || is_error(&line) && !is_routine(&line)).then_some(line);
                     previous.iter().for_each(|error| count(time, error, is_message, 1));
                 }
             });
         }
         errors.into_values().collect()
     }
+}
+
+/// Whether a line has a low level, as in `INFO done, errors=0`, or only announces the error of a thread.
+fn is_routine(line: &str) -> bool {
+    line.split(|c: char| !c.is_alphabetic()).any(|word| ["INFO", "DEBUG", "TRACE"].contains(&word))
+        || line.starts_with("Exception in thread") && line.trim_end().ends_with(':')
 }
 
 /// Recognises `KeyError: 7` and `socket.timeout`.

@@ -27,9 +27,28 @@ impl Triage<'_> {
                 Kind::Info | Kind::Invoke => return None,
             };
             let call = self.history.partner_of(op)?.index;
-            Some(format!("op {call} counts as {result} because of this reply: {}", op.error.as_ref()?))
+            let reply = without_middle(op.error.as_ref()?);
+            Some(format!("op {call} counts as {result} because of this reply: {reply}"))
         };
-        ops.into_iter().filter_map(line).take(MAX_REPLIES).collect()
+        ops.into_iter().filter_map(line).take(MAX_REPLIES).chain(self.repeated_write(anomaly)).collect()
+    }
+
+    /// Describes the write of a value that came back, if its client has sent it to two nodes with another
+    /// write in between. It may then have taken effect twice.
+    fn repeated_write(&self, anomaly: &Anomaly) -> Option<String> {
+        let read = impossible(anomaly, self.history).filter(|op| op.f == "read" && op.key.is_some())?;
+        let ops = self.history.ops();
+        let is_write = |op: &&Op| op.kind == Kind::Ok && op.key == read.key && written(op).is_some();
+        let write = ops.iter().filter(is_write).find(|op| written(op) == Some(&read.value))?;
+        let call = self.history.partner_of(write).filter(|call| call.node != write.node)?;
+        let meanwhile = |op: &&Op| (call.index..write.index).contains(&op.index);
+        ops.iter().filter(meanwhile).find(is_write)?;
+        Some(format!(
+            "op {} wrote this value, and was sent again after {} refused it. Can a refusal in `fail-if` or \
+             `fail` take effect?",
+            call.index,
+            self.names.apply(call.node.as_deref()?)
+        ))
     }
 
     /// The source of a dirty read. The checker of registers leaves failed operations out of its proofs.
@@ -38,5 +57,15 @@ impl Triage<'_> {
         let seen = if read.f == "cas" { &self.history.partner_of(read)?.value[0] } else { &read.value };
         let mut failed = self.history.ops().iter().filter(|op| op.kind == Kind::Fail && op.key == read.key);
         failed.find(|op| written(op) == Some(seen))
+    }
+}
+
+/// Shortens a reply so that its end, which names the key of the system file, fits into a line.
+fn without_middle(reply: &str) -> String {
+    const KEPT: usize = 55;
+    let end = reply.char_indices().rev().nth(KEPT).map(|(at, _)| &reply[at..]);
+    match end.filter(|_| reply.chars().count() > 2 * KEPT + 2) {
+        Some(end) => format!("{reply:.KEPT$}…{end}"),
+        None => reply.to_owned(),
     }
 }

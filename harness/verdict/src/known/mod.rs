@@ -179,7 +179,7 @@ impl Triage<'_> {
         let (first, signature) = group[0];
         let all = group.iter().map(|(found, _)| *found).collect::<Vec<_>>();
         let mut effect = self.lasting_failure(&all).unwrap_or_else(|| headline(&first.anomaly));
-        if first.is_data_loss && first.checker == remainder::REGISTER {
+        if first.lasting.is_some() && first.checker == remainder::REGISTER {
             effect += ". The final reads still found the old value";
         }
         let finding = RunFinding {

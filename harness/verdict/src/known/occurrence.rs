@@ -10,7 +10,7 @@ use regex_lite::Regex;
 
 use super::origin::{self, Origin};
 use super::remainder::REGISTER;
-use super::signature::{DATA_LOSS, OLD_VALUE, crash_summary};
+use super::signature::{DATA_LOSS, OLD_VALUE, STUCK_REPLICA, crash_summary};
 use super::witnesses::Witnesses;
 use super::{NO_RECOVERY, Triage};
 use crate::InjectedFault;
@@ -37,8 +37,9 @@ pub(super) struct Occurrence {
     pub(super) origin: Option<Origin>,
     /// Whether a control run has shown that the failure does not occur without its fault.
     pub(super) needs_fault: bool,
-    /// Whether the final reads lack an acknowledged write, under a name that a lagging replica also causes.
-    pub(super) is_data_loss: bool,
+    /// The name that an entry needs if the final reads lack an acknowledged write, and the anomaly has a name
+    /// that a lagging replica also causes.
+    pub(super) lasting: Option<&'static str>,
     /// The index of the first `[[known]]` entry that matches.
     pub(super) entry: Option<usize>,
 }
@@ -66,7 +67,7 @@ impl Triage<'_> {
         blame.attach(&mut anomaly);
         anomaly.evidence.extend(self.raw_replies(&anomaly));
         let found = Occurrence {
-            is_data_loss: self.is_data_loss(checker, &anomaly, witnesses),
+            lasting: self.lasting(checker, &anomaly, witnesses),
             checker: checker.to_owned(),
             origin: self.origin(&anomaly, blame.until),
             role: self.failed_role(checker, &anomaly),
@@ -79,9 +80,13 @@ impl Triage<'_> {
         };
         let is_during =
             |phase| phase == found.during || phase == NodePhase::Recovery && is_restarting(&found.anomaly);
-        let name = if found.is_data_loss { DATA_LOSS } else { &found.anomaly.name };
+        let is_named = |entry: &KnownEntry| match found.lasting {
+            // An entry that accepts a loss at all nodes also accepts it at some.
+            Some(name) => entry.names(name) || entry.names(DATA_LOSS),
+            None => entry.names(&found.anomaly.name),
+        };
         let matches = |entry: &KnownEntry| {
-            (entry.names(name) || found.needs_fault && entry.names(NO_RECOVERY))
+            (is_named(entry) || found.needs_fault && entry.names(NO_RECOVERY))
                 && found.has_fault_of(entry)
                 && (entry.role.is_none() || entry.role == found.role)
                 && entry.during.is_none_or(is_during)
@@ -90,14 +95,17 @@ impl Triage<'_> {
         Occurrence { entry: self.entries.iter().position(matches), ..found }
     }
 
-    fn is_data_loss(&self, checker: &str, anomaly: &Anomaly, witnesses: &Witnesses<'_>) -> bool {
-        OLD_VALUE.contains(&anomaly.name.as_str())
-            && match checker {
-                REGISTER => witnesses.is_lost_for_good(anomaly, &self.final_reads, self.settle.max(MIN_LAG)),
-                // These allow any lag, and report only what the final reads lack.
-                "write-once" | "durability" => true,
-                _ => false,
-            }
+    fn lasting(&self, checker: &str, anomaly: &Anomaly, witnesses: &Witnesses<'_>) -> Option<&'static str> {
+        let final_reads = &self.final_reads;
+        let is_anywhere = match checker {
+            _ if !OLD_VALUE.contains(&anomaly.name.as_str()) => return None,
+            REGISTER => witnesses.lasting_old_value(anomaly, final_reads, self.settle.max(MIN_LAG))?,
+            // These allow any lag, and report only what the final reads lack.
+            "write-once" => witnesses.is_found_in_the_end(anomaly, final_reads),
+            "durability" => false,
+            _ => return None,
+        };
+        Some(if is_anywhere { STUCK_REPLICA } else { DATA_LOSS })
     }
 
     /// The suspects that an entry may name. An entry for a mild fault, such as a partition, must not hide

@@ -14,8 +14,9 @@ use super::remainder::REGISTER;
 /// The anomaly names for a register that returns an old value. One bug can get any of them, depending on the
 /// operations that follow.
 pub(super) const OLD_VALUE: [&str; 3] = ["stale-read", "lost-write", "lost-update"];
-/// The name that an entry needs for an old value that stays until the end of the run. So an entry for a
-/// replica that lags does not accept one that loses its data.
+/// The names that an entry needs for an old value that stays until the end of the run: at some nodes, or at
+/// all. So an entry for a replica that lags accepts neither, and one for a stuck replica accepts no loss.
+pub(super) const STUCK_REPLICA: &str = "stuck-replica";
 pub(super) const DATA_LOSS: &str = "data-loss";
 /// The anomaly names for a system that does not serve requests. One bug often causes several of them.
 const NO_SERVICE: [&str; 3] = ["slow-recovery", "unreadable", "unwritable"];
@@ -47,10 +48,10 @@ impl Signature {
 
     pub(super) fn without_fault(found: &Occurrence) -> Signature {
         let name = found.anomaly.name.as_str();
-        let names = match name {
+        let names = match found.lasting {
             _ if found.needs_fault => &[NO_RECOVERY][..],
-            _ if found.is_data_loss && found.checker != REGISTER => &[DATA_LOSS],
-            _ if found.is_data_loss => &[&OLD_VALUE[..], &[DATA_LOSS]].concat(),
+            Some(lasting) if found.checker == REGISTER => &[&OLD_VALUE[..], &[lasting]].concat(),
+            Some(lasting) => &[lasting],
             _ if found.checker == REGISTER && OLD_VALUE.contains(&name) => &OLD_VALUE,
             _ => &[name],
         };
@@ -175,9 +176,12 @@ pub(super) fn suggest(all: &[Occurrence], has_several_roles: bool) -> Vec<Signat
     // A loss also shows as an old value that is soon overwritten. After the same fault, that is one finding.
     let distinct: BTreeSet<&Signature> = suggested.iter().collect();
     let or_loss = |signature: &Signature| {
-        let mut loss = signature.clone();
-        loss.anomalies.push(DATA_LOSS.to_owned());
-        if distinct.contains(&loss) { loss } else { signature.clone() }
+        let with = |lasting: &str| {
+            let anomalies = [&signature.anomalies[..], &[lasting.to_owned()]].concat();
+            Signature { anomalies, ..signature.clone() }
+        };
+        let mut graver = [DATA_LOSS, STUCK_REPLICA].map(with).into_iter();
+        graver.find(|other| distinct.contains(other)).unwrap_or_else(|| signature.clone())
     };
     suggested.iter().map(or_loss).collect()
 }

@@ -505,9 +505,22 @@ fn an_entry_for_lag_accepts_no_loss() {
 }
 
 #[test]
+fn an_entry_for_a_stuck_replica_accepts_no_loss() {
+    let stuck = entry("stale-read lost-write lost-update stuck-replica", None, None);
+    for (at_n2, status) in [(2, Status::Known), (1, Status::Invalid)] {
+        let mut ops = history(&format!("{STALE}; 90 a read 1; 91 a read {at_n2}")).ops().to_vec();
+        ops.iter_mut().rev().take(2).for_each(|op| op.node = Some("n2".into()));
+        let (history, log) = (History::new(ops).unwrap(), Log(&[]));
+        let verdict = triage(vec![log.check(remainder::REGISTER, &history)], &history, &stuck, &log);
+        assert_eq!(verdict.status, status);
+    }
+}
+
+#[test]
 fn a_verdict_quotes_repeated_errors_or_new_tracebacks() {
     let traceback = |at, message| [(at, "  File \"kv.py\", line 3, in put"), (at, message)];
     let repeated = [(2, "error: request 1 timed out"), (3, "error: request 2 timed out"), (4, "error: once")];
+    let repeated = [&repeated[..], &[(4, "INFO errors=0"); 3]].concat();
     let lines = [&repeated[..], &traceback(5, "OSError: old"), &traceback(21, "KeyError: new")].concat();
     let history = history("60 a write 1");
     let quoted = |row: Verdict| {

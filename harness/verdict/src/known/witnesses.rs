@@ -51,28 +51,36 @@ impl<'h> Witnesses<'h> {
         Some((self.invocation(right).time.min(self.invocation(wrong).time), wrong.time.max(due)))
     }
 
-    /// Whether an old value of a register stays: its node returns nothing else up to a final read, although a
-    /// later write was acknowledged more than `max_lag` before that read. No lag explains that.
-    pub(super) fn is_lost_for_good(
+    /// `None` unless an old value of a register stays: its node returns nothing else up to a final read,
+    /// although a later write was acknowledged more than `max_lag` before that read. No lag explains that.
+    /// Otherwise, says whether another final read has found a value that is not old.
+    pub(super) fn lasting_old_value(
         &self,
         anomaly: &Anomaly,
         final_reads: &Range<u64>,
         max_lag: Duration,
-    ) -> bool {
-        let Some(cited) = impossible(anomaly, self.history).filter(|op| op.f == "read") else { return false };
-        let all = self.by_key.get(&cited.key).map_or(&[][..], Vec::as_slice);
-        let mut later =
-            all.iter().filter(|op| op.f == "read" && op.node == cited.node && op.index >= cited.index);
-        let Some(last) = later.clone().next_back().filter(|last| final_reads.contains(&last.index)) else {
-            return false;
-        };
+    ) -> Option<bool> {
+        let cited = impossible(anomaly, self.history).filter(|op| op.f == "read")?;
+        let all = self.by_key.get(&cited.key)?;
         let writes = || all.iter().filter_map(|op| Some((*op, written(op)?)));
-        let source = writes().find(|(_, value)| **value == cited.value).map(|(write, _)| write.index);
-        // A write with an unknown outcome may have taken effect after all others.
-        let Some(source) = source.or(cited.value.is_null().then_some(0)) else { return false };
-        let is_overdue = |write: &Op| write.time + max_lag < self.invocation(last).time;
-        later.all(|read| read.value == cited.value)
-            && writes().any(|(write, _)| self.invocation(write).index >= source && is_overdue(write))
+        let is_old = |read: &Op| {
+            let source = writes().find(|(_, value)| **value == read.value).map(|(write, _)| write.index);
+            // A write with an unknown outcome may have taken effect after all others.
+            let Some(source) = source.or(read.value.is_null().then_some(0)) else { return false };
+            let is_overdue = |write: &Op| write.time + max_lag < self.invocation(read).time;
+            writes().any(|(write, _)| self.invocation(write).index >= source && is_overdue(write))
+        };
+        let reads = || all.iter().filter(|op| op.f == "read");
+        let mut later = reads().filter(|op| op.node == cited.node && op.index >= cited.index);
+        let last = later.clone().next_back().filter(|last| final_reads.contains(&last.index))?;
+        (later.all(|read| read.value == cited.value) && is_old(last))
+            .then(|| reads().any(|read| final_reads.contains(&read.index) && !is_old(read)))
+    }
+
+    /// Whether a final read at any node has found a value under the key of an anomaly.
+    pub(super) fn is_found_in_the_end(&self, anomaly: &Anomaly, final_reads: &Range<u64>) -> bool {
+        let all = completions(anomaly, self.history).next().and_then(|op| self.by_key.get(&op.key));
+        all.into_iter().flatten().any(|op| final_reads.contains(&op.index) && !op.value.is_null())
     }
 
     /// The last correct result and the first wrong one, between two that the checker has cited.

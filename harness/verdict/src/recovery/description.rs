@@ -52,7 +52,7 @@ pub(super) fn symptom(
         Signal::Ready(node) => format!("{node} was not ready for {seconds}"),
         Signal::Backlog => {
             format!(
-                "no work was done for {seconds} (`settle` plus `recovery-timeout`), and {} never became visible",
+                "no work was done for {seconds} (`settle` plus `recovery-timeout`), and {} stayed invisible",
                 waiting_writes(backlog)
             )
         }

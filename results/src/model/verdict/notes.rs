@@ -132,6 +132,7 @@ impl NoteKind {
             // These notes give evidence or report something unexpected, so they are always shown.
             NoteKind::ControlRun
             | NoteKind::Pods
+            | NoteKind::Advice
             | NoteKind::LostOperations
             | NoteKind::SuspiciousLog
             | NoteKind::LogErrors
@@ -153,7 +154,6 @@ impl NoteKind {
             | NoteKind::IgnoredOutput
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
-            NoteKind::Advice => status >= Status::Unknown,
             // Why a fault had no effect, or a check had no time.
             NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
             NoteKind::IdleFault

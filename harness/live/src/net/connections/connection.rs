@@ -132,6 +132,10 @@ impl Connection {
         if self.http2.is_none() && side == CALLER && segment.sequence == self.initial.wrapping_add(1) {
             self.http2 = Http2::detect(segment.data).map(Box::new);
         }
+        // A server may send its SETTINGS before it has the preface of the caller.
+        if self.http2.is_none() && side != CALLER && matches!(segment.data, [0, 0, _, 4, 0, 0, 0, 0, 0, ..]) {
+            return Some(Frames::default());
+        }
         let http2 = self.http2.as_mut().filter(|_| !segment.data.is_empty())?;
         // Without its frames, any segment may have a message.
         Some(http2.read(side, segment).unwrap_or(Frames { path: None, has_data: true }))

@@ -162,5 +162,6 @@ mod tests {
     fn a_message_with_a_credential_is_not_shown() {
         let label = request("{", &[r#"{"type":"join","password":"hunter2"}"#]);
         assert_eq!(label, ("join".to_owned(), String::new()));
+        assert_eq!(request("{", &[r#"{"type":"join","db":"sql://app:hunter2@db/x"}"#]), label);
     }
 }

@@ -53,7 +53,8 @@ pub(super) fn without_secrets(data: &[u8]) -> String {
 /// The name of a segment of HTTP/2. The path of gRPC ends with the method.
 pub(super) fn of_frames(frames: &Frames) -> String {
     let Some(path) = &frames.path else { return "HTTP/2".to_owned() };
-    let method = path.split_once('.').and_then(|(_, rest)| rest.split_once('/'));
+    let is_service = |name: &str| name.contains(|c: char| c == '.' || c.is_ascii_uppercase());
+    let method = path.rsplit_once('/').filter(|(service, _)| is_service(service));
     let method = method.map_or(path.as_str(), |(_, method)| method);
     without_secrets(format!("{method} ").as_bytes())
 }
@@ -110,7 +111,9 @@ fn of_message(message: &rashomon_core::Value) -> Option<String> {
 /// Whether a word of a text suggests a login. The `key` of a store does not.
 pub(super) fn may_have_credential(text: &str) -> bool {
     let words = text.split(|c: char| !c.is_ascii_alphabetic() && !"_-".contains(c));
+    let has_user = |url: &str| url.split(['/', '"', ' ']).next().is_some_and(|host| host.contains('@'));
     words.filter(|word| !word.eq_ignore_ascii_case("key")).any(is_login)
+        || text.split("://").skip(1).any(has_user)
 }
 
 /// The name of a message by its size alone.
