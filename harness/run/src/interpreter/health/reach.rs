@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Deadline, Fallback, Kind, NodeId, Op, TestCommand, Value};
+use rashomon_core::{Deadline, Fallback, Kind, NodeId, Outcome, TestCommand, Value};
 use rashomon_plan::{ExternalProgram, secrets};
 use rashomon_results::{Note, NoteKind};
 
@@ -19,23 +19,25 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgr
     requests.sort_by_key(|request| program.is_guess(&request.f));
     let (mut described, mut notes) = (Vec::new(), Vec::new());
     let thread = run.new_client(run.nodes()[0]);
-    let mut end = Deadline::NEVER;
+    let mut end = None;
     for request in &requests {
-        // The guesses come last, and share one timeout with the request before them.
-        if !program.is_guess(&request.f) {
-            end = run.deadline(run.now(), run.baseline().warm_up_timeout);
+        let mut refusal = None;
+        if program.is_guess(&request.f) {
+            // The guesses come last, and share one timeout.
+            let end = end.get_or_insert_with(|| run.deadline(run.now(), run.baseline().warm_up_timeout));
+            refusal = try_guess(run, request, end)?;
         }
-        let op = await_reply(run, thread, request, &end)?;
+        let reply =
+            if let Some(reason) = refusal { Err(reason) } else { Ok(await_reply(run, thread, request)?) };
         let node = serving(run.roles(), &run.workload().request(request).body)[0];
         let host = run.roles().of(node).map_or("", |role| &role.name);
         let url = program.describe_at(&request.f, host, &used_ports(run, host));
-        if op.kind == Kind::Ok {
-            described.push(format!("`{url}`{}", describe_reply(&op.value)));
-        } else if program.is_guess(&request.f) {
-            notes.push(format!("left out `{url}`, which failed without a fault: {}", first_line(&op)));
-            run.leave_out(&request.f);
-        } else {
-            return Err(never_succeeds(run, request, &op).into());
+        match reply {
+            Ok(reply) => described.push(format!("`{url}`{}", describe_reply(&reply))),
+            Err(reason) => {
+                notes.push(format!("left out `{url}`, which failed without a fault: {reason}"));
+                run.leave_out(&request.f);
+            }
         }
     }
     notes.insert(0, format!("clients sent {}", described.join(" and ")));
@@ -75,38 +77,61 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
     Vec::from_iter(ports).join("|")
 }
 
-/// Repeats a request until it succeeds or the `end` has passed, and returns its last result.
-fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation, end: &Deadline) -> Step<Op> {
+/// Repeats a request until it succeeds, and otherwise returns its error at the `end`. These attempts are not in
+/// the history, where they would be an operation that has never worked.
+fn try_guess(run: &mut Interpreter<'_>, request: &Invocation, end: &Deadline) -> Step<Option<String>> {
+    let body = run.workload().request(request).body;
     let mut is_first = true;
     loop {
-        run.invoke(thread, request.clone(), Fallback::Always)?;
-        let op = await_open(run)?.pop().expect("one operation was open").op;
-        if op.kind == Kind::Ok {
-            return Ok(op);
-        }
+        let error = match run.request(serving(run.roles(), &body), body.clone())? {
+            Outcome::Ok(..) => return Ok(None),
+            Outcome::Fail(reason) | Outcome::Info(reason) => reason.text,
+            Outcome::Mismatch(_, text) | Outcome::Malformed(_, text) => text,
+        };
+        let error = error.lines().next().unwrap_or_default().to_owned();
         run.check_nodes()?;
         if end.has_passed(run.now()) {
-            return Ok(op);
+            return Ok(Some(error));
         }
         if std::mem::take(&mut is_first) {
-            run.report(Report::Warning(format!("`{}` does not succeed yet: {}", op.f, first_line(&op))));
+            run.report(Report::Warning(format!("`{}` does not succeed yet: {error}", request.f)));
         }
         run.wait(TICK * 5)?;
     }
 }
 
-/// The first line of the error of an operation.
-fn first_line(op: &Op) -> &str {
-    op.error.as_deref().and_then(|error| error.lines().next()).unwrap_or_default()
-}
-
-fn never_succeeds(run: &Interpreter<'_>, request: &Invocation, op: &Op) -> InterpreterError {
-    let is_adaptive = run.plan().system.recovery.is_adaptive;
-    let key = if is_adaptive { "the role's `timeout`" } else { "`recovery-timeout`" };
-    InterpreterError::NoService(format!(
-        "`{}` does not succeed before any fault, within {:?} ({key}){}",
-        op.f,
-        run.baseline().warm_up_timeout,
-        evidence(run, request, op)
-    ))
+fn await_reply(run: &mut Interpreter<'_>, thread: usize, request: &Invocation) -> Step<Value> {
+    let end = run.deadline(run.now(), run.baseline().warm_up_timeout);
+    let mut is_first = true;
+    loop {
+        run.invoke(thread, request.clone(), Fallback::Always)?;
+        let op = await_open(run)?.pop().expect("one operation was open").op;
+        if op.kind == Kind::Ok {
+            return Ok(op.value);
+        }
+        run.check_nodes()?;
+        if end.has_passed(run.now()) {
+            let key = if run.plan().system.recovery.is_adaptive {
+                "the role's `timeout`"
+            } else {
+                "`recovery-timeout`"
+            };
+            let text = format!(
+                "`{}` does not succeed before any fault, within {:?} ({key}){}",
+                op.f,
+                run.baseline().warm_up_timeout,
+                evidence(run, request, &op)
+            );
+            return Err(InterpreterError::NoService(text).into());
+        }
+        if is_first {
+            is_first = false;
+            run.report(Report::Warning(format!(
+                "`{}` does not succeed yet: {}",
+                op.f,
+                op.error.unwrap_or_default().lines().next().unwrap_or_default()
+            )));
+        }
+        run.wait(TICK * 5)?;
+    }
 }

@@ -59,7 +59,8 @@ impl<'a> Services<'a> {
             has_jobs: program.is_some_and(ExternalProgram::has_jobs),
             maybe_silent: if counts_packets { nodes.to_vec() } else { Vec::new() },
             answering: BTreeSet::new(),
-            outages: program.map(|_| Outages::default()),
+            // The requests of the workload `recovery` may go to different services.
+            outages: program.map(|_| Outages::new(plan.is_unchecked())),
             absence: Absence::new(clock),
             traffic: TestTraffic::default(),
         }
@@ -88,7 +89,7 @@ impl<'a> Services<'a> {
 
     pub(super) fn observe_invocation(&mut self, open: &Open) {
         if let Some(outages) = &mut self.outages {
-            outages.sent(open.invoked, open.is_write);
+            outages.sent(open);
         }
     }
 
@@ -183,7 +184,7 @@ impl<'a> Services<'a> {
         let names: Vec<String> = self.given_up(record).into_iter().collect();
         let command = self.new_command().filter(|_| !names.is_empty())?;
         let text = format!(
-            "no request needs {}, so their further trials were left out. Run `{command}`, and add one of these",
+            "further trials of {} were left out, since no request noticed the kill. Run `{command}`, and add one of these",
             names.join(", ")
         );
         let excerpt = vec![

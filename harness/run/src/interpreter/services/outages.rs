@@ -1,5 +1,6 @@
 //! Records the outages of a program that are worth a mention in the results of its trials.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use rashomon_core::Time;
 use rashomon_results::measurement::{Outage, OutageTracker};
 
 use crate::interpreter::Completed;
+use crate::interpreter::clients::pool::Open;
 
 /// Shorter outages are not recorded.
 const MIN_OUTAGE: Duration = Duration::from_millis(50);
@@ -15,22 +17,33 @@ const BLOCKED: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
-    /// The reads, then the writes.
-    trackers: [OutageTracker; 2],
+    /// Whether each operation has outages of its own. Otherwise the reads have, and the writes.
+    is_by_operation: bool,
+    trackers: BTreeMap<(bool, String), OutageTracker>,
     pub(crate) ended: Vec<Range<Time>>,
 }
 
 impl Outages {
-    pub(crate) fn sent(&mut self, now: Time, is_write: bool) {
-        self.trackers[usize::from(is_write)].sent(now);
+    pub(crate) fn new(is_by_operation: bool) -> Outages {
+        Outages { is_by_operation, ..Outages::default() }
+    }
+
+    fn tracker(&mut self, open: &Open) -> &mut OutageTracker {
+        let name = if self.is_by_operation { open.invocation.f.to_string() } else { String::new() };
+        self.trackers.entry((open.is_write, name)).or_default()
+    }
+
+    pub(crate) fn sent(&mut self, open: &Open) {
+        self.tracker(open).sent(open.invoked);
     }
 
     pub(crate) fn observe(&mut self, Completed { open, op, answered, .. }: &Completed, is_ignored: bool) {
-        let tracker = &mut self.trackers[usize::from(open.is_write)];
+        let tracker = self.tracker(open);
         if is_ignored {
             tracker.forget(open.invoked);
         } else if answered.is_some() {
-            self.ended.extend(tracker.succeeded(open.invoked, op.time).and_then(notable));
+            let outage = tracker.succeeded(open.invoked, op.time);
+            self.ended.extend(outage.and_then(notable));
         } else {
             tracker.failed(open.invoked);
         }
@@ -38,7 +51,7 @@ impl Outages {
 
     /// All outages of a run that ends `now`.
     pub(crate) fn finish(mut self, now: Time) -> Vec<Range<Time>> {
-        self.ended.extend(self.trackers.iter().filter_map(|tracker| notable(tracker.current(now)?)));
+        self.ended.extend(self.trackers.values().filter_map(|tracker| notable(tracker.current(now)?)));
         self.ended
     }
 }
