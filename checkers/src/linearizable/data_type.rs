@@ -157,6 +157,13 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
+    /// What the action does to a counter, if the object is one and no action makes it smaller. Must agree with
+    /// `step`.
+    #[doc(hidden)]
+    fn counter_op(&self, _action: &Self::Action) -> Option<CounterOp> {
+        None
+    }
+
     /// Whether to reduce a violation to a minimal set of operations that prove it. That can be slow: without
     /// known effects, the reduction tries every update in every state. Otherwise a violation is shown as the
     /// first impossible result, with the operations before it.
@@ -272,6 +279,16 @@ impl CollectionOp {
             | CollectionOp::Unsupported => None,
         }
     }
+}
+
+/// An operation on a counter that only grows.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CounterOp {
+    /// Adds this amount, which is not negative.
+    Add(i128),
+    /// Finds that the counter has grown by this much since its initial state.
+    Read(i128),
 }
 
 /// An operation on a lock.

@@ -212,7 +212,7 @@ fn neighbourhood(
     }
     let count = operations.len();
     let called = operations.partition_point(|operation| operation.call < end);
-    let mut reach = 8;
+    let (mut reach, mut steps_left) = (8, STEPS);
     loop {
         let near = called.saturating_sub(reach)..called.saturating_add(reach / 8).min(count);
         let is_all = near.len() == count || (budget.expired)();
@@ -221,7 +221,10 @@ fn neighbourhood(
         }
         let ops =
             if is_all { (0..count).collect() } else { sorted(related.iter().copied().chain(near).collect()) };
-        match Reducer::new(history, history.relevant_to(&ops), budget).core(&ops) {
+        let mut reducer = Reducer { steps_left, ..Reducer::new(history, history.relevant_to(&ops), budget) };
+        let core = reducer.core(&ops);
+        steps_left = reducer.steps_left;
+        match core {
             Ok(Some(core)) => return Some(core),
             Ok(None) | Err(_) if is_all => return Some((ops, false)),
             Ok(None) | Err(_) => reach *= 2,

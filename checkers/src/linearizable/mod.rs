@@ -39,6 +39,6 @@ mod checker;
 
 pub use checker::Linearizable;
 pub(crate) use checker::says_nothing;
-pub use data_type::{CollectionOp, DataType, Effect, LockOp, ObjectType};
+pub use data_type::{CollectionOp, CounterOp, DataType, Effect, LockOp, ObjectType};
 pub(crate) use key_history::{KeyHistory, NEVER};
 pub(crate) use recording::key_histories;

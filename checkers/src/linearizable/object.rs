@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::recording::Recording;
 use super::states::StateTable;
-use crate::linearizable::{CollectionOp, DataType, Effect, LockOp, ObjectType};
+use crate::linearizable::{CollectionOp, CounterOp, DataType, Effect, LockOp, ObjectType};
 use crate::values::ValueId;
 
 /// The actions and the states of one key. Action `i` belongs to operation `i` on the key.
@@ -55,6 +55,9 @@ pub(crate) trait Object: Send + Sync {
 
     /// See [`DataType::collection_op`].
     fn collection_op(&self, action: usize) -> CollectionOp;
+
+    /// See [`DataType::counter_op`].
+    fn counter_op(&self, action: usize) -> Option<CounterOp>;
 
     /// See [`DataType::lock_op`].
     fn lock_op(&self, action: usize) -> Option<LockOp>;
@@ -138,6 +141,10 @@ impl<M: DataType> Object for ModelObject<M> {
 
     fn rules_out(&self, action: usize, later: u32) -> bool {
         self.model().rules_out(self.action(action), self.states.get(later))
+    }
+
+    fn counter_op(&self, action: usize) -> Option<CounterOp> {
+        self.model().counter_op(self.action(action))
     }
 
     fn lock_op(&self, action: usize) -> Option<LockOp> {

@@ -157,6 +157,21 @@ proptest! {
     }
 
     #[test]
+    fn counters_that_grow_or_shrink(choices in choices(9), initial in -1..2_i64, least in -1..1_i64) {
+        let counters = |f: u8, one: u8, _| match f % 2 {
+            0 => ("read", Value::Null, json!(one % 8)),
+            _ => ("add", json!(least + i64::from(one % 4)), Value::Null),
+        };
+        let model = Counter::default().with_initial(initial);
+        assert_agreement(&model, &random_results(4, 6, &choices, counters))?;
+        let history = observe(4, 9, &choices, initial, counters, |count, _, amount| {
+            *count += amount.as_i64().unwrap_or(0);
+            json!(*count)
+        });
+        assert_agreement(&model, &history)?;
+    }
+
+    #[test]
     fn mutexes(choices in choices(9)) {
         assert_agreement(&Mutex::plain(), &random_results(3, 9, &choices, locks))?;
     }

@@ -40,6 +40,7 @@ mod isolation_streams;
 mod kafka;
 mod library;
 mod linearizable_oracle;
+mod outages;
 mod lookups;
 mod monitors;
 mod oracle;

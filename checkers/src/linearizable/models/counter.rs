@@ -4,7 +4,7 @@ use rashomon_core::Value;
 use rashomon_core::history::Pair;
 
 use crate::describe::returned;
-use crate::linearizable::{DataType, Effect};
+use crate::linearizable::{CounterOp, DataType, Effect};
 
 /// A counter to which amounts are added, 0 at first.
 ///
@@ -13,6 +13,8 @@ use crate::linearizable::{DataType, Effect};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter {
     initial: i64,
+    /// Whether the history has a negative amount.
+    may_shrink: bool,
 }
 
 /// What one operation on a [`Counter`] did.
@@ -27,7 +29,7 @@ pub enum CounterAction {
 impl Counter {
     /// The same counter with another initial count.
     pub fn with_initial(self, initial: i64) -> Counter {
-        Counter { initial }
+        Counter { initial, ..self }
     }
 }
 
@@ -50,7 +52,11 @@ impl DataType for Counter {
 
     fn action(&mut self, pair: &Pair<'_>) -> Result<Option<CounterAction>, String> {
         match pair.invoke.f.as_str() {
-            "add" => Ok(Some(CounterAction::Add(integer(&pair.invoke.value)?))),
+            "add" => {
+                let amount = integer(&pair.invoke.value)?;
+                self.may_shrink |= amount < 0;
+                Ok(Some(CounterAction::Add(amount)))
+            }
             "read" => returned(pair).map(|value| integer(value).map(CounterAction::Read)).transpose(),
             other => Err(format!("the model counter has no operation `{other}`")),
         }
@@ -68,6 +74,17 @@ impl DataType for Counter {
             CounterAction::Add(_) => Effect::Unknown,
             CounterAction::Read(count) => Effect::Read(i128::from(count)),
         }
+    }
+
+    fn reachable(&self, from: &i128, to: &i128) -> bool {
+        self.may_shrink || from <= to
+    }
+
+    fn counter_op(&self, action: &CounterAction) -> Option<CounterOp> {
+        (!self.may_shrink).then(|| match *action {
+            CounterAction::Add(amount) => CounterOp::Add(amount.into()),
+            CounterAction::Read(count) => CounterOp::Read(i128::from(count) - self.initial()),
+        })
     }
 
     fn is_blind(&self, action: &CounterAction) -> bool {

@@ -13,8 +13,10 @@ mod cover_tree;
 mod events;
 mod values;
 
+mod counter;
 mod register;
 
+mod pending_removals;
 mod priority_queue;
 mod queue;
 mod stack;
@@ -58,6 +60,9 @@ fn find_reversal(history: &KeyHistory, order: impl Iterator<Item = u32>) -> Opti
     None
 }
 
+/// Checks a key. The error says why the key is left to the search.
+type Check = fn(&KeyHistory) -> Result<Decision, &'static str>;
+
 /// A near-linear algorithm for one type of object.
 struct Monitor {
     name: &'static str,
@@ -65,8 +70,7 @@ struct Monitor {
     reason: &'static str,
     /// The approximate memory that it needs for each operation.
     bytes_per_op: usize,
-    /// Checks a key. The error says why the key is left to the search.
-    check: fn(&KeyHistory) -> Result<Decision, &'static str>,
+    check: Check,
 }
 
 impl Monitor {
@@ -99,8 +103,12 @@ impl Monitor {
 
 /// Checks a key. Also returns the monitor's name and reason. The error says why no monitor applies.
 pub(crate) fn check(history: &KeyHistory) -> Result<((&'static str, &'static str), Decision), &'static str> {
+    if let Some(conflict) = counter::find_conflict(history) {
+        return Ok((("counter-monitor", "no amount is negative"), Err(conflict)));
+    }
     let Monitor { name, reason, check, .. } = Monitor::of(history);
-    check(history).map(|decision| ((name, reason), decision))
+    let decision = check(history).or_else(|why| pending_removals::check(history, check).ok_or(why))?;
+    Ok(((name, reason), decision))
 }
 
 /// The approximate memory that the monitor of a key needs.

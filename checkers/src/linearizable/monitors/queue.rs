@@ -14,7 +14,7 @@
 //!   called before the k-th deadline.
 //!
 //! A pending enqueue takes effect if its value was dequeued. Keys with both pending dequeues and dequeues
-//! that found the queue empty are left to the search.
+//! that found the queue empty are left to `pending_removals`.
 //!
 //! The order of values follows from two interval orders: u precedes v if the enqueue of u returned before
 //! that of v was called, or likewise for their dequeues. If no remaining value can come next, then two values

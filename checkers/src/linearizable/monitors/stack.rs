@@ -17,7 +17,7 @@
 //! entirely outside.
 //!
 //! A pending push takes effect directly before its pop, if its value was popped. Keys with pending pops are
-//! left to the search.
+//! left to `pending_removals`.
 
 use std::collections::BTreeSet;
 

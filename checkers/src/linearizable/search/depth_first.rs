@@ -174,7 +174,9 @@ impl Search {
         let effect = self.pending.effect(group);
         let Some(op) = self.pending.next(group, top.first_return) else { return false };
         let Some(next) = history.step(top.state, op as usize) else { return false };
+        let pending_sum = self.pending_sum_with(history, op);
         if next == top.state
+            || pending_sum > self.allowance.at(top.first_return)
             || top.absorbs_pending(history, op as usize, next)
             || self.abandons_required_state(top.state, next, effect)
         {
@@ -182,7 +184,7 @@ impl Search {
         }
         let fingerprint =
             top.fingerprint ^ self.state_hash(top.state) ^ self.state_hash(next) ^ self.op_hash(op);
-        self.place_pending(group, op);
+        self.place_pending(group, op, pending_sum);
         self.enter(history, next, top.state, fingerprint)
     }
 }

@@ -23,12 +23,13 @@
 //!   write.
 //! - *Lookahead.* If states only grow, the search backtracks from a state that cannot reach a state that is
 //!   required soon.
+//! - *Allowance.* Later reads of a counter limit the sum of the pending adds that may be placed now.
 //! - *Equal operations.* Of equal operations that could come next, such as two adds of 3, the search tries
 //!   only the one that returns first. Any order that begins with another of them stays valid if the two are
 //!   swapped.
 //!
 //! Abandonment and dead writes need to know every effect, so they are off if any effect is
-//! [`Effect::Unknown`](crate::linearizable::Effect::Unknown). The last two rules apply only in that case.
+//! [`Effect::Unknown`](crate::linearizable::Effect::Unknown). The last three rules apply only in that case.
 //!
 //! Queues and stacks have searches of their own, `queue` and `stack`, whose configurations do not contain the
 //! values.
@@ -37,6 +38,7 @@ mod path;
 mod pending;
 mod visited;
 
+mod allowance;
 mod blockers;
 mod pruning;
 

@@ -1,10 +1,11 @@
 //! The state of a search: which operations are placed, which are not, and how to undo a step.
 
+use super::allowance::Allowance;
 use super::pending::PendingOps;
 use super::visited::{Visited, zobrist};
-use crate::linearizable::Effect;
 use crate::linearizable::key_history::{KeyHistory, NEVER, SearchOp};
 use crate::linearizable::states::StateSet;
+use crate::linearizable::{CounterOp, Effect};
 
 /// Sentinel for a missing node or state, as at the end of a list.
 pub(super) const NONE: u32 = u32::MAX;
@@ -164,6 +165,9 @@ pub(crate) struct Search {
     /// The pending operations before they are grouped.
     pub(super) pending_input: Vec<SearchOp>,
     pub(super) counts: StateCounts,
+    pub(super) allowance: Allowance,
+    /// For a counter, the sum of the pending adds after each one that is placed.
+    pending_sums: Vec<i128>,
     pub(super) pruning: Pruning,
     /// Whether some effect is [`Effect::ReadOnly`], so that it requires unknown states.
     pub(super) has_unknown_reads: bool,
@@ -196,6 +200,7 @@ impl Search {
         let mut search = Search::new(history, ops, seed);
         search.pruning = Pruning::Off;
         search.counts.reset(0);
+        search.allowance = Allowance::default();
         search
     }
 
@@ -231,6 +236,8 @@ impl Search {
             self.find_equal_nodes(history);
         }
         self.count_states(history.object.state_count());
+        self.allowance = Allowance::new(history, ops);
+        self.pending_sums.clear();
         self.visited.clear();
         self.visited.shrink_to(SMALL_SET);
         self.placed.clear();
@@ -328,8 +335,15 @@ impl Search {
         self.counts.change(node.effect, true, -1);
     }
 
+    /// The sum of the pending adds of a counter, if `op` were placed too. It is 0 for other objects.
+    pub(super) fn pending_sum_with(&self, history: &KeyHistory, op: u32) -> i128 {
+        let Some(CounterOp::Add(amount)) = history.object.counter_op(op as usize) else { return 0 };
+        self.pending_sums.last().unwrap_or(&0) + amount
+    }
+
     /// Appends the pending operation `op` to the order. It must be the next unused operation of `group`.
-    pub(super) fn place_pending(&mut self, group: u32, op: u32) {
+    pub(super) fn place_pending(&mut self, group: u32, op: u32, pending_sum: i128) {
+        self.pending_sums.push(pending_sum);
         self.pending.take(group);
         self.placed.push(Placed { op, from: Source::Pending(group) });
         self.counts.change(self.pending.effect(group), false, -1);
@@ -348,6 +362,7 @@ impl Search {
                 }
                 Source::Pending(group) => {
                     self.pending.put_back(group);
+                    self.pending_sums.pop();
                     self.counts.change(self.pending.effect(group), false, 1);
                 }
             }

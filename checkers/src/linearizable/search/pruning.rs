@@ -11,12 +11,13 @@ impl Search {
     /// Whether a definite operation requires a state that no operation leads to. Records the first one as the
     /// farthest configuration.
     pub(super) fn requires_unwritten_state(&mut self, initial: u32) -> bool {
-        if !self.knows_all_effects() {
-            return false;
-        }
         let is_unwritten = |state| state != initial && self.counts.writers[state as usize] == 0;
         let mut definite = self.nodes[..self.sentinel as usize].iter();
-        let reader = definite.find(|node| node.effect.required_state().is_some_and(is_unwritten));
+        let reader = if self.knows_all_effects() {
+            definite.find(|node| node.effect.required_state().is_some_and(is_unwritten))
+        } else {
+            self.allowance.impossible.and_then(|read| definite.find(|node| node.op == read.op))
+        };
         if let Some(reader) = reader {
             self.farthest = FarthestConfiguration {
                 blocking_return: reader.ret,

@@ -11,17 +11,19 @@ use rashomon_core::History;
 const BUDGET_CHECKS: u32 = 30;
 
 /// Asserts that the checker agrees with the oracle, and that `monitor` checked the history exactly when it
-/// `applies`.
+/// `applies`. With `None`, it may or may not have.
 pub(crate) fn assert_agreement<M: DataType + Send + Sync>(
     model: &M,
     history: &History,
     monitor: &str,
-    applies: bool,
+    applies: impl Into<Option<bool>>,
 ) -> Result<(), TestCaseError> {
     let checker = Linearizable::new(model.clone());
     crate::oracle::assert_agreement(&checker, model, history)?;
     let verdict = checker.check(history, &Budget::unlimited());
-    if let Some(methods) = verdict.stats.get("methods").filter(|_| verdict.stats["operations"] != 0) {
+    if let Some(methods) = verdict.stats.get("methods").filter(|_| verdict.stats["operations"] != 0)
+        && let Some(applies) = applies.into()
+    {
         prop_assert_eq!(methods.get(monitor).is_some(), applies, "{}", methods);
     }
     Ok(())

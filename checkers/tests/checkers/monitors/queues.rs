@@ -108,15 +108,15 @@ fn has_no_response(pair: &Pair<'_>) -> bool {
 }
 
 /// Whether the conditions of a monitor are met. The one of queues supports removals without a response, but
-/// not together with removals that found the queue empty.
-fn monitor_applies(history: &History) -> bool {
+/// not together with removals that found the queue empty. With other such removals, a monitor may give up.
+fn monitor_applies(history: &History) -> Option<bool> {
     let mut inserted = BTreeSet::new();
     let happened = || history.pairs().filter(|pair| pair.outcome() != Kind::Fail);
     let is_queue = || happened().any(|pair| pair.invoke.f.ends_with("queue"));
     let is_unique =
         happened().all(|pair| is_removal(&pair) || inserted.insert(pair.invoke.value.to_string()));
     let supports_pending = is_queue() && !happened().any(|pair| found_empty(&pair));
-    is_unique && (supports_pending || !happened().any(|pair| has_no_response(&pair)))
+    (!is_unique || supports_pending || !happened().any(|pair| has_no_response(&pair))).then_some(is_unique)
 }
 
 /// The history without some of its operations.
@@ -180,16 +180,20 @@ proptest! {
     }
 
     #[test]
-    fn stacks_with_random_results(choices in choices(7), repeat in prop_oneof![Just(0), Just(9)]) {
+    fn stacks_with_random_results(
+        choices in choices(7), repeat in prop_oneof![Just(0), Just(9)], is_complete: bool
+    ) {
         let history = random_results(4, 7, &choices, stack(repeat));
-        let history = if repeat == 0 { without(&history, has_no_response) } else { history };
+        let history = if is_complete { without(&history, has_no_response) } else { history };
         check::<Stack>(&history, "stack-monitor")?;
     }
 
     #[test]
-    fn priority_queues_with_random_results(choices in choices(7), repeat in prop_oneof![Just(0), Just(5)]) {
+    fn priority_queues_with_random_results(
+        choices in choices(7), repeat in prop_oneof![Just(0), Just(5)], is_complete: bool
+    ) {
         let history = random_results(4, 7, &choices, priority_queue(repeat));
-        let history = if repeat == 0 { without(&history, has_no_response) } else { history };
+        let history = if is_complete { without(&history, has_no_response) } else { history };
         check::<PriorityQueue>(&history, "priority-queue-monitor")?;
     }
 
@@ -228,6 +232,7 @@ proptest! {
     #[test]
     fn long_queues(choices in choices(30), keeps_pending: bool) {
         let history = observe(4, 30, &choices, VecDeque::new(), queue(0), apply_to_queue);
+        assert_agreement_with_search(&Queue::default(), &history)?;
         let history = without(&history, if keeps_pending { found_empty } else { has_no_response });
         assert_agreement_with_search(&Queue::default(), &history)?;
     }
@@ -235,6 +240,7 @@ proptest! {
     #[test]
     fn long_stacks(choices in choices(30)) {
         let history = observe(5, 30, &choices, Vec::new(), stack(0), apply_to_stack);
+        assert_agreement_with_search(&Stack::default(), &history)?;
         assert_agreement_with_search(&Stack::default(), &without(&history, has_no_response))?;
     }
 
