@@ -22,8 +22,8 @@ const RECENT: usize = 32;
 const INDETERMINATE: usize = 8;
 /// Maximum number of keys that wait for a read.
 const MAX_UNREAD: usize = 256;
-/// How far the keys that are written only once are above the first ordinary key. If the ordinary keys ever get
-/// that far, a key serves both purposes, which does no harm.
+/// How far the keys that are written only once are above the first ordinary key. If the ordinary keys ever
+/// get that far, a key serves both purposes, which does no harm.
 const WRITE_ONCE_OFFSET: u64 = 100_000;
 /// One of this many operations uses a write-once key.
 const WRITE_ONCE_RATIO: u32 = 16;

@@ -157,8 +157,8 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
-    /// What the action does to a counter, if the object is one and no action makes it smaller. Must agree with
-    /// `step`.
+    /// What the action does to a counter, if the object is one and no action makes it smaller. Must agree
+    /// with `step`.
     #[doc(hidden)]
     fn counter_op(&self, _action: &Self::Action) -> Option<CounterOp> {
         None

@@ -131,7 +131,7 @@ impl<'a> NodeContext<'a> {
     }
 
     fn launch_templates(self) -> impl Iterator<Item = &'a Template> {
-        let commands = self.process().into_iter().flat_map(|process| process.commands());
+        let commands = self.process().into_iter().flat_map(crate::ProcessSpec::commands);
         commands.flat_map(|command| &command.words).chain(self.role().env.iter().map(|(_, value)| value))
     }
 

@@ -37,8 +37,8 @@ impl LiveWorld {
             let context = NodeContext { program: &program, addresses: &addresses, run: &run, node };
             if context.role().clients && program.client.needs_http_port() {
                 let mut ports = adapter.ports();
-                let served = context.role().serves.as_ref();
-                ports.retain(|kind, _| served.is_none_or(|served| served.iter().any(|own| own == kind)));
+                let kinds = context.role().serves.as_ref();
+                ports.retain(|kind, _| kinds.is_none_or(|kinds| kinds.iter().any(|own| own == kind)));
                 // A node is not probed if each of its requests has a port.
                 let port = match ports.into_values().min().flatten() {
                     Some(port) => port,

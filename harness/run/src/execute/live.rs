@@ -191,8 +191,8 @@ fn traps(plan: &Plan, kinds: &BTreeSet<FaultKind>, disk: Option<DiskKind>) -> Tr
     }
 }
 
-/// A number above all keys of earlier runs, which use far fewer than 100 keys in a millisecond. It cannot come
-/// from the seed, because a seed may be repeated.
+/// A number above all keys of earlier runs, which use far fewer than 100 keys in a millisecond. It cannot
+/// come from the seed, because a seed may be repeated.
 ///
 /// It has at most 14 digits until 2056, so it stays exact in programs that have only floating-point numbers.
 fn unused_key() -> u64 {

@@ -48,8 +48,7 @@ impl Triage<'_> {
         };
         errors.sort_by_key(|error| (!error.has_traceback, Reverse(error.count), error.first));
         let line = |error: &LoggedError| {
-            let nodes: Vec<String> =
-                error.nodes.iter().map(|node| self.names.of(*node).to_string()).collect();
+            let nodes: Vec<String> = error.nodes.iter().map(|node| self.names.of(*node)).collect();
             let times = counted(error.count, "time", "times");
             format!("{}: {:.200} ({times})", nodes.join(" "), secrets::redact(&error.text))
         };
@@ -94,7 +93,9 @@ impl Triage<'_> {
                     let is_message = follows_frames && is_exception(&line);
                     follows_frames &= !is_message;
                     previous = (is_message || is_error(&line) && !is_routine(&line)).then_some(line);
-                    previous.iter().for_each(|error| count(time, error, is_message, 1));
+                    if let Some(error) = &previous {
+                        count(time, error, is_message, 1);
+                    }
                 }
             });
         }

@@ -39,7 +39,8 @@ impl LiveWorld {
     }
 
     /// Begins a rollout in place of the next turns of a rolling restart, if it restarts exactly the same
-    /// nodes and is likely to end in time. It cannot be cut short, as evictions can. Returns whether a rollout or an eviction is under way.
+    /// nodes and is likely to end in time. It cannot be cut short, as evictions can. Returns whether a
+    /// rollout or an eviction is under way.
     pub(crate) fn roll_out(&mut self) -> bool {
         let Some(&(fault, first)) = self.operational.waiting.front() else { return false };
         if self.awaits_pods(fault) {

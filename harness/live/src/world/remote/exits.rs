@@ -11,8 +11,8 @@ use crate::pods::{self, Ended, Pod, PodLog};
 use crate::process::lifecycle::ProcessState;
 use crate::world::LiveWorld;
 
-/// A container is in a crash loop after this many failures that no active fault explains. The kubelet's back-off
-/// spreads them over more than a minute.
+/// A container is in a crash loop after this many failures that no active fault explains. The kubelet's
+/// back-off spreads them over more than a minute.
 const CRASH_LOOP: u32 = 5;
 /// How long the last lines of a container may take to arrive.
 const LAST_LINES: Duration = Duration::from_secs(5);

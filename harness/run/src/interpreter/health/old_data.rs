@@ -1,8 +1,8 @@
-//! Checks that a cluster which outlives its runs has no data under the keys of this run. Checkers would report
-//! it as values that no client wrote.
+//! Checks that a cluster which outlives its runs has no data under the keys of this run. Checkers would
+//! report it as values that no client wrote.
 //!
-//! Most workloads get keys that no run has used, so this only finds a system file that ignores keys. The other
-//! workloads have a fixed set of keys, all of which are read.
+//! Most workloads get keys that no run has used, so this only finds a system file that ignores keys. The
+//! other workloads have a fixed set of keys, all of which are read.
 
 use std::time::Duration;
 

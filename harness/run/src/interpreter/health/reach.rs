@@ -77,8 +77,8 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
     Vec::from_iter(ports).join("|")
 }
 
-/// Repeats a request until it succeeds, and otherwise returns its error at the `end`. These attempts are not in
-/// the history, where they would be an operation that has never worked.
+/// Repeats a request until it succeeds, and otherwise returns its error at the `end`. These attempts are not
+/// in the history, where they would be an operation that has never worked.
 fn try_guess(run: &mut Interpreter<'_>, request: &Invocation, end: &Deadline) -> Step<Option<String>> {
     let body = run.workload().request(request).body;
     let mut is_first = true;
