@@ -76,9 +76,10 @@ impl Program {
         })
     }
 
-    /// Whether the test of a Compose file alone has only guessed that this type of request can succeed.
+    /// Whether this type of request is a guess that a port speaks HTTP. Its name then ends with its `port`.
     pub fn is_guess(&self, kind: &str) -> bool {
-        self.new_command.is_some() && !["home", "health"].contains(&kind)
+        let rashomon_adapters::ClientProtocol::Adapter(adapter) = &self.client else { return false };
+        adapter.ports().get(kind).copied().flatten().is_some_and(|port| kind.ends_with(&format!("-{port}")))
     }
 
     /// The faults that its file defines.

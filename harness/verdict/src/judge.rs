@@ -165,7 +165,7 @@ fn explain_violation(symptom: &Symptom, anomaly: &mut Anomaly) {
         && exit.restarts
         && !tolerance::is_fatal(exit)
     {
-        anomaly.because += " (no fault explains that, so `restart` does not cover it)";
+        anomaly.because += " (no fault explains that, so its restart policy does not cover it)";
     }
 }
 

@@ -109,7 +109,7 @@ impl Lease {
         let report = Arc::clone(&loss);
         let thread = std::thread::Builder::new().name("lease".to_owned()).spawn(move || {
             if let Err(error) = hold(&name, &dropped) {
-                let reason = format!("the Lease {name} has expired, so another run may have begun: {error}");
+                let reason = format!("the Lease {name} is lost, so another run may have begun: {error}");
                 *report.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
             }
         });
@@ -135,7 +135,11 @@ fn hold(name: &str, dropped: &Receiver<()>) -> Result<(), String> {
         match renew(name) {
             Ok(()) => renewed = begun,
             Err(error) if renewed.elapsed() > DURATION => return Err(error),
-            Err(_) => {}
+            Err(_) => match get(name).as_ref().map(|lease| lease["spec"]["holderIdentity"].as_str()) {
+                Ok(None) => return Err("it was deleted".to_owned()),
+                Ok(Some(holder)) if holder != identity() => return Err(format!("{holder} holds it now")),
+                Ok(Some(_)) | Err(_) => {}
+            },
         }
     }
     renew(name)?;

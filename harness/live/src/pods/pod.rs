@@ -70,11 +70,11 @@ impl Pod {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        self.readiness().is_some_and(|condition| condition["status"] == "True")
+        self.condition("Ready").is_some_and(|condition| condition["status"] == "True")
     }
 
-    fn readiness(&self) -> Option<&Value> {
-        elements(&self.json["status"]["conditions"]).find(|condition| condition["type"] == "Ready")
+    fn condition(&self, kind: &str) -> Option<&Value> {
+        elements(&self.json["status"]["conditions"]).find(|condition| condition["type"] == kind)
     }
 
     pub(crate) fn addresses(&self) -> Vec<IpAddr> {
@@ -103,8 +103,18 @@ impl Pod {
 
     /// Whether this pod can take the place of a `former` one.
     pub(crate) fn succeeds(&self, former: &Pod) -> bool {
-        let keeps_name = |pod: &Pod| pod.owner().is_some_and(|(kind, _)| kind == "StatefulSet");
-        self.name() == former.name() || !keeps_name(self) && !keeps_name(former)
+        self.name() == former.name() || !self.keeps_name() && !former.keeps_name()
+    }
+
+    /// Whether a successor gets the name of this pod, and so is created only when this pod is gone.
+    pub(super) fn keeps_name(&self) -> bool {
+        self.owner().is_some_and(|(kind, _)| kind == "StatefulSet")
+    }
+
+    /// Whether this is the container that `kubectl` would choose.
+    pub(crate) fn is_default(&self, container: &str) -> bool {
+        let named = self.json["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
+        named.or(self.container_names().next()) == Some(container)
     }
 
     /// The specifications of the containers that keep running. An init container does that if it is a
@@ -129,9 +139,13 @@ impl Pod {
         let grace = self.json["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or_default();
         let started =
             self.statuses().filter_map(|status| time(&status["state"]["running"]["startedAt"])).max();
-        let ready = self.readiness().and_then(|condition| time(&condition["lastTransitionTime"]));
-        let start = ready.zip(started).and_then(|(ready, started)| ready.duration_since(started).ok());
-        Duration::from_secs(grace).saturating_add(start.unwrap_or_default())
+        let until = |condition: &str, start: Option<SystemTime>| {
+            time(&self.condition(condition)?["lastTransitionTime"])?.duration_since(start?).ok()
+        };
+        // The containers may have been restarted between these two spans.
+        let created = time(&self.json["metadata"]["creationTimestamp"]);
+        let spans = [until("Initialized", created), until("Ready", started)];
+        spans.into_iter().flatten().fold(Duration::from_secs(grace), Duration::saturating_add)
     }
 
     fn statuses(&self) -> impl Iterator<Item = &Value> {

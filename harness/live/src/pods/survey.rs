@@ -43,7 +43,9 @@ pub fn survey_pods(program: &mut Program) -> Result<(), ProgramError> {
 
 fn survey(role: &Pods) -> Result<Survey, String> {
     let mut pods = requests::list(role)?;
-    pods.retain(Pod::is_active);
+    // Another run may just be replacing a pod.
+    pods.retain(|pod| pod.is_active() || pod.is_deleted() && pod.keeps_name());
+    pods.sort_by_key(Pod::is_deleted);
     for pod in &pods {
         let problem = if let Some(name) = &role.container
             && pod.container_names().all(|other| other != name)

@@ -48,6 +48,10 @@ impl LiveWorld {
             started: None,
         });
         if self.states[&node].lifecycle.is_external() {
+            if self.states[&node].lifecycle.is_paused() && pod.containers.len() > 1 {
+                let text = format!("the pause of {node} ended early, when `{}` did", ended.container);
+                self.pods.notes.insert(text);
+            }
             self.trace_end(node, EndCause::Crashed(ended.status.map_or("ended".to_owned(), describe)));
             self.remove_process(node, ProcessState::Killed);
             // This also ends a pause of the other containers.
@@ -82,6 +86,19 @@ impl LiveWorld {
             }
             return;
         }
+        let reason = reason(pod, ended);
+        let status = ended.status.map_or("ended".to_owned(), describe);
+        let ending = reason.as_ref().map_or(status.clone(), |reason| format!("{status} ({reason})"));
+        if is_own && self.has_started && !self.pods.hit.contains(&node) {
+            let name = &ended.container;
+            self.pods
+                .notes
+                .insert(format!("{node} was restarted although no fault had hit it: `{name}` {ending}"));
+        }
+        // A sidecar may do one job in each of its runs.
+        if is_success && reason.is_none() && pod.containers.len() > 1 && !pod.is_default(&ended.container) {
+            return;
+        }
         let previous = format!("--previous={}", pod.running(&ended.container).is_some());
         let fetched = if log.is_none() {
             self.read_log(node, pod, &ended.container, &[&previous, "--tail=300"])
@@ -99,7 +116,6 @@ impl LiveWorld {
         exits.failures += u32::from(!may_be_planned && !self.faults.is_disruptive());
         let is_loop = exits.failures >= CRASH_LOOP;
         let started = if is_of_node { exits.start_without_back_off(started, now) } else { started };
-        let ending = describe_end(pod, ended);
         let report = format!(
             "{ending}{} in the container {} of the pod {}{}",
             if is_loop { " again and again" } else { "" },
@@ -107,12 +123,6 @@ impl LiveWorld {
             pod.name(),
             excerpt("the end of its log", &lines)
         );
-        if is_own && self.has_started && !self.pods.hit.contains(&node) {
-            let name = &ended.container;
-            self.pods
-                .notes
-                .insert(format!("{node} was restarted although no fault had hit it: `{name}` {ending}"));
-        }
         tracing::info!("{node} {report}");
         let exit = ProcessExit {
             node,
@@ -138,17 +148,13 @@ impl LiveWorld {
     }
 }
 
-/// How a container has ended, with the reason that Kubernetes gives.
-fn describe_end(pod: &Pod, ended: &Ended) -> String {
-    let ending = ended.status.map_or("ended".to_owned(), describe);
+/// The reason that Kubernetes gives for the end of a container.
+fn reason(pod: &Pod, ended: &Ended) -> Option<String> {
     if ended.is_out_of_memory {
-        return format!("{ending} (out of memory)");
+        return Some("out of memory".to_owned());
     }
-    match pods::reason_for_end(pod, ended) {
-        Ok(Some(reason)) => format!("{ending} ({reason})"),
-        Ok(None) => ending,
-        Err(error) => format!("{ending} (the pod's events cannot be read: {error})"),
-    }
+    pods::reason_for_end(pod, ended)
+        .unwrap_or_else(|error| Some(format!("its events cannot be read: {error}")))
 }
 
 #[cfg(test)]

@@ -39,6 +39,18 @@ impl LiveWorld {
             self.pods.hit.clear();
         }
         self.pods.hit.extend(disruption.nodes());
+        if let Disruption::Links { links, .. } = disruption {
+            // A partition hits the nodes that it cuts off from most others.
+            let is_cut_off = |node: &&NodeId| {
+                let peers = self.nodes.iter().filter(|peer| {
+                    links
+                        .iter()
+                        .any(|link| [[link.from, link.to], [link.to, link.from]].contains(&[**node, **peer]))
+                });
+                2 * peers.count() >= self.nodes.len()
+            };
+            self.pods.hit.extend(self.nodes.iter().filter(is_cut_off));
+        }
         for node in self.nodes.clone() {
             let purpose = match disruption {
                 Disruption::Kill { nodes } | Disruption::Pause { nodes } if nodes.contains(&node) => {

@@ -1,9 +1,10 @@
 //! The warm-up of the workload `recovery`. It shows the user which pages the requests reach.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
-use rashomon_core::{Deadline, Fallback, Kind, NodeId, Outcome, TestCommand, Value};
+use rashomon_core::{Deadline, Fallback, Kind, NodeId, Outcome, ReasonKind, TestCommand, Value};
 use rashomon_plan::{ExternalProgram, secrets};
 use rashomon_results::{Note, NoteKind};
 
@@ -11,6 +12,10 @@ use super::evidence;
 use super::warm_up::await_open;
 use crate::interpreter::capabilities::opened_connections;
 use crate::interpreter::{Interpreter, InterpreterError, Report, Step, TICK, serving};
+
+/// A port that has given no reply in HTTP for this long, although it accepts connections, has another
+/// protocol.
+const OTHER_PROTOCOL: Duration = Duration::from_secs(10);
 
 /// Waits until every request succeeds, and notes the replies. A request that was only guessed is left out if
 /// it keeps failing.
@@ -25,7 +30,7 @@ pub(super) fn learn_reach(run: &mut Interpreter<'_>, program: &dyn ExternalProgr
         if program.is_guess(&request.f) {
             // The guesses come last, and share one timeout.
             let end = end.get_or_insert_with(|| run.deadline(run.now(), run.baseline().warm_up_timeout));
-            refusal = try_guess(run, request, end)?;
+            refusal = try_guess(run, program, request, end)?;
         }
         let reply =
             if let Some(reason) = refusal { Err(reason) } else { Ok(await_reply(run, thread, request)?) };
@@ -79,18 +84,30 @@ fn used_ports(run: &Interpreter<'_>, role: &str) -> String {
 
 /// Repeats a request until it succeeds, and otherwise returns its error at the `end`. These attempts are not
 /// in the history, where they would be an operation that has never worked.
-fn try_guess(run: &mut Interpreter<'_>, request: &Invocation, end: &Deadline) -> Step<Option<String>> {
+fn try_guess(
+    run: &mut Interpreter<'_>,
+    program: &dyn ExternalProgram,
+    request: &Invocation,
+    end: &Deadline,
+) -> Step<Option<String>> {
     let body = run.workload().request(request).body;
+    let soon = run.deadline(run.now(), OTHER_PROTOCOL);
     let mut is_first = true;
     loop {
-        let error = match run.request(serving(run.roles(), &body), body.clone())? {
+        let (error, may_be_starting) = match run.request(serving(run.roles(), &body), body.clone())? {
             Outcome::Ok(..) => return Ok(None),
-            Outcome::Fail(reason) | Outcome::Info(reason) => reason.text,
-            Outcome::Mismatch(_, text) | Outcome::Malformed(_, text) => text,
+            Outcome::Fail(reason) | Outcome::Info(reason) => {
+                (reason.text, reason.kind != ReasonKind::Indeterminate)
+            }
+            Outcome::Mismatch(_, text) | Outcome::Malformed(_, text) => (text, false),
         };
         let error = error.lines().next().unwrap_or_default().to_owned();
-        run.check_nodes()?;
-        if end.has_passed(run.now()) {
+        if let Err(halt) = run.check_nodes() {
+            let text = format!("clients had sent `{}` to a port that may not speak HTTP", request.f);
+            run.report(Report::Note(Note::new(NoteKind::Advice, program.with_advice(&text))));
+            return Err(halt);
+        }
+        if end.has_passed(run.now()) || !may_be_starting && soon.has_passed(run.now()) {
             return Ok(Some(error));
         }
         if std::mem::take(&mut is_first) {

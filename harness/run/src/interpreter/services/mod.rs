@@ -184,12 +184,15 @@ impl<'a> Services<'a> {
         let names: Vec<String> = self.given_up(record).into_iter().collect();
         let command = self.new_command().filter(|_| !names.is_empty())?;
         let text = format!(
-            "further trials of {} were left out, since no request noticed the kill. Run `{command}`, and add one of these",
+            "further trials of {} were left out, since no request noticed the kill. To get them, run \
+             `{command}`, and add one of these",
             names.join(", ")
         );
+        let has_serves = self.roles.iter().any(|(role, _)| matches!(role.serves, Serves::Only(_)));
+        let places = if has_serves { "[client.http], and to a role's `serves`" } else { "[client.http]" };
         let excerpt = vec![
-            format!("data = {{ get = \"/PATH\" }}   # to [client.http]: a page that needs {}", names[0]),
-            "verify = \"COMMAND\"         # to [tests]: your own tests".to_owned(),
+            format!("data = {{ get = \"/PATH\" }}   # a page that needs {}: to {places}", names[0]),
+            "verify = \"COMMAND\"         # your own tests: to [tests]".to_owned(),
         ];
         Some(Note { kind: NoteKind::Scope, text, excerpt })
     }
