@@ -5,7 +5,8 @@ use rashomon_core::{FaultKind, Map, RuledOut, Setup, Value};
 use crate::{Nemesis, Plan, PlanError, Script, ScriptStep, SystemKind, check};
 
 impl Plan {
-    /// Whether the faults may be more than the system promises to survive. See [`Measure::experiment`].
+    /// Whether the faults may be more than the system promises to survive. See
+    /// [`Measure::experiment`](crate::Measure::experiment).
     pub fn is_experiment(&self) -> bool {
         self.measure.is_some_and(|measure| measure.experiment)
     }
