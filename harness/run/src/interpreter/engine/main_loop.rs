@@ -21,7 +21,7 @@ use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
 use crate::progress::Event;
 
-/// After this long, the user is told what the run is waiting for.
+/// After this long, the run prints what it is waiting for.
 const LONG_WAIT: Duration = Duration::from_secs(10);
 
 /// An exit within this time after a restarted process became ready counts as a failed restart, unless it has
