@@ -21,7 +21,7 @@ pub use model::shard::Shard;
 pub use model::suite::{Case, SearchSpace, Suite};
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{
-    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenControl, ToleratedFailure, Totals,
+    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenBehaviour, ToleratedFailure, Totals,
     UsedImage,
 };
 pub use model::{assertions, comparison, logs, measurement, services, trials, untested, verdict};

@@ -27,7 +27,7 @@ const PACE: Duration = Duration::from_millis(15);
 const POLL: Duration = Duration::from_millis(50);
 /// How long the same partitions get records. The others become idle.
 const PHASE: Duration = Duration::from_millis(700);
-const CONTROLS: [&str; 2] = ["savepoint", "rescale"];
+const JOB_COMMANDS: [&str; 2] = ["savepoint", "rescale"];
 
 const SAVEPOINT: RequestExample<'_> =
     RequestExample { request: r#"{"type":"savepoint"}"#, reply: r#"{"type":"savepoint_ok"}"# };
@@ -55,8 +55,8 @@ pub struct Stream {
     /// Whether the output has grown since the job was last rescaled. A job that is restarted all the time
     /// would produce no output to check.
     has_progressed: bool,
-    /// Whether each of the [`CONTROLS`] has succeeded.
-    has_controlled: [bool; 2],
+    /// Whether each of the [`JOB_COMMANDS`] has succeeded.
+    has_succeeded: [bool; 2],
     closing: Option<Closing>,
     /// The input and the output of the user's functions.
     lines: Option<Lines>,
@@ -187,9 +187,9 @@ impl Stream {
         // still occur.
         let weight = if now.since(self.due) > PHASE { 10 } else { 1 };
         if rng.random_ratio(weight, 150) && std::mem::take(&mut self.has_progressed) {
-            Some(control("rescale", rng))
+            Some(job_command("rescale", rng))
         } else if rng.random_ratio(weight, 60) {
-            Some(control("savepoint", rng))
+            Some(job_command("savepoint", rng))
         } else if self.reader.is_none() && rng.random_ratio(1, 5) {
             Some(self.results(0))
         } else if self.awaited[0].len() < MAX_BACKLOG {
@@ -209,7 +209,7 @@ impl Stream {
         loop {
             let closing = self.closing.as_mut()?;
             let is_overdue = now >= *closing.deadline.get_or_insert(now + closing.timeout);
-            match (closing.step, self.has_controlled.iter().position(|has| !has)) {
+            match (closing.step, self.has_succeeded.iter().position(|has| !has)) {
                 _ if is_overdue && closing.step < 4 => {}
                 (0, _) if closing.acknowledged < PARTITIONS => {
                     let partition = closing.acknowledged;
@@ -226,7 +226,7 @@ impl Stream {
                 }
                 // Operations that control the job come last, since a restart could repair, and so hide, a
                 // stuck job.
-                (3, Some(missing)) => return Some(control(CONTROLS[missing], rng)),
+                (3, Some(missing)) => return Some(job_command(JOB_COMMANDS[missing], rng)),
                 (4.., _) => return None,
                 _ => {}
             }
@@ -263,7 +263,7 @@ fn operation(f: &'static str, value: Value) -> Invocation {
     Invocation { f: f.into(), key: None, value, node: None }
 }
 
-fn control(f: &'static str, rng: &mut Rng) -> Invocation {
+fn job_command(f: &'static str, rng: &mut Rng) -> Invocation {
     operation(f, (f == "rescale").then(|| rng.random_range(1..=4)).into())
 }
 
@@ -314,7 +314,7 @@ impl Generator<Invocation> for Stream {
                 }
                 self.lines.iter_mut().for_each(|lines| lines.forget(id));
             }
-            (control, Kind::Ok) => self.has_controlled[usize::from(control == CONTROLS[1])] = true,
+            (command, Kind::Ok) => self.has_succeeded[usize::from(command == JOB_COMMANDS[1])] = true,
             _ => {}
         }
     }

@@ -1,10 +1,10 @@
 //! Measures how often and how fast tests find what external programs are known to get wrong. `--write`
 //! stores the results in `docs/systems/findings.md`.
 //!
-//! Each folder of `systems/programs` may have a `findings.json`. A finding has a control: another program or
-//! configuration that stays valid under the same plan. The command fails if a finding shows in less than a
-//! third of its runs, a control is not valid, or a search is inconclusive. A test that cannot start leaves
-//! its results on the page.
+//! Each folder of `systems/programs` may have a `findings.json`. A finding has a safe configuration: other
+//! settings or another version that stays valid under the same plan. The command fails if a finding shows in
+//! less than a third of its runs, a safe configuration is not valid, or a search is inconclusive. A test that
+//! cannot start leaves its results on the page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -24,8 +24,8 @@ use crate::runs::{self, Run};
 pub(crate) struct Arguments {
     /// Only these findings, or those of these folders of `systems/programs`.
     names: Vec<String>,
-    /// Runs of each finding and of each control. A finding that shows in at most half of them gets four times
-    /// as many.
+    /// Runs of each finding and of each safe configuration. A finding that shows in at most half of them
+    /// gets four times as many.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     runs: u64,
     /// The first seed.
@@ -51,7 +51,7 @@ const EXPLORED: &str = "Without a plan";
 const COLUMNS: [&str; 3] = [SUMMARY, FOUND, EXPLORED];
 
 /// The labels of the lines in the section of a finding, in their order.
-const LABELS: [&str; 6] = ["Source", "Version", "Test", "Anomaly", "Control", "Control valid in"];
+const LABELS: [&str; 6] = ["Source", "Version", "Test", "Anomaly", "Safe configuration", "Valid in"];
 
 /// The results of one finding.
 struct Measurement {
@@ -165,20 +165,20 @@ fn short_link(source: &str) -> Option<String> {
     Some(format!("[{}]({url})", url.split('/').nth(2)?))
 }
 
-/// Runs a finding and its control under their plan.
+/// Runs a finding and its safe configuration under their plan.
 fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Measurement> {
-    let (test, control) = (field(finding, "test")?, field(finding, "control")?);
+    let (test, safe) = (field(finding, "test")?, field(finding, "safe")?);
     let expected = expected_anomalies(finding);
     let seeds = arguments.seed..arguments.seed + arguments.runs;
     let (tests, is_frequent) =
         sample(seeds.clone(), |seeds| several(binary, test, &expected, seeds), |(_, found)| found.is_some())?;
-    let controls = several(binary, control, &[], seeds)?;
+    let safe_runs = several(binary, safe, &[], seeds)?;
     let found: Vec<_> = tests.iter().filter_map(|(_, finding)| finding.as_ref()).collect();
     let names: BTreeSet<&str> = found.iter().map(|(_, anomaly, _)| anomaly.as_str()).collect();
     let names = names.into_iter().collect::<Vec<_>>().join(", ");
     let time = runs::median(found.iter().map(|(.., at)| *at).collect()).map(runs::seconds);
     let version = tests.first().and_then(|(run, _)| run.verdict["system_version"].as_str());
-    let valid = controls.iter().filter(|(run, _)| run.exit == 0).count();
+    let valid = safe_runs.iter().filter(|(run, _)| run.exit == 0).count();
     let source = field(finding, "source")?;
     let lines = vec![
         (SUMMARY, field(finding, "summary")?.to_owned()),
@@ -187,11 +187,11 @@ fn with_plan(binary: &Path, finding: &Value, arguments: &Arguments) -> Result<Me
         ("Test", format!("`rashomon test {test}`")),
         (FOUND, format!("{} of {}", found.len(), tests.len())),
         ("Anomaly", time.map_or("none".to_owned(), |time| format!("{names} after {time}"))),
-        ("Control", format!("`rashomon test {control}`")),
-        ("Control valid in", format!("{valid} of {}", controls.len())),
+        ("Safe configuration", format!("`rashomon test {safe}`")),
+        ("Valid in", format!("{valid} of {}", safe_runs.len())),
     ];
-    let problem = if valid < controls.len() {
-        Some("a run of the control was not valid")
+    let problem = if valid < safe_runs.len() {
+        Some("a run of the safe configuration was not valid")
     } else {
         (!is_frequent).then_some("less than a third of the runs showed the anomaly")
     };

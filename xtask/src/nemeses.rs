@@ -80,7 +80,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let variants = select(&systems, &bugs, &arguments.only);
     ensure!(!variants.is_empty(), "--only matches no seeded bug");
     println!(
-        "| family | speed | nemesis | runs that found their bug | bugs | invalid controls | faults a minute |"
+        "| family | speed | nemesis | runs that found their bug | bugs | false positives | faults a minute |"
     );
     println!("|---|---|---|---|---|---|---|");
     let mut all = BTreeMap::<&str, Vec<Outcome<'_>>>::new();
@@ -144,7 +144,7 @@ fn list(binary: &Path, what: &str) -> Result<Vec<Value>> {
     serde_json::from_slice(&listed.stdout).with_context(|| format!("list {what} --json"))
 }
 
-/// The selected bugs by family, and each of their systems without a bug, as a control.
+/// The selected bugs by family, and each of their systems without a bug, to count false positives.
 fn select<'a>(systems: &'a [Value], bugs: &'a [Value], only: &[String]) -> Vec<Variant<'a>> {
     let is_named = |name: &Value| only.iter().any(|only| name == only);
     let mut variants = Vec::new();
@@ -211,22 +211,22 @@ fn simulate<'a>(binary: &Path, variant: Variant<'a>, seed: u64, plan: &Value) ->
 /// Formats the results as a table row. The rate of faults comes only from the runs without a bug, since a bug
 /// may end its run early.
 fn summary(outcomes: &[Outcome<'_>]) -> String {
-    let (bugs, controls): (Vec<_>, Vec<_>) = outcomes.iter().partition(|run| run.variant.bug.is_some());
+    let (bugs, correct): (Vec<_>, Vec<_>) = outcomes.iter().partition(|run| run.variant.bug.is_some());
     let found: Vec<_> = bugs.iter().copied().filter(|run| run.is_invalid).collect();
     let distinct = |runs: &[&Outcome<'_>]| {
         let names = runs.iter().map(|run| (text(&run.variant.system["name"]), run.variant.bug));
         names.collect::<BTreeSet<_>>().len()
     };
-    let outages: u64 = controls.iter().map(|run| run.outages).sum();
-    let tested: Duration = controls.iter().map(|run| run.tested).sum();
+    let outages: u64 = correct.iter().map(|run| run.outages).sum();
+    let tested: Duration = correct.iter().map(|run| run.tested).sum();
     format!(
         "{} of {} | {} of {} | {} of {} | {}",
         found.len(),
         bugs.len(),
         distinct(&found),
         distinct(&bugs),
-        controls.iter().filter(|run| run.is_invalid).count(),
-        controls.len(),
+        correct.iter().filter(|run| run.is_invalid).count(),
+        correct.len(),
         outages * 60 / tested.as_secs().max(1),
     )
 }

@@ -31,7 +31,7 @@ fn correct_programs_recover() {
     // A worker backs off exponentially during a long outage.
     assert_eq!(judged("backoff"), "recovered after 32 s");
     // A page takes 0.3 s, and one connection is reset.
-    assert_eq!(judged("share-control"), "recovered after 0 s");
+    assert_eq!(judged("share-valid"), "recovered after 0 s");
     // A worker with a health check reconnects after a partition.
     assert_eq!(judged("worker"), "recovered after 0 s");
 }

@@ -5,7 +5,7 @@ use rashomon_core::History;
 
 /// The name of each history, with its worst anomaly or else its verdict.
 const EXPECTED: [(&str, &str); 35] = [
-    ("batch-control", "valid"),
+    ("batch-valid", "valid"),
     ("batch-output-never-read", "unknown"),
     ("batch-output-of-no-job", "phantom"),
     ("batch-upload-after-output", "phantom"),
@@ -29,14 +29,14 @@ const EXPECTED: [(&str, &str); 35] = [
     ("cluster-wrong-ordinal-survives", "stuck"),
     ("consumer-group-back", "nonmonotonic-send"),
     ("effects-committed-then-running", "changed"),
-    ("effects-control", "valid"),
+    ("effects-valid", "valid"),
     ("effects-drained-backend-called", "drained"),
     ("effects-refused-but-committed", "phantom"),
     ("effects-rotation-skips-backend", "skew"),
     ("files-far-append", "lost-record"),
     ("stream-all-late", "early-window"),
     ("stream-all-late-4-partitions", "unknown"),
-    ("stream-control", "valid"),
+    ("stream-valid", "valid"),
     ("stream-counted-never-windowed", "lost"),
     ("stream-counts-reversed", "wrong-count"),
     ("watch-delete-after-empty-range", "wrong-delete"),

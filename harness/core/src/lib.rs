@@ -110,7 +110,7 @@ pub use stalls::{ActiveClock, Deadline, Stall, StallSource, Stalls};
 pub use state_view::{Lane, LaneState, Lanes, RecordedView, StateView};
 pub use suggestion::{closest_name, unknown, unknown_of};
 pub use system::{
-    BootError, BugInfo, Control, FoundIn, KnownFlaw, OptionInfo, RuledOut, RulesOut, Setup, System,
+    AllowedBehaviour, BootError, BugInfo, FoundIn, KnownFlaw, OptionInfo, RuledOut, RulesOut, Setup, System,
     SystemInfo, Tolerance, Tolerates, Unit,
 };
 pub use time::{DurationRange, Time};

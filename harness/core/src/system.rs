@@ -49,12 +49,12 @@ impl BugInfo {
 
 /// Allowed behaviour that looks like a bug and must not be reported as one.
 ///
-/// A control has a plausible invariant that does *not* hold. Only a run that violates this invariant shows
+/// Each has a plausible invariant that does *not* hold. Only a run that violates this invariant shows
 /// the behaviour, and so tests the checkers for false positives.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Control {
-    /// The name that `--control` takes.
-    #[serde(rename = "control")]
+pub struct AllowedBehaviour {
+    /// The name that `--behaviour` takes.
+    #[serde(rename = "behaviour")]
     pub name: &'static str,
     /// Why the behaviour is allowed.
     pub summary: &'static str,
@@ -255,7 +255,7 @@ pub struct SystemInfo {
     pub bugs: &'static [BugInfo],
     /// Allowed behaviour that looks like a bug.
     #[doc(hidden)]
-    pub controls: &'static [Control],
+    pub allowed_behaviours: &'static [AllowedBehaviour],
     /// A known design flaw, if any. The zoo expects a violation even without a seeded bug.
     #[doc(hidden)]
     pub flaw: Option<KnownFlaw>,
@@ -285,7 +285,7 @@ impl SystemInfo {
         isolation: None,
         options: &[],
         bugs: &[],
-        controls: &[],
+        allowed_behaviours: &[],
         flaw: None,
     };
 }

@@ -84,7 +84,7 @@ pub struct PlanFile {
     pub both_sides: Option<bool>,
     /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[cfg_attr(feature = "live", arg(long, conflicts_with = "control", help_heading = "System"))]
+    #[cfg_attr(feature = "live", arg(long, conflicts_with = "behaviour", help_heading = "System"))]
     pub black_box: bool,
     /// The sizes of the workload's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,10 +120,10 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "live", arg(long = "bug", value_name = "NAME", help_heading = "System"))]
     pub bugs: Vec<String>,
-    /// Use the plan that provokes allowed behaviour which looks like a bug; see `rashomon list controls`.
+    /// Use the plan that provokes allowed behaviour which looks like a bug; see `rashomon list behaviours`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(long, value_name = "NAME", help_heading = "System"))]
-    pub control: Option<String>,
+    pub behaviour: Option<String>,
     /// The system's options.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[cfg_attr(feature = "live", arg(skip))]

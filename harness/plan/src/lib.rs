@@ -228,8 +228,8 @@ pub struct Plan {
     pub impossible_faults: Vec<UntestedFault>,
     /// The seeded bugs to enable.
     pub bugs: Vec<String>,
-    /// The control (allowed behaviour that looks like a bug) whose plan this is.
-    pub control: Option<String>,
+    /// The allowed behaviour whose plan this is.
+    pub behaviour: Option<String>,
     /// The system's options.
     pub options: Map<String, Value>,
     /// How fast machines and network are in simulation.
@@ -284,8 +284,8 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
     {
         simulation.backoff_at = None;
     }
-    // Keep the workload: bugs, controls and isolation levels are each tied to a specific workload.
-    if has_script || !asked.bugs.is_empty() || asked.control.is_some() || asked.isolation.is_some() {
+    // Keep the workload: bugs, allowed behaviours and isolation levels are each tied to a specific workload.
+    if has_script || !asked.bugs.is_empty() || asked.behaviour.is_some() || asked.isolation.is_some() {
         drawn.workload = None;
         drawn.failover = None;
     }
@@ -294,7 +294,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
         || asked.nemesis.is_some()
         || asked.failover == Some(true)
         || !asked.scenarios.is_empty();
-    let is_plain = asked.options.is_empty() && asked.bugs.is_empty() && asked.control.is_none();
+    let is_plain = asked.options.is_empty() && asked.bugs.is_empty() && asked.behaviour.is_none();
     if is_plain && !has_faults {
         drawn.nodes = small_cluster(&drawn, system).or(drawn.nodes);
     }
@@ -348,7 +348,7 @@ fn small_cluster(drawn: &PlanFile, system: &System) -> Option<u16> {
         .then_some(nodes)
 }
 
-/// Fills in the unset fields of a plan from the plans that come with its seeded bugs, its control and the
+/// Fills in the unset fields of a plan from the plans that come with its seeded bugs, its behaviour and the
 /// system's known flaw. `mixed` says whether a seed fills in the remaining fields afterwards.
 fn onto_own_plans(
     mut asked: PlanFile,
@@ -373,13 +373,14 @@ fn onto_own_plans(
             asked = overlay(if is_replaced { workload } else { own }, asked);
         }
     }
-    if let Some(name) = asked.control.clone() {
-        let control = system.controls.iter().find(|control| control.name == name).ok_or_else(|| {
-            let known = system.controls.iter().map(|control| control.name);
-            wrong(&name, unknown_of("control", &name, &system.name, known))
-        })?;
-        if let Some(own) = control.plan {
-            asked = overlay(parse(&format!("the plan of control {name}"), own)?, asked);
+    if let Some(name) = asked.behaviour.clone() {
+        let behaviour =
+            system.allowed_behaviours.iter().find(|behaviour| behaviour.name == name).ok_or_else(|| {
+                let known = system.allowed_behaviours.iter().map(|behaviour| behaviour.name);
+                wrong(&name, unknown_of("behaviour", &name, &system.name, known))
+            })?;
+        if let Some(own) = behaviour.plan {
+            asked = overlay(parse(&format!("the plan of behaviour {name}"), own)?, asked);
         }
     }
     if let Some(own) = system.flaw.and_then(|weak| weak.plan) {
@@ -510,7 +511,7 @@ impl Plan {
             disk: choice.disk.unwrap_or_default(),
             impossible_faults: choice.impossible(&system, nodes, &world),
             bugs: asked.bugs.clone(),
-            control: asked.control.clone(),
+            behaviour: asked.behaviour.clone(),
             options: asked.options.clone(),
             simulation,
             nemesis,
@@ -584,7 +585,7 @@ impl Plan {
                 .filter(|fabric| self.system.kind.is_black_box() || *fabric != FabricKind::default()),
             disk: Some(self.disk).filter(|disk| *disk != DiskKind::default()),
             bugs: self.bugs.clone(),
-            control: self.control.clone(),
+            behaviour: self.behaviour.clone(),
             options: self.options.clone(),
             // Without this field, the plan of a bug would supply it.
             simulation: Some(self.simulation).filter(|simulation| {

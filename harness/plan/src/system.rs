@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, AnySystem, BugInfo, Control, FaultKind, Invariant, KnownFlaw, Map, NodeId, NodeNames,
+    AllowedBehaviour, AnyProbe, AnySystem, BugInfo, FaultKind, Invariant, KnownFlaw, Map, NodeId, NodeNames,
     OptionInfo, Recovery, Role, Roles, RuledOut, RulesOut, Scenario, Setup, SystemInfo, Tolerates, Unit,
     Value, WorldError,
 };
@@ -117,7 +117,7 @@ pub struct System {
     pub isolation: Option<String>,
     pub options: &'static [OptionInfo],
     pub bugs: &'static [BugInfo],
-    pub controls: &'static [Control],
+    pub allowed_behaviours: &'static [AllowedBehaviour],
     pub flaw: Option<KnownFlaw>,
     /// The workloads that a test has added. They are in no registry.
     #[serde(skip)]
@@ -165,7 +165,7 @@ impl System {
             isolation: info.isolation.map(str::to_owned),
             options: info.options,
             bugs: info.bugs,
-            controls: info.controls,
+            allowed_behaviours: info.allowed_behaviours,
             flaw: info.flaw,
             own_workloads: Vec::new(),
             own_checkers: Vec::new(),
@@ -242,7 +242,7 @@ impl System {
             recovery: Recovery { timeout, ..Recovery::PROGRAM },
             leads: None,
             always_answers: false,
-            controls: &[],
+            allowed_behaviours: &[],
             flaw: None,
             ..System::new(SystemKind::ReferenceAsBlackBox(*system), &system.info)
         }

@@ -208,16 +208,16 @@ fn kinds_are_a_list_of_names() {
 }
 
 #[test]
-fn every_control_has_a_plan_that_can_be_run() {
+fn every_allowed_behaviour_has_a_plan_that_can_be_run() {
     for entry in registry::systems() {
-        for control in entry.info.controls {
+        for behaviour in entry.info.allowed_behaviours {
             let flags = PlanFile {
                 system: Some(entry.info.name.into()),
-                control: Some(control.name.into()),
+                behaviour: Some(behaviour.name.into()),
                 ..PlanFile::default()
             };
             Plan::assemble(flags, None, None, Faults::default(), 1)
-                .unwrap_or_else(|error| panic!("{}: {error}", control.name));
+                .unwrap_or_else(|error| panic!("{}: {error}", behaviour.name));
         }
     }
 }

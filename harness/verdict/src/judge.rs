@@ -149,7 +149,7 @@ pub(crate) fn decide(
         stalls: record.stalls,
         assertions: record.assertions,
         points: record.points,
-        controls: record.controls,
+        allowed_behaviours: record.allowed_behaviours,
         measurement: record.measurement,
         recoveries: record.recoveries,
         write_operations: record.write_operations,

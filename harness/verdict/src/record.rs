@@ -10,7 +10,7 @@ use rashomon_plan::Learned;
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
 use rashomon_results::{
-    Coverage, Ended, ErrorTally, Note, NoteKind, PointCoverage, RunInfo, SeenControl, Totals, UntestedFault,
+    Coverage, Ended, ErrorTally, Note, NoteKind, PointCoverage, RunInfo, SeenBehaviour, Totals, UntestedFault,
 };
 use serde::{Deserialize, Serialize};
 
@@ -193,7 +193,7 @@ pub struct Record {
     /// Whether a violated invariant is a safety invariant, as opposed to a recovery invariant.
     pub is_unsafe: bool,
     /// Allowed behaviour that looks like a bug and was observed.
-    pub controls: Vec<SeenControl>,
+    pub allowed_behaviours: Vec<SeenBehaviour>,
     /// The assertions of a program.
     pub assertions: Vec<Assertion>,
     /// The number of probes that the invariants checked.
@@ -313,10 +313,14 @@ impl Record {
     }
 
     /// Counts an observation of allowed behaviour, and keeps the reason of the first one.
-    pub fn add_control(&mut self, control: &str, because: String) {
-        match self.controls.iter_mut().find(|seen| seen.control == control) {
+    pub fn add_behaviour(&mut self, behaviour: &str, because: String) {
+        match self.allowed_behaviours.iter_mut().find(|seen| seen.behaviour == behaviour) {
             Some(seen) => seen.times += 1,
-            None => self.controls.push(SeenControl { control: control.to_owned(), because, times: 1 }),
+            None => self.allowed_behaviours.push(SeenBehaviour {
+                behaviour: behaviour.to_owned(),
+                because,
+                times: 1,
+            }),
         }
     }
 }

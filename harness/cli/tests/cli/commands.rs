@@ -244,7 +244,7 @@ fn lists_are_there_for_people_and_for_programs() {
         "workloads",
         "faults",
         "bugs",
-        "controls",
+        "behaviours",
         "invariants",
         "roles",
         "probes",
@@ -469,10 +469,10 @@ fn the_zoo_reports_what_was_found_and_missed() {
 #[test]
 fn allowed_behaviour_is_shown_and_not_reported() {
     let folder = folder();
-    run(&folder, "sim primary_backup --control replaced-and-unaware --seed 1")
+    run(&folder, "sim primary_backup --behaviour replaced-and-unaware --seed 1")
         .exits(0)
         .prints("allowed by the design:\n  - replaced-and-unaware, seen");
-    run(&folder, "sim primary_backup --control replaced-and-aware --seed 1")
+    run(&folder, "sim primary_backup --behaviour replaced-and-aware --seed 1")
         .exits(254)
         .logs("did you mean `replaced-and-unaware`?");
 }

@@ -108,7 +108,7 @@ fn verdicts_and_the_files_of_a_run_have_the_documented_fields() {
     let invalid = swept["cases"].as_array().unwrap().iter().find(|case| case["valid"] == "invalid").unwrap();
     for arguments in [
         format!("sim raft --seed {} {bug} --json", invalid["seed"]),
-        "sim primary_backup --control replaced-and-unaware --seed 1 --json".to_owned(),
+        "sim primary_backup --behaviour replaced-and-unaware --seed 1 --json".to_owned(),
     ] {
         let verdict = json(folder.path(), &arguments);
         document(&verdict, &fields("Verdict"), "verdict");

@@ -34,7 +34,7 @@ struct CheckedSeed {
 pub struct Effort {
     /// Maximum number of seeds per simulated search.
     pub seeds: u64,
-    /// Number of seeds for each correct system and each control.
+    /// Number of seeds for each correct system and each allowed behaviour.
     pub correct_seeds: u64,
     /// Number of searches per bug, each from a different first seed.
     pub searches: u64,
@@ -72,19 +72,19 @@ pub enum Variant {
         found_in: FoundIn,
     },
     /// The system under a plan that provokes allowed behaviour which looks like a bug.
-    Control {
-        /// The name of the control.
-        control: &'static str,
+    Allowed {
+        /// The name of the behaviour.
+        behaviour: &'static str,
     },
 }
 
 impl Variant {
-    /// The name of the bug or control.
+    /// The name of the bug or allowed behaviour.
     pub fn name(self) -> Option<&'static str> {
         match self {
             Variant::Correct | Variant::Flawed => None,
             Variant::Bug { bug, .. } => Some(bug),
-            Variant::Control { control } => Some(control),
+            Variant::Allowed { behaviour } => Some(behaviour),
         }
     }
 
@@ -213,8 +213,8 @@ impl SearchResult {
         } else {
             match variant {
                 Variant::Flawed | Variant::Bug { .. } if self.found < self.searches => ZooOutcome::Missed,
-                Variant::Control { .. } if self.seen == 0 => ZooOutcome::NotSeen,
-                Variant::Correct | Variant::Flawed | Variant::Bug { .. } | Variant::Control { .. } => {
+                Variant::Allowed { .. } if self.seen == 0 => ZooOutcome::NotSeen,
+                Variant::Correct | Variant::Flawed | Variant::Bug { .. } | Variant::Allowed { .. } => {
                     ZooOutcome::Expected
                 }
             }
@@ -240,9 +240,12 @@ impl Subject {
     pub fn all(systems: impl IntoIterator<Item = SystemInfo>) -> Vec<Subject> {
         let variants = |system: SystemInfo| {
             let bugs = system.bugs.iter().map(|bug| Variant::Bug { bug: bug.name, found_in: bug.found_in });
-            let controls = system.controls.iter().map(|control| Variant::Control { control: control.name });
+            let behaviours = system
+                .allowed_behaviours
+                .iter()
+                .map(|behaviour| Variant::Allowed { behaviour: behaviour.name });
             let itself = if system.flaw.is_some() { Variant::Flawed } else { Variant::Correct };
-            let all = std::iter::once(itself).chain(bugs).chain(controls);
+            let all = std::iter::once(itself).chain(bugs).chain(behaviours);
             all.map(move |variant| Subject { system, variant, black_box: false })
         };
         systems.into_iter().flat_map(variants).collect()
@@ -263,7 +266,7 @@ impl Subject {
         match self.variant {
             Variant::Correct | Variant::Flawed => file,
             Variant::Bug { bug, .. } => PlanFile { bugs: vec![bug.to_owned()], ..file },
-            Variant::Control { control } => PlanFile { control: Some(control.to_owned()), ..file },
+            Variant::Allowed { behaviour } => PlanFile { behaviour: Some(behaviour.to_owned()), ..file },
         }
     }
 
@@ -302,8 +305,12 @@ impl Subject {
             side_by_side(first..first + most, effort.jobs, interrupted, execute, |run| {
                 let verdict = &run.verdict;
                 ran += 1;
-                search.seen +=
-                    u64::from(verdict.controls.iter().any(|seen| self.variant.name() == Some(&seen.control)));
+                search.seen += u64::from(
+                    verdict
+                        .allowed_behaviours
+                        .iter()
+                        .any(|seen| self.variant.name() == Some(&seen.behaviour)),
+                );
                 let has_failed = verdict.valid != Validity::Valid && !verdict.is_vacuous();
                 let is_last = has_failed && is_faulty && self.is_find(verdict);
                 failures.extend(has_failed.then_some(run));
@@ -367,8 +374,8 @@ impl Subject {
                     }
                 };
                 let verdict = &outcome.verdict;
-                let mut controls = verdict.controls.iter().map(|seen| seen.control.as_str());
-                if controls.any(|control| Some(control) == self.variant.name()) {
+                let mut behaviours = verdict.allowed_behaviours.iter().map(|seen| seen.behaviour.as_str());
+                if behaviours.any(|behaviour| Some(behaviour) == self.variant.name()) {
                     search.seen += 1;
                 }
                 if self.is_find(verdict) {
@@ -404,7 +411,7 @@ mod tests {
     #[test]
     fn outcomes_follow_from_what_is_expected() {
         let bug = Variant::Bug { bug: "b", found_in: FoundIn::Live };
-        let control = Variant::Control { control: "c" };
+        let behaviour = Variant::Allowed { behaviour: "c" };
         let search =
             |found, seen| SearchResult { searches: 3, found, runs: 9, seen, ..SearchResult::default() };
         assert_eq!(search(0, 0).outcome(Variant::Correct), ZooOutcome::Expected);
@@ -413,9 +420,9 @@ mod tests {
         assert_eq!(search(0, 0).outcome(Variant::Flawed), ZooOutcome::Missed);
         assert_eq!(search(3, 0).outcome(bug), ZooOutcome::Expected);
         assert_eq!(search(2, 0).outcome(bug), ZooOutcome::Missed, "one search did not find it");
-        assert_eq!(search(0, 1).outcome(control), ZooOutcome::Expected);
-        assert_eq!(search(0, 0).outcome(control), ZooOutcome::NotSeen);
-        assert_eq!(search(1, 5).outcome(control), ZooOutcome::FalsePositive);
+        assert_eq!(search(0, 1).outcome(behaviour), ZooOutcome::Expected);
+        assert_eq!(search(0, 0).outcome(behaviour), ZooOutcome::NotSeen);
+        assert_eq!(search(1, 5).outcome(behaviour), ZooOutcome::FalsePositive);
         let failed = SearchResult { problems: vec!["a node crashed".into()], ..search(3, 1) };
         assert_eq!(failed.outcome(bug), ZooOutcome::Failed);
         let interrupted = SearchResult { is_interrupted: true, ..search(0, 0) };

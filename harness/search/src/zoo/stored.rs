@@ -1,4 +1,4 @@
-//! Repeats one stored schedule for each seeded bug, known flaw and control, so that no test has to search.
+//! Repeats one stored schedule for each bug, known flaw and allowed behaviour, so no test has to search.
 //!
 //! The file `systems/FAMILY/zoo/SYSTEM.jsonl` has one schedule on each line. A change of a protocol can
 //! invalidate a schedule. [`UPDATE`] then searches for a new one, and keeps all others.
@@ -27,7 +27,7 @@ const MAX_SEEDS: u64 = 2000;
 const MAX_ATTEMPTS: u64 = 300;
 
 #[test]
-fn every_bug_and_control_shows_in_its_stored_schedule() {
+fn every_bug_and_allowed_behaviour_shows_in_its_stored_schedule() {
     crate::register_systems();
     let errors: Vec<String> = registry::systems().iter().flat_map(|system| errors(&system.info)).collect();
     assert!(errors.is_empty(), "{}\n\nTo replace these schedules, run: {UPDATE}", errors.join("\n"));
@@ -53,7 +53,7 @@ fn errors(system: &SystemInfo) -> Vec<String> {
     }
     if !is_update {
         errors.extend(
-            unused.iter().map(|line| format!("{file}: a schedule of no bug or control: {line:.400}")),
+            unused.iter().map(|line| format!("{file}: a schedule of no bug or behaviour: {line:.400}")),
         );
     } else if new != old {
         fs::write(path, new).unwrap();
@@ -66,12 +66,14 @@ fn is_of(subject: &Subject, line: &str) -> bool {
     crate::register_systems();
     let flags = subject.flags();
     schedule::parse("", line).is_ok_and(|Schedule { plan, .. }| {
-        plan.system.name == subject.system.name && plan.bugs == flags.bugs && plan.control == flags.control
+        plan.system.name == subject.system.name
+            && plan.bugs == flags.bugs
+            && plan.behaviour == flags.behaviour
     })
 }
 
-/// Requires the stored violation with the bug, and no violation without it. For a control, requires that the
-/// allowed behaviour occurs and is not reported.
+/// Requires the stored violation with the bug, and no violation without it. An allowed behaviour must occur,
+/// and must not be reported.
 fn verify(subject: &Subject, line: &str) -> Result<(), String> {
     crate::register_systems();
     let mut schedule = schedule::parse("", line).map_err(|error| error.to_string())?;
@@ -79,8 +81,8 @@ fn verify(subject: &Subject, line: &str) -> Result<(), String> {
     let require = |holds: bool, expected: &str, verdict: &RunVerdict| {
         if holds { Ok(()) } else { Err(format!("expected {expected}, but got: {}", verdict.summary)) }
     };
-    if let Variant::Control { control } = subject.variant {
-        let is_seen = verdict.controls.iter().any(|seen| seen.control == control);
+    if let Variant::Allowed { behaviour } = subject.variant {
+        let is_seen = verdict.allowed_behaviours.iter().any(|seen| seen.behaviour == behaviour);
         return require(is_seen && !is_problem(&verdict, false), "a valid run that shows it", &verdict);
     }
     let finding = schedule.shrunk.take().ok_or("the schedule names no finding")?.finding;
@@ -105,7 +107,7 @@ fn search(subject: &Subject) -> String {
         if subject.variant.is_faulty() {
             return if is_find(&check(&plan)) { shrunk(&plan) } else { None };
         }
-        // A control is a valid run, which cannot be shrunk. To keep it small, try short time limits first.
+        // This run is valid, so it cannot be shrunk. To keep it small, try short time limits first.
         let time_limit = plan.time_limit.min(Duration::from_secs(1 + seed / 8));
         Some(Schedule::generated(Plan { time_limit, scenarios: Vec::new(), ..plan }))
     };

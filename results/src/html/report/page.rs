@@ -20,7 +20,7 @@ use crate::model::trials::{self, TrialResult};
 use crate::model::verdict::{checks, is_statistic};
 use crate::store::{RunFolder, StoreError, document};
 use crate::text::describe;
-use crate::{Note, RunInfo, RunVerdict, SeededBug, SeenControl, Status, Totals};
+use crate::{Note, RunInfo, RunVerdict, SeededBug, SeenBehaviour, Status, Totals};
 
 pub(crate) const STYLE: &str = include_str!("page.css");
 const SCRIPTS: [&str; 8] = [
@@ -155,7 +155,7 @@ fn page(parts: &Parts<'_>) -> String {
                     @if is_measured(parts) { (availability::section(parts, &spans, &operations, end)) }
                     (availability::coverage(parts))
                     (details(parts))
-                    (controls(parts))
+                    (allowed_behaviours(parts))
                     (network::section(parts))
                     (plan(parts))
                 }
@@ -294,13 +294,13 @@ pub(super) fn with_code(text: &str) -> Markup {
 
 /// Renders the section on allowed behaviour that looks like a bug. It is far from the verdict on the page, so
 /// that readers do not mistake it for the cause of a violation.
-fn controls(parts: &Parts<'_>) -> Markup {
+fn allowed_behaviours(parts: &Parts<'_>) -> Markup {
     html! {
-        @if let Some(verdict) = parts.verdict && !verdict.controls.is_empty() {
+        @if let Some(verdict) = parts.verdict && !verdict.allowed_behaviours.is_empty() {
             section #allowed {
                 h2 { "Allowed behaviour that looks like a bug" }
                 p.hint { "By itself, the design of the system allows this. It is not a reason for the verdict." }
-                (list(&verdict.controls.iter().map(SeenControl::summary).collect::<Vec<_>>()))
+                (list(&verdict.allowed_behaviours.iter().map(SeenBehaviour::summary).collect::<Vec<_>>()))
             }
         }
     }

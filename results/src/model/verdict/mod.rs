@@ -81,7 +81,7 @@ pub struct RunVerdict {
     pub errors: Vec<ErrorCount>,
     /// Allowed behaviour that looks like a bug and occurred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub controls: Vec<SeenControl>,
+    pub allowed_behaviours: Vec<SeenBehaviour>,
     /// The result of each assertion of a program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Assertion>,
@@ -206,24 +206,25 @@ pub struct SeededBug {
 
 /// Allowed behaviour that looks like a bug, and occurred in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeenControl {
-    /// The name under which `rashomon list controls` shows this behaviour.
-    pub control: String,
+pub struct SeenBehaviour {
+    /// The name under which `rashomon list behaviours` shows this behaviour.
+    pub behaviour: String,
     /// A description of the first occurrence.
     pub because: String,
     /// Number of occurrences.
     pub times: u64,
 }
 
-impl SeenControl {
+impl SeenBehaviour {
     /// The behaviour in one line: `blocking, seen 3 times: n2 waits for n1`.
     pub(crate) fn summary(&self) -> String {
         let times = match self.times {
             1 => "once".to_owned(),
             times => format!("{} times", describe::count(times)),
         };
-        let (control, because) = (describe::clean(&self.control, 60), describe::clean(&self.because, 300));
-        format!("{control}, seen {times}: {because}")
+        let (behaviour, because) =
+            (describe::clean(&self.behaviour, 60), describe::clean(&self.because, 300));
+        format!("{behaviour}, seen {times}: {because}")
     }
 }
 
@@ -313,7 +314,7 @@ impl RunVerdict {
             checkers,
             coverage,
             problems,
-            controls: Vec::new(),
+            allowed_behaviours: Vec::new(),
             assertions: Vec::new(),
             points: PointCoverage::default(),
             untested_faults: Vec::new(),

@@ -61,7 +61,7 @@ pub fn render(shown: &Shown<'_>, style: Style) -> String {
     page.blank();
     page.scope(shown);
     page.statistics(shown);
-    page.controls(verdict);
+    page.allowed_behaviours(verdict);
     page.entries(verdict.findings.iter());
     if style.verbose {
         page.place("nodes", verdict.names.legend());
@@ -199,13 +199,13 @@ impl Page {
 
     /// Adds the allowed behaviour that looks like a bug. It comes last, so that readers do not mistake it for
     /// the cause of a violation.
-    fn controls(&mut self, verdict: &RunVerdict) {
-        if verdict.controls.is_empty() || verdict.status == Status::Invalid && !self.is_verbose {
+    fn allowed_behaviours(&mut self, verdict: &RunVerdict) {
+        if verdict.allowed_behaviours.is_empty() || verdict.status == Status::Invalid && !self.is_verbose {
             return;
         }
         self.blank();
         self.line("  Also seen, and by itself allowed by the design:".to_owned());
-        verdict.controls.iter().for_each(|seen| self.bullet("- ", &seen.summary()));
+        verdict.allowed_behaviours.iter().for_each(|seen| self.bullet("- ", &seen.summary()));
     }
 
     /// Selects the checkers to list in the table. After a violation, these are only the checkers that came to

@@ -67,7 +67,7 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    /// Validates a request to the control plane, and returns its tenant. `capacity` is that of one worker.
+    /// Validates a request to the behaviour plane, and returns its tenant. `capacity` is that of one worker.
     pub(crate) fn validate(&self, capacity: Resources) -> Result<usize, RpcError> {
         let reason = match *self {
             Request::Inspect { .. } => return Err(RpcError::wrong_role()),

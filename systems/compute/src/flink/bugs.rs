@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 
 use super::protocol::Probe;
 
@@ -64,20 +63,20 @@ pub(super) const UNREADABLE_CHECKPOINT_SKIPPED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/lossy-restarts.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "aborted-checkpoint",
         summary: "a checkpoint that takes too long is aborted; the next one covers its output",
         plan: Some(include_str!("plans/store-outage.json")),
         violates: || no_abort().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "late-record",
         summary: "a record that arrives behind the watermark misses its window, and is reported as late",
         plan: None,
         violates: || no_late_record().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "temporary-gap",
         summary: "sinks commit separately, so a reader may see only a part of the output of a checkpoint",
         plan: None,

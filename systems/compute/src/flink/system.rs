@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 use rashomon_kit::files::FileRecord;
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::config::{Config, JOB_MANAGER, LOG, OPTIONS, STORE, TASK_MANAGER, rules_out};
 use super::job_manager::JobManager;
 use super::protocol::{FlinkProtocol, Probe};
@@ -38,7 +38,7 @@ impl System for Flink {
             options: OPTIONS,
             rules_out,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             extra_faults: &[FaultKind::SlowNode],

@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 use rashomon_kit::worker::{Instance, Run, State};
 
 use super::protocol::Probe;
@@ -77,20 +76,20 @@ pub(super) const UNCONDITIONAL_BINDING: BugInfo = BugInfo {
     plan: Some(include_str!("plans/late-managers.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "extra-replicas",
         summary: "a service has more ready pods than replicas; that is allowed, since a rollout starts new pods first",
         plan: None,
         violates: || no_extra_replicas().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "stateful-pod-waits",
         summary: "a stateful pod is not replaced while its node is unreachable; that is allowed, since it may still run",
         plan: Some(include_str!("plans/unreachable-kubelets.json")),
         violates: || no_stateful_pod_waits().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "late-binding",
         summary: "the late binding of a former scheduler overcommits a node; that is allowed, since the kubelet rejects a \
                   pod",

@@ -8,7 +8,7 @@ use rashomon_kit::ELECTION_MAX;
 use rashomon_kit::worker::Worker;
 
 use super::api_server::ApiServer;
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::etcd::Etcd;
 use super::kubelet::Kubelet;
 use super::manager::Manager;
@@ -48,7 +48,7 @@ impl System for Kubernetes {
             }),
             options: &[CPU, MEM, HISTORY, ELECTION_MAX, SNAPSHOT_EVERY],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             ..config::INFO
         }
     }

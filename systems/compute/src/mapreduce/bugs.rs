@@ -1,9 +1,8 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 use rashomon_kit::remember;
 
 use crate::batch::protocol::Probe;
@@ -75,14 +74,14 @@ pub(crate) const REPLACED_MASTER_PERMITS: BugInfo = BugInfo {
     plan: Some(include_str!("plans/paused-master.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "task-runs-twice",
         summary: "a task runs again when its worker is slow or lost; that is allowed, since only one attempt counts",
         plan: None,
         violates: || runs_once().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "partial-output",
         summary: "reduce tasks commit one by one, so a part of the output is visible before the job has succeeded",
         plan: None,

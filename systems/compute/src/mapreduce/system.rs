@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use rashomon_core::{BootError, Invariant, Node, Setup, StateView, System, SystemInfo, Tolerance};
 use rashomon_kit::files::FileRecord;
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::master::JobTracker;
 use crate::batch::config::{self, MASTER, SLOTS, SPECULATION, STORE, TIMEOUT, WORKER};
 use crate::batch::protocol::{BatchProtocol, Probe};
@@ -29,7 +29,7 @@ impl System for MapReduce {
             workloads: &["batch", "word-count"],
             options: &[SLOTS, TIMEOUT, SPECULATION],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             tolerates: Some(|setup| {
                 Ok([MASTER, WORKER].map(|role| Tolerance::up_to(1, setup.roles.nodes(role.name))).into())
             }),

@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 use rashomon_kit::worker::State;
 
 use super::protocol::Probe;
@@ -74,20 +73,20 @@ pub(super) const TIES_BY_NAME: BugInfo = BugInfo {
     plan: Some(include_str!("plans/one-agent.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "repeated-update",
         summary: "a framework gets a final update twice; that is allowed, since agents repeat it until it is acknowledged",
         plan: Some(include_str!("plans/lossy-frameworks.json")),
         violates: || no_repeated_update().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "unreachable-task-returns",
         summary: "an unreachable task runs again; that is allowed, since this state is not final",
         plan: Some(include_str!("plans/unreachable-agent.json")),
         violates: || no_unreachable_task_returns().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "rescinded-offer",
         summary: "a launch fails because its offer was rescinded meanwhile; that is allowed, since the task never runs",
         plan: Some(include_str!("plans/lossy-frameworks.json")),

@@ -8,7 +8,7 @@ use rashomon_kit::ELECTION_MAX;
 use rashomon_kit::worker::{Resources, Worker};
 
 use super::agent::Agent;
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::framework::{Change, Framework};
 use super::protocol::{Probe, Protocol};
 use super::registrar::Registrar;
@@ -65,7 +65,7 @@ impl System for Mesos {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(setup.roles.nodes(MASTER.name))])),
             options: &[CPU, MEM, WEIGHT, TASKS_PER_OFFER, REVOKE_AFTER, ELECTION_MAX],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             ..config::INFO
         }
     }

@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 
 use crate::batch::protocol::{Failure, Probe};
 
@@ -65,20 +64,20 @@ pub(crate) const STALE_SHUFFLE_FILES: BugInfo = BugInfo {
     plan: Some(include_str!("plans/wiped-executor.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "accumulator-overcounts",
         summary: "an accumulator in a transformation counts again when its task runs again; only those of actions are exact",
         plan: Some(include_str!("plans/wiped-executor.json")),
         violates: || exact_accumulators().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "cannot-roll-back",
         summary: "a job fails if an indeterminate stage must run again after a part of its result was committed",
         plan: Some(include_str!("plans/slow-and-wiped.json")),
         violates: || never(Failure::CannotRollBack, "its result stage could not roll back").erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "driver-dies",
         summary: "a job fails when its driver dies, since the lineage was in its memory",
         plan: None,

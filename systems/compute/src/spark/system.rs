@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use rashomon_core::{BootError, Invariant, Node, RoleInfo, Setup, StateView, System, SystemInfo, Tolerance};
 use rashomon_kit::files::FileRecord;
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::cache::CACHE;
 use super::driver::DagScheduler;
 use crate::batch::config::{self, MASTER, SLOTS, SPECULATION, STORE, TIMEOUT, WORKER};
@@ -42,7 +42,7 @@ impl System for Spark {
             workloads: &["batch-dag", "batch", "word-count"],
             options: &[SLOTS, TIMEOUT, SPECULATION, CACHE],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             tolerates: Some(|setup| Ok(vec![Tolerance::up_to(1, setup.roles.nodes(EXECUTOR.name))])),
             ..config::INFO
         }

@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn, Invariant};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn, Invariant};
 
 use super::protocol::Probe;
 
@@ -81,20 +80,20 @@ pub(super) const TOKEN_REUSED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/late-starts.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "borrowed-capacity",
         summary: "a queue exceeds its capacity; that is allowed while no other queue can use it",
         plan: None,
         violates: || no_borrowed_capacity().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "repeated-completion",
         summary: "an AM gets a completion twice; that is allowed, since it is repeated until the AM has recorded it",
         plan: None,
         violates: || no_repeated_completion().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "two-attempts",
         summary: "two attempts of an AM run at once; that is allowed, since the RM ignores the earlier one",
         plan: Some(include_str!("plans/unreachable-nodes.json")),

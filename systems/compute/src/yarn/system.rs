@@ -9,7 +9,7 @@ use rashomon_core::{
 use rashomon_kit::worker::{Resources, Worker};
 use rashomon_kit::{ELECTION_MAX, remember};
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::node_manager::NodeManager;
 use super::protocol::{Probe, Protocol};
 use super::resource_manager::ResourceManager;
@@ -54,7 +54,7 @@ impl System for Yarn {
             tolerates: Some(|setup| Ok(vec![Tolerance::minority(setup.roles.nodes(RESOURCE_MANAGER.name))])),
             options: &[CPU, MEM, QUEUE, KILL_AFTER, ELECTION_MAX, SNAPSHOT_EVERY],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             ..config::INFO
         }
     }

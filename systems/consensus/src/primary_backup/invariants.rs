@@ -368,7 +368,7 @@ fn no_wait_alone() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates: a primary can be replaced without knowing it. The
-/// control `replaced-and-unaware` uses it to confirm that a run reached this situation.
+/// behaviour `replaced-and-unaware` uses it to confirm that a run reached this situation.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The servers that are the primary of the last view that they have entered, and that view.
     let mut primaries: BTreeMap<NodeId, ViewNumber> = BTreeMap::new();

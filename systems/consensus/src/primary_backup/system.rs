@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{BootError, Invariant, Node, Scenario, Setup, StateView, System, SystemInfo, Tolerance};
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::config::{Config, OPTIONS, SERVER, VIEW_SERVICE};
 use super::protocol::{PrimaryBackupProtocol, Probe, Record};
 use super::server::Server;
@@ -40,7 +40,7 @@ impl System for PrimaryBackup {
             tolerates: Some(|setup| Ok(vec![Tolerance::up_to(1, setup.roles.nodes(SERVER.name))])),
             options: OPTIONS,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::doubt_is_short;
 
@@ -86,7 +86,7 @@ pub(super) const VOTE_BEFORE_FORCE: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "blocking",
     summary: "a participant that voted yes and cannot learn the decision keeps its locks until it can, and transactions \
               that need them abort; that is allowed, and no protocol can always avoid it",

@@ -382,7 +382,7 @@ fn exclusive_locks() -> Invariant<Probe> {
     )
 }
 
-/// A plausible invariant that the correct system violates: a participant can be blocked. The control
+/// A plausible invariant that the correct system violates: a participant can be blocked. The behaviour
 /// `blocking` uses it to confirm that a run reached this situation.
 pub(super) fn doubt_is_short() -> Invariant<Probe> {
     Invariant::new(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{BootError, Invariant, Node, Scenario, Setup, StateView, System, SystemInfo};
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::config::{COORDINATOR, Config, OPTIONS, PARTICIPANT};
 use super::coordinator::Coordinator;
 use super::participant::Participant;
@@ -41,7 +41,7 @@ impl System for TwoPhaseCommit {
             }),
             options: OPTIONS,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

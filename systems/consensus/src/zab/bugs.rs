@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::{latest_read, latest_sync};
 
@@ -103,15 +103,15 @@ pub(super) const ZXID_GOES_BACK: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "stale-read",
         summary: "a server answers reads from its own tree, which may be behind that of others; that is allowed, since a client \
                   only sees its own order of events",
         plan: None,
         violates: || latest_read().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "stale-sync",
         summary: "a read after a `sync` can miss committed writes: a leader that returns from a pause answers without asking \
                   whether it still leads (ZOOKEEPER-1675)",

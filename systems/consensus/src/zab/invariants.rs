@@ -337,7 +337,7 @@ fn history_before_epoch() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates, since servers answer reads from their own state.
-/// The control `stale-read` uses it to confirm that a run had a stale read.
+/// The behaviour `stale-read` uses it to confirm that a run had a stale read.
 pub(super) fn latest_read() -> Invariant<Probe> {
     let mut latest = (Time::ZERO, Zxid::default());
     Invariant::new("latest-read", "a read shows everything that is committed", move |at, node, probe| {
@@ -355,7 +355,7 @@ pub(super) fn latest_read() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates, since a leader answers a sync without asking a
-/// quorum. The control `stale-sync` uses it to confirm that a run had a stale sync.
+/// quorum. The behaviour `stale-sync` uses it to confirm that a run had a stale sync.
 pub(super) fn latest_sync() -> Invariant<Probe> {
     let mut latest = Zxid::default();
     // What was committed when each request arrived.

@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 use rashomon_kit::{ELECTION_MAX, ELECTION_MIN, HEARTBEAT, Timing};
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::invariants;
 use super::node::Server;
 use super::protocol::{Probe, Record, ZabProtocol};
@@ -93,7 +93,7 @@ impl System for Zab {
             options: &[HEARTBEAT, ELECTION_MIN, ELECTION_MAX, SESSION_TIMEOUT, OBSERVERS],
             rules_out: Timing::rules_out,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants;
 
@@ -74,20 +73,20 @@ pub(super) const TIMEOUT_AS_REFUSAL: BugInfo = BugInfo {
     plan: Some(include_str!("plans/paused-backends.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "idempotent-call-twice",
         summary: "an idempotent call without a response goes to another backend, and both may apply it",
         plan: Some(include_str!("plans/paused-backends.json")),
         violates: || invariants::applied_once().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "errors-before-detection",
         summary: "calls fail at a dead backend until it has missed enough health checks",
         plan: Some(include_str!("plans/paused-backends.json")),
         violates: || invariants::up_means_served().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "order-within-rotation",
         summary: "a backend may get several calls in a row; only its share is promised",
         plan: Some(include_str!("plans/round-robin.json")),

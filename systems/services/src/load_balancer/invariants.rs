@@ -1,5 +1,5 @@
 //! The invariants of the balancers. Also some plausible invariants that the correct system violates, which
-//! the controls in `bugs.rs` use.
+//! the allowed behaviours in `bugs.rs` use.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -9,7 +9,7 @@ use rashomon_core::{
 
 use super::backend::Backend;
 use super::balancer::Balancer;
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::policy::Policy;
 use super::protocol::{BalancerProtocol, Probe, Record};
 use super::{invariants, views};
@@ -95,7 +95,7 @@ impl System for LoadBalancer {
             // expire.
             settle: Duration::from_secs(2),
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake that a real system made, and the controls: allowed
-//! behaviour that looks like a bug.
+//! The seeded bugs, each of which is one small mistake that a real system made, and allowed behaviour that
+//! looks like a bug.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::one_believer;
 
@@ -74,7 +74,7 @@ pub(super) const TOKEN_REUSED: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "two-believers",
     summary: "a holder that paused, or whose clock is slow, believes that it has a lock while another has it; that is \
               allowed, since the resource refuses it",

@@ -357,7 +357,7 @@ pub(super) fn sections_apart() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates: a paused holder can use its old token after the
-/// lock has moved on. The control `two-believers` uses it to confirm that a run reached this situation.
+/// lock has moved on. The behaviour `two-believers` uses it to confirm that a run reached this situation.
 pub(super) fn one_believer() -> Invariant<Probe> {
     // The first and the last access under each token.
     let mut accesses: BTreeMap<Grant, (Access, Access)> = BTreeMap::new();

@@ -6,7 +6,7 @@ use rashomon_core::{
     BootError, Invariant, KnownFlaw, Node, RoleInfo, Scenario, Setup, StateView, System, SystemInfo,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::config::{Config, HOLDER, OPTIONS, RESOURCE, SERVER};
 use super::holder::Holder;
 use super::protocol::{LockProtocol, Probe, Record};
@@ -41,7 +41,7 @@ impl System for Lock {
             options: OPTIONS,
             rules_out: super::config::rules_out,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

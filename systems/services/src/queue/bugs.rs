@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake that real systems made, and the controls: allowed
-//! behaviour that looks like a bug.
+//! The seeded bugs, each of which is one small mistake that real systems made, and allowed behaviour that
+//! looks like a bug.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::one_copy;
 
@@ -133,7 +133,7 @@ pub(super) const ZOMBIE_PRODUCER: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "duplicates-without-idempotence",
     summary: "without idempotence, a message that its producer repeats after a lost answer has two offsets; that is allowed, \
               since a producer asks for idempotence if it wants each message once",

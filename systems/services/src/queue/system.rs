@@ -8,7 +8,7 @@ use rashomon_core::{
 };
 
 use super::broker::Broker;
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::controller::Controller;
 use super::invariants;
 use super::protocol::{BrokerEpoch, PartitionId, Probe, QueueProtocol, Record};
@@ -160,7 +160,7 @@ impl System for Queue {
                 IDEMPOTENCE,
             ],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

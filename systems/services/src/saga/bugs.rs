@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants;
 
@@ -74,14 +73,14 @@ pub(super) const TIMEOUT_NOT_COMPENSATED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/late-messages.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "intermediate-states",
         summary: "a step is visible as soon as it is done, even if it is undone later",
         plan: Some(include_str!("plans/low-stock.json")),
         violates: || invariants::only_final_states().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "refused-for-released-stock",
         summary: "an order is refused for stock that another saga holds and later releases",
         plan: Some(include_str!("plans/low-stock.json")),

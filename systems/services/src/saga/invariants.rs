@@ -1,5 +1,5 @@
 //! The invariants of sagas. Also some plausible invariants that the correct system violates, which the
-//! controls in `bugs.rs` use.
+//! allowed behaviours in `bugs.rs` use.
 
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use rashomon_core::{
     System, SystemInfo, Tolerance, Unit,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::gateway::Gateway;
 use super::orchestrator::Orchestrator;
 use super::protocol::{Probe, Record, SagaProtocol};
@@ -88,7 +88,7 @@ impl System for Saga {
             // Time for leases to be renewed, and for circuit breakers to close.
             settle: Duration::from_secs(2),
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

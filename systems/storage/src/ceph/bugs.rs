@@ -1,7 +1,6 @@
-//! The seeded bugs, and the controls: allowed behaviour that looks like a bug, and that checkers must not
-//! report.
+//! The seeded bugs, and allowed behaviour that looks like a bug and that checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants;
 
@@ -65,20 +64,20 @@ pub(super) const REQUEST_IDS_TRIMMED: BugInfo = BugInfo {
     plan: Some(include_str!("plans/short-log.json")),
 };
 
-pub(super) const CONTROLS: &[Control] = &[
-    Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[
+    AllowedBehaviour {
         name: "below-min-size",
         summary: "a group with fewer than `min-size` OSDs blocks, although one of them has all its data",
         plan: Some(include_str!("plans/dead-interval.json")),
         violates: || invariants::one_copy_serves().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "interval-down",
         summary: "a group blocks while all OSDs of an interval that may have written are down",
         plan: Some(include_str!("plans/dead-interval.json")),
         violates: || invariants::enough_osds_serve().erased(),
     },
-    Control {
+    AllowedBehaviour {
         name: "unacknowledged-write-vanishes",
         summary: "a write that was neither acknowledged nor read may be rolled back, although it was on disk",
         plan: Some(include_str!("plans/divergent-primary.json")),

@@ -1,5 +1,5 @@
-//! The invariants of Ceph. Also some plausible invariants that the correct system violates, which the
-//! controls in `bugs.rs` use.
+//! The invariants of Ceph. Also some plausible invariants that the correct system violates, which the allowed
+//! behaviours in `bugs.rs` use.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use rashomon_core::{
     BootError, FaultKind, Invariant, Node, Scenario, Setup, StateView, System, SystemInfo, Tolerance,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::config::{Config, GATEWAY, MONITOR, OPTIONS, OSD, rules_out};
 use super::gateway::Gateway;
 use super::monitor::Monitor;
@@ -55,7 +55,7 @@ impl System for Ceph {
             rules_out,
             options: OPTIONS,
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

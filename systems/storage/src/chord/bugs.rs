@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::few_hops;
 
@@ -72,7 +72,7 @@ pub(super) const ORIGINAL_JOIN: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "more-hops",
     summary: "a lookup asks more than log2(N) nodes; that is allowed while fingers name nodes that are gone",
     plan: None,

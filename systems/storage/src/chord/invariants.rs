@@ -376,7 +376,7 @@ fn keys_in_place() -> Invariant<Probe> {
     )
 }
 
-/// A plausible invariant that the correct system violates while fingers are out of date. The control
+/// A plausible invariant that the correct system violates while fingers are out of date. The behaviour
 /// `more-hops` uses it to confirm that a run had such a slow lookup.
 pub(super) fn few_hops() -> Invariant<Probe> {
     let mut nodes = BTreeSet::new();

@@ -6,7 +6,7 @@ use rashomon_core::{
     BootError, Invariant, Node, OptionInfo, Scenario, Setup, StateView, System, SystemInfo, Tolerance, Unit,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::invariants;
 use super::node::{ChordNode, Config};
 use super::protocol::{ChordProtocol, Probe, Record};
@@ -68,7 +68,7 @@ impl System for Chord {
             settle: Duration::from_secs(4),
             options: &[SUCCESSORS, STABILIZE, TIMEOUT],
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

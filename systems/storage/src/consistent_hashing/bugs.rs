@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::reads_are_fresh;
 
@@ -102,7 +102,7 @@ pub(super) const TOMBSTONE_RESURRECTION: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const DYNAMO_CONTROLS: &[Control] = &[Control {
+pub(super) const DYNAMO_ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "stale-read",
     summary: "a read misses a change that was acknowledged before the read began; that is allowed, since quorums are \
               sloppy and replicas agree only in the end",

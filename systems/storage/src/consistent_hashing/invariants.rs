@@ -327,7 +327,7 @@ fn old_rings_end() -> Invariant<Probe> {
     )
 }
 
-/// A plausible invariant that the correct `dynamo` violates, because its quorums are sloppy. The control
+/// A plausible invariant that the correct `dynamo` violates, because its quorums are sloppy. The behaviour
 /// `stale-read` uses it to confirm that a run had a stale read.
 pub(super) fn reads_are_fresh() -> Invariant<Probe> {
     let mut begun: BTreeMap<OpId, Time> = BTreeMap::new();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_core::{BootError, Invariant, Node, Scenario, Setup, StateView, System, SystemInfo};
 
-use super::bugs::{BUGS, DYNAMO_BUGS, DYNAMO_CONTROLS};
+use super::bugs::{BUGS, DYNAMO_ALLOWED_BEHAVIOURS, DYNAMO_BUGS};
 use super::config::{Config, DYNAMO_OPTIONS, OPTIONS, Promise, REPLICAS};
 use super::invariants;
 use super::node::RingNode;
@@ -76,7 +76,7 @@ impl System for Dynamo {
             tolerates: Some(|setup| Promise::eventual(setup)?.tolerates(setup)),
             options: DYNAMO_OPTIONS,
             bugs: DYNAMO_BUGS,
-            controls: DYNAMO_CONTROLS,
+            allowed_behaviours: DYNAMO_ALLOWED_BEHAVIOURS,
             ..ConsistentHashing::info()
         }
     }

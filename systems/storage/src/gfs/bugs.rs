@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::record_once;
 
@@ -93,7 +93,7 @@ pub(super) const WRITES_DURING_COPY: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "record-appended-twice",
     summary: "a client that gets no answer appends its record again, and the first attempt may have reached some or all \
               replicas: a record is in the file at least once, and readers have to recognise duplicates (3.3)",

@@ -288,7 +288,7 @@ fn replicas_restored() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates: a retried append can write its record twice. The
-/// control `record-appended-twice` uses it to confirm that this happened in a run.
+/// behaviour `record-appended-twice` uses it to confirm that this happened in a run.
 pub(super) fn record_once() -> Invariant<Probe> {
     let mut places: BTreeMap<OpId, (Handle, u32)> = BTreeMap::new();
     Invariant::new("record-once", "a record is at one place of its file", move |_, _, probe| {

@@ -7,7 +7,7 @@ use rashomon_core::{
     StateView, System, SystemInfo, Tolerance, Unit,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::chunkserver::Chunkserver;
 use super::client::Client;
 use super::invariants;
@@ -123,7 +123,7 @@ impl System for Gfs {
                 Ok(load.into_iter().chain(copies).collect())
             },
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

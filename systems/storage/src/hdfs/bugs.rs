@@ -1,7 +1,7 @@
-//! The seeded bugs, each of which is one small mistake, and the controls: allowed behaviour that looks like a
-//! bug, and that checkers must not report.
+//! The seeded bugs, each of which is one small mistake, and allowed behaviour that looks like a bug and that
+//! checkers must not report.
 
-use rashomon_core::{BugInfo, Control, FoundIn};
+use rashomon_core::{AllowedBehaviour, BugInfo, FoundIn};
 
 use super::invariants::reads_never_shrink;
 
@@ -111,7 +111,7 @@ pub(super) const WRITER_NOT_STOPPED: BugInfo = BugInfo {
 };
 
 /// Allowed behaviour that looks like a bug.
-pub(super) const CONTROLS: &[Control] = &[Control {
+pub(super) const ALLOWED_BEHAVIOURS: &[AllowedBehaviour] = &[AllowedBehaviour {
     name: "unflushed-values-disappear",
     summary: "the last DataNode of a pipeline shows a value that others do not have yet. The next reader may not see it, and if \
               the writer crashes, no one will see it again: only a flushed value stays",

@@ -246,7 +246,7 @@ fn replicas_restored() -> Invariant<Probe> {
 }
 
 /// A plausible invariant that the correct system violates: a value that was read but not flushed can
-/// disappear. The control `unflushed-values-disappear` uses it to confirm that this happened in a run.
+/// disappear. The behaviour `unflushed-values-disappear` uses it to confirm that this happened in a run.
 pub(super) fn reads_never_shrink() -> Invariant<Probe> {
     // The longest read of each block, and when it was.
     let mut longest: BTreeMap<BlockId, (u32, Time)> = BTreeMap::new();

@@ -7,7 +7,7 @@ use rashomon_core::{
     System, SystemInfo, Tolerance, Unit,
 };
 
-use super::bugs::{BUGS, CONTROLS};
+use super::bugs::{ALLOWED_BEHAVIOURS, BUGS};
 use super::client::Client;
 use super::datanode::DataNode;
 use super::invariants;
@@ -127,7 +127,7 @@ impl System for Hdfs {
                 Ok(Vec::from_iter(setup.rule_out_above(&COPIES, setup.roles.nodes(DATANODE.name))?))
             },
             bugs: BUGS,
-            controls: CONTROLS,
+            allowed_behaviours: ALLOWED_BEHAVIOURS,
             always_answers: true,
             scenarios: SCENARIOS,
             ..SystemInfo::DEFAULT

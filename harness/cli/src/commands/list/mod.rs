@@ -20,7 +20,7 @@ use crate::output::terminal;
 pub(crate) struct ListArguments {
     /// What to list.
     pub(crate) what: Listed,
-    /// A system: show its details, or only its bugs, controls, invariants, scenarios, roles or probes.
+    /// A system: show its details, or only its bugs, behaviours, invariants, scenarios, roles or probes.
     pub(crate) name: Option<String>,
     /// Print an array of JSON objects.
     #[arg(long)]
@@ -38,7 +38,7 @@ pub(crate) enum Listed {
     /// The seeded bugs of each system.
     Bugs,
     /// The allowed behaviour of each system that looks like a bug and must not be reported.
-    Controls,
+    Behaviours,
     /// The rules that the nodes of each system must follow, checked against the events that they report.
     Invariants,
     /// What each system must do after the faults of a run, for --scenario.
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &ListArguments) -> Exit {
     let listing = match arguments.what {
         Listed::Systems => return systems::list(arguments),
         Listed::Bugs => of_systems(bugs),
-        Listed::Controls => of_systems(controls),
+        Listed::Behaviours => of_systems(behaviours),
         Listed::Invariants => of_systems(invariants),
         Listed::Scenarios => of_systems(scenarios),
         Listed::Roles => of_systems(roles),
@@ -169,25 +169,25 @@ fn bugs(systems: &[AnySystem]) -> Listing {
     )
 }
 
-fn controls(systems: &[AnySystem]) -> Listing {
+fn behaviours(systems: &[AnySystem]) -> Listing {
     #[derive(Serialize)]
     struct Row {
-        control: &'static str,
+        behaviour: &'static str,
         summary: &'static str,
-        /// The property that the control deliberately violates.
+        /// The property that the behaviour deliberately violates.
         violates: &'static str,
     }
     let rows = |system: &AnySystem| {
-        let controls = system.info.controls.iter();
-        let row = |control: &rashomon_core::Control| Row {
-            control: control.name,
-            summary: control.summary,
-            violates: (control.violates)().promise,
+        let behaviours = system.info.allowed_behaviours.iter();
+        let row = |behaviour: &rashomon_core::AllowedBehaviour| Row {
+            behaviour: behaviour.name,
+            summary: behaviour.summary,
+            violates: (behaviour.violates)().promise,
         };
-        controls.map(row).collect()
+        behaviours.map(row).collect()
     };
-    by_system(systems, &["control", "what does not hold, and why that is allowed"], rows, |row: &Row| {
-        vec![row.control.into(), format!("Does not hold: {}. Allowed: {}", row.violates, row.summary)]
+    by_system(systems, &["behaviour", "what does not hold, and why that is allowed"], rows, |row: &Row| {
+        vec![row.behaviour.into(), format!("Does not hold: {}. Allowed: {}", row.violates, row.summary)]
     })
 }
 

@@ -75,8 +75,8 @@ fn details(system: &System) {
     );
     table(["bug", "the mistake"], system.bugs.iter().map(|bug| (bug.name, bug.summary.into())));
     table(
-        ["control", "allowed behaviour"],
-        system.controls.iter().map(|control| (control.name, control.summary.into())),
+        ["allowed behaviour", "why it is allowed"],
+        system.allowed_behaviours.iter().map(|behaviour| (behaviour.name, behaviour.summary.into())),
     );
 }
 

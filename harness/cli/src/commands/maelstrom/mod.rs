@@ -106,7 +106,7 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         isolation: arguments.consistency_models,
         seed: Seed(arguments.seed.unwrap_or_else(fresh_seed)),
         bugs: Vec::new(),
-        control: None,
+        behaviour: None,
         both_sides: false,
         keys: None,
         measure: None,

@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &ZooArguments) -> Result<Exit, CommandError> {
     let mut subjects = Subject::all(systems.iter().map(|entry| entry.info));
     // Allowed behaviour is detected through the events that nodes report, which a black-box search does not
     // use.
-    subjects.retain(|subject| !arguments.black_box || !matches!(subject.variant, Variant::Control { .. }));
+    subjects.retain(|subject| !arguments.black_box || !matches!(subject.variant, Variant::Allowed { .. }));
     let mut progress = Vec::new();
     let mut live_plans = Vec::new();
     for position in arguments.shard.positions(subjects.len() as u64) {
@@ -189,7 +189,7 @@ fn suite(
         let bug = match variant {
             Variant::Correct | Variant::Flawed => String::new(),
             Variant::Bug { bug, .. } => format!(" --bug {bug}"),
-            Variant::Control { control } => format!(" --control {control}"),
+            Variant::Allowed { behaviour } => format!(" --behaviour {behaviour}"),
         };
         let (verb, seeds) = match (sim.seed, found) {
             (Some(seed), _) => ("sim", format!("--seed {seed}")),

@@ -10,7 +10,7 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
     let bugs = count(|one| matches!(one.variant, Variant::Bug { .. }));
     let found =
         count(|one| matches!(one.variant, Variant::Bug { .. }) && one.outcome == ZooOutcome::Expected);
-    let controls = count(|one| matches!(one.variant, Variant::Control { .. }));
+    let allowed = count(|one| matches!(one.variant, Variant::Allowed { .. }));
     let Effort { seeds, correct_seeds, jobs, live, .. } = effort;
     let command = format!("{} zoo --markdown {}", plan::program(), super::flags(effort));
     let processes = match live {
@@ -24,7 +24,7 @@ pub(super) fn page(examinations: &[Examination], effort: &Effort) -> String {
         "# The zoo
 
 The zoo searches for every seeded bug. It also runs every correct system, and provokes allowed behaviour that looks like
-a bug: no violation may be reported of these. {found} of {bugs} bugs were found by every search, and {controls} kinds of
+a bug: no violation may be reported of these. {found} of {bugs} bugs were found by every search, and {allowed} kinds of
 allowed behaviour were provoked. This page is the output of
 
 ```console

@@ -23,7 +23,7 @@ pub(super) fn name(examination: &Examination) -> String {
         Variant::Correct => "correct".to_owned(),
         Variant::Flawed => "known to fail".to_owned(),
         Variant::Bug { bug, .. } => bug.to_owned(),
-        Variant::Control { control } => format!("{control} (allowed)"),
+        Variant::Allowed { behaviour } => format!("{behaviour} (allowed)"),
     }
 }
 
@@ -32,7 +32,7 @@ pub(super) fn state(examination: &Examination) -> &'static str {
     match (examination.outcome, examination.variant) {
         (ZooOutcome::Expected, Variant::Correct) => "no violation",
         (ZooOutcome::Expected, Variant::Flawed | Variant::Bug { .. }) => "found",
-        (ZooOutcome::Expected, Variant::Control { .. }) => "not reported",
+        (ZooOutcome::Expected, Variant::Allowed { .. }) => "not reported",
         (ZooOutcome::NotRun, _) => "not run",
         (ZooOutcome::Interrupted, _) => "interrupted",
         (ZooOutcome::Failed, _) => "FAILED",
@@ -50,7 +50,7 @@ pub(super) fn explain(examination: &Examination) -> String {
     match (examination.outcome, examination.variant) {
         (ZooOutcome::Expected, Variant::Correct) => format!("no violation in {runs} runs"),
         (ZooOutcome::Expected, Variant::Flawed | Variant::Bug { .. }) => format!("found by {by}"),
-        (ZooOutcome::Expected, Variant::Control { .. }) => {
+        (ZooOutcome::Expected, Variant::Allowed { .. }) => {
             let seen: u64 = searches.iter().map(|search| search.seen).sum();
             format!("occurred in {seen} of {runs} runs, and was never reported")
         }
@@ -128,7 +128,7 @@ fn cells(examination: &Examination) -> [String; 7] {
         Variant::Correct if search.runs == 1 => "1 run".to_owned(),
         Variant::Correct => format!("{} runs", search.runs),
         Variant::Flawed | Variant::Bug { .. } => format!("{}/{}", search.found, search.searches),
-        Variant::Control { .. } => format!("{}/{}", search.seen, search.runs),
+        Variant::Allowed { .. } => format!("{}/{}", search.seen, search.runs),
     };
     let time =
         |search: &SearchResult| search.median_ms.map_or_else(dash, |ms| short(Duration::from_millis(ms)));

@@ -1,9 +1,9 @@
-//! The invariants of a reference system. Its *controls* are allowed behaviours that look like bugs; each is
-//! recognised by a stricter invariant that it violates.
+//! The invariants of a reference system. Each allowed behaviour that looks like a bug is recognised by a
+//! stricter invariant that it violates.
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{AnyProbe, Control, Invariant, NodeId, Time, Violation};
+use rashomon_core::{AllowedBehaviour, AnyProbe, Invariant, NodeId, Time, Violation};
 use rashomon_sim::panics;
 use rashomon_verdict::Record;
 
@@ -11,13 +11,17 @@ use rashomon_verdict::Record;
 pub(crate) struct Invariants {
     required: Vec<Invariant<AnyProbe>>,
     /// Allowed behaviour that looks like a bug, each with the invariant that it violates.
-    controls: Vec<(&'static str, Invariant<AnyProbe>)>,
+    allowed_behaviours: Vec<(&'static str, Invariant<AnyProbe>)>,
 }
 
 impl Invariants {
-    pub(crate) fn new(required: Vec<Invariant<AnyProbe>>, controls: &[Control]) -> Invariants {
-        let controls = controls.iter().map(|control| (control.name, (control.violates)())).collect();
-        Invariants { required, controls }
+    pub(crate) fn new(
+        required: Vec<Invariant<AnyProbe>>,
+        allowed_behaviours: &[AllowedBehaviour],
+    ) -> Invariants {
+        let allowed_behaviours =
+            allowed_behaviours.iter().map(|behaviour| (behaviour.name, (behaviour.violates)())).collect();
+        Invariants { required, allowed_behaviours }
     }
 
     /// Checks a probe against all invariants. Records the allowed behaviours that it shows, and returns the
@@ -30,9 +34,9 @@ impl Invariants {
         record: &mut Record,
     ) -> Vec<Violation> {
         record.probes += 1;
-        for (control, invariant) in &mut self.controls {
+        for (behaviour, invariant) in &mut self.allowed_behaviours {
             if let Err(broken) = invariant.observe(at, node, probe) {
-                record.add_control(control, broken.because);
+                record.add_behaviour(behaviour, broken.because);
             }
         }
         self.required

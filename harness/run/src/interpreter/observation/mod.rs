@@ -55,7 +55,7 @@ impl SystemView {
         let is_black_box = plan.system.kind.is_black_box();
         let infers = is_black_box && plan.system.leads.is_none() && plan.nodes > 1;
         SystemView {
-            invariants: Invariants::new(invariants, plan.system.controls),
+            invariants: Invariants::new(invariants, plan.system.allowed_behaviours),
             inference: infers.then(Inference::default),
             follows_progress: is_black_box || plan.nemesis.adaptive().is_some(),
             counts_restarts: is_black_box,

@@ -485,7 +485,7 @@ fn same_state() -> Invariant<Probe> {
     )
 }
 
-/// A plausible invariant that the correct system violates if idempotence is off. The control
+/// A plausible invariant that the correct system violates if idempotence is off. The behaviour
 /// `duplicates-without-idempotence` uses it to confirm that a run had a duplicate.
 pub(super) fn one_copy() -> Invariant<Probe> {
     let mut copies: BTreeMap<(PartitionId, Origin), Offset> = BTreeMap::new();
