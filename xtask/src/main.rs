@@ -45,7 +45,7 @@ enum Command {
     Disks(disks::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
     Kills(kills::Arguments),
-    /// Measure TCP on the `tun` fabric, and on a pair of virtual Ethernet devices; as root, with `ip` of
+    /// Measure TCP on the `tun` network, and on a pair of virtual Ethernet devices; as root, with `ip` of
     /// iproute2.
     Network(network::Arguments),
     /// One of the programs that `network` measures.

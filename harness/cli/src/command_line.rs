@@ -28,7 +28,7 @@ const VERSION: &str = match option_env!("RASHOMON_VERSION") {
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Print all evidence, notes and statistics of a verdict, and the harness log of each live run.
+    /// Print all evidence, notes and statistics of a verdict, and the harness log of real processes.
     #[arg(long, short = 'v', global = true, hide_short_help = true)]
     pub(crate) verbose: bool,
 }

@@ -32,7 +32,7 @@ pub(crate) struct Driver {
 impl Driver {
     /// Prepares this process for runs like `plans`, one at a time.
     ///
-    /// Call it once, before any thread starts: the `tun` fabric and disks may need a user namespace.
+    /// Call it once, before any thread starts: the `tun` network and disks may need a user namespace.
     pub(crate) fn start<'a>(
         environment: Environment,
         plans: impl IntoIterator<Item = &'a Plan>,

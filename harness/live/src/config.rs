@@ -31,7 +31,7 @@ pub struct Config {
     /// Whether kills and power failures may be timed to hit a particular file operation, called a crash
     /// point.
     pub crash_points: bool,
-    /// The role of each node and of client programs, if faults need the `tun` fabric to track connections.
+    /// The role of each node and of client programs, if faults need the `tun` network to track connections.
     pub tracked_roles: Option<Vec<(rashomon_core::NodeId, String)>>,
     /// Whether the caller runs `setup` itself, with [`rashomon_core::Supervision::set_up`].
     pub defers_setup: bool,
@@ -61,7 +61,7 @@ pub struct Config {
     /// How the nodes are connected.
     pub fabric: FabricKind,
     /// Whether every packet is written to `packets.pcapng`, with a comment that says whether it was
-    /// delivered. This needs the `tun` fabric.
+    /// delivered. This needs the `tun` network.
     pub keep_packets: bool,
     /// The program that runs a node as `PROGRAM node SYSTEM --config FILE`, and each
     /// [`Subprocess`](crate::Subprocess).

@@ -3,7 +3,7 @@
 /// A feature that this machine or user lacks, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsupported {
-    /// The `tun` fabric.
+    /// The `tun` network.
     #[error("{0}")]
     Tun(String),
     /// A separate file system for each node.

@@ -75,14 +75,16 @@ pub(super) fn complete(
         prefer_custom(nemesis, &custom);
     }
     if !program.capabilities().tun && *asked.fabric.get_or_insert(FabricKind::Loopback) == FabricKind::Tun {
-        return refuse("has `hosts` or `pods`, which cannot be reached from the tun fabric");
+        return refuse("has `hosts` or `pods`, which cannot be reached from the tun network");
     }
     if !program.capabilities().loopback && faults.environment == Environment::Processes {
         if *asked.fabric.get_or_insert(FabricKind::Tun) != FabricKind::Tun {
-            return refuse("has images, which run only on the tun fabric");
+            return refuse("has images, which run only on the tun network");
         }
         if let Err(error) = rashomon_live::check_tun(program.has_user()) {
-            return refuse(&format!("has images, which need the tun fabric: {error}; see `rashomon doctor`"));
+            return refuse(&format!(
+                "has images, which need the tun network: {error}; see `rashomon doctor`"
+            ));
         }
     }
     Ok(asked)

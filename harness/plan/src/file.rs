@@ -82,7 +82,7 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
     pub both_sides: Option<bool>,
-    /// Test a reference system like a foreign program: without probes, invariants and the plans of bugs.
+    /// Test a reference system like an external program: without probes, invariants and the plans of bugs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "live", arg(long, conflicts_with = "behaviour", help_heading = "System"))]
     pub black_box: bool,

@@ -17,7 +17,7 @@ pub(super) struct Choice {
     pub(super) fabric: FabricKind,
     /// The kind of disk, if the system is a program.
     pub(super) disk: Option<DiskKind>,
-    /// Why the `tun` fabric does not work, if it was the first choice.
+    /// Why the `tun` network does not work, if it was the first choice.
     tun_error: Option<String>,
     wanted: Vec<FaultKind>,
 }
@@ -72,7 +72,7 @@ impl Choice {
                 });
             }
             let reason = match (world.supports(kind, false).err()?, &self.tun_error) {
-                (_, Some(error)) if kind.is_link() => format!("the tun fabric does not work here: {error}"),
+                (_, Some(error)) if kind.is_link() => format!("the tun network does not work here: {error}"),
                 (reason, _) => reason,
             };
             let fits = is_applicable(kind, system, nodes)

@@ -11,7 +11,7 @@ use crate::check::checker;
 use crate::{CheckedRun, Facts};
 
 /// The name of the label that says why figures are absent.
-const MISSING: &str = "missing figures";
+const MISSING: &str = "missing metrics";
 
 /// Asks the checker of each verdict for its figures, if the run is measured.
 pub(crate) fn of_checkers(

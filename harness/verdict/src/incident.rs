@@ -192,7 +192,7 @@ impl fmt::Display for Incident {
                 write!(f, "vacuous: the faults ended early, since some acknowledged work did not appear")
             }
             Incident::TestsUnobserved => {
-                write!(f, "vacuous: only the tun fabric shows whether the commands of [tests] reach a node")
+                write!(f, "vacuous: only the tun network shows whether the commands of [tests] reach a node")
             }
             Incident::LoadUnanswered => write!(f, "vacuous: `load` got no reply from any node; see load.log"),
             Incident::NeverFired { step } => write!(f, "vacuous: {step}"),

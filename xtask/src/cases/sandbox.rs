@@ -206,8 +206,11 @@ fn check_need(need: Need, rashomon: &Path) -> Result<()> {
         Need::LoopDevices => ensure!(Path::new("/dev/loop-control").exists(), "it needs loop devices"),
         Need::Tun => {
             let report = stdout_of(Command::new(rashomon).arg("doctor").env("NO_COLOR", "1"))?;
-            let mut rows = report.lines().filter_map(|line| line.strip_prefix("tun fabric"));
-            ensure!(rows.any(|row| row.trim_start().starts_with("ok")), "it needs the tun fabric:\n{report}");
+            let mut rows = report.lines().filter_map(|line| line.strip_prefix("tun network"));
+            ensure!(
+                rows.any(|row| row.trim_start().starts_with("ok")),
+                "it needs the tun network:\n{report}"
+            );
         }
     }
     Ok(())

@@ -127,7 +127,7 @@ fn self_exec() -> Finding {
 fn loopback() -> Finding {
     let bound = TcpListener::bind("127.77.88.99:0").and_then(|_| UdpSocket::bind("127.77.88.99:0"));
     Finding {
-        what: "loopback fabric",
+        what: "loopback network",
         status: if bound.is_ok() { Status::Ok } else { Status::Missing },
         seen: bound.map_or_else(|error| error.to_string(), |_| "127.0.0.0/8 can be bound".into()),
         note: "partitions and packet faults between reference nodes; needs the loopback interface up",
@@ -219,7 +219,7 @@ fn disk() -> Finding {
 fn tun() -> Finding {
     let result = try_tun();
     Finding {
-        what: "tun fabric",
+        what: "tun network",
         status: if result.is_ok() { Status::Ok } else { Status::Limited },
         seen: match result {
             Ok(Access::Privileged) => "works".to_owned(),
@@ -266,7 +266,7 @@ fn engine() -> Finding {
         what: "images",
         status: if version.is_ok() { Status::Ok } else { Status::Limited },
         seen: version.unwrap_or_else(|error| error.to_string()),
-        note: "`image` and `compose` in system files; they also need the tun fabric",
+        note: "`image` and `compose` in system files; they also need the tun network",
     }
 }
 

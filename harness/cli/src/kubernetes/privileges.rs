@@ -77,7 +77,7 @@ impl Privileges {
         match self {
             Privileges::Restricted | Privileges::Baseline => None,
             Privileges::Network => {
-                Some("the pods get SYS_ADMIN, NET_ADMIN and SYS_PTRACE, for the tun fabric")
+                Some("the pods get SYS_ADMIN, NET_ADMIN and SYS_PTRACE, for the tun network")
             }
             Privileges::Disk => {
                 Some("the pods are privileged, for disk faults; `--nemesis kill,pause` needs no privileges")

@@ -268,7 +268,7 @@ fn lists_are_there_for_people_and_for_programs() {
         }
     }
     let doctor: Vec<Value> = run(&folder, "doctor --json").json();
-    assert!(doctor.iter().any(|row| row["check"] == "loopback fabric"));
+    assert!(doctor.iter().any(|row| row["check"] == "loopback network"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests of the features that need the tun fabric or FUSE.
+//! Tests of the features that need the tun network or FUSE.
 //!
 //! They have their own `main`, because `#[test]` cannot ignore a test depending on the machine. The compiler
 //! reports a test that is missing from the list as dead code.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 /// The name of the check for network namespaces with TUN devices.
-pub(crate) const TUN: &str = "tun fabric";
+pub(crate) const TUN: &str = "tun network";
 /// The name of the check for disks that can lose unsynced data.
 pub(crate) const DISKS: &str = "disks of programs";
 

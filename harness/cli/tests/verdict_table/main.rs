@@ -16,7 +16,7 @@ use rashomon_core::FaultKind;
 use cell::{Cell, Column};
 use rows::ROWS;
 
-/// The cells that run without `RASHOMON_WHOLE_TABLE`. They need neither root nor the tun fabric.
+/// The cells that run without `RASHOMON_WHOLE_TABLE`. They need neither root nor the tun network.
 const SHORT: &[&str] = &[
     "correct/kill/read-write/test",
     "correct/kill/custom/explore",

@@ -1,4 +1,4 @@
-//! The loopback fabric: a relay for every link, without privileges.
+//! The loopback network: a relay for every link, without privileges.
 //!
 //! For each ordered pair of nodes i and j there is a UDP socket R(i,j). Node i sends to it as if it were node
 //! j. A message that the switch lets through goes on to node j from R(j,i), as if it came from node i. The

@@ -184,7 +184,7 @@ impl LiveWorld {
     /// Like [`LiveWorld::start`], but gives up when `interrupted` is set.
     pub fn start_unless(config: Config, interrupted: &AtomicBool) -> Result<LiveWorld, WorldError> {
         if config.nodes == 0 || config.nodes > MAX_NODES {
-            let limit = format!("{} nodes; a live run has 1 to {MAX_NODES}", config.nodes);
+            let limit = format!("{} nodes; a run of real processes has 1 to {MAX_NODES}", config.nodes);
             return Err(doing("starting the cluster")(io::Error::other(limit)));
         }
         let mut world = LiveWorld::prepare(config)?;

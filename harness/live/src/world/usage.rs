@@ -13,7 +13,7 @@ impl LiveWorld {
             return Usage::default();
         }
         let is_program = self.config.program.is_some();
-        // On the loopback fabric, the packets of programs do not pass the harness.
+        // On the loopback network, the packets of programs do not pass the harness.
         let sees_traffic = !is_program || self.config.fabric == FabricKind::Tun;
         let traffic = match self.fabric.traffic() {
             Ok(traffic) if sees_traffic => Some(traffic),

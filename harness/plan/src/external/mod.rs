@@ -30,7 +30,7 @@ pub trait ExternalProgram {
     /// Whether a role runs as another user.
     fn has_user(&self) -> bool;
 
-    /// Whether its nodes can be on the `tun` fabric.
+    /// Whether its nodes can be on the `tun` network.
     fn supports_tun(&self) -> bool;
 
     /// Whether some nodes run on other hosts, where the harness does not see them crash.

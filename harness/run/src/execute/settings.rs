@@ -27,7 +27,7 @@ pub struct Settings {
     pub command: String,
     /// The version of the system under test, shown in the report.
     pub system_version: String,
-    /// Whether every packet on the `tun` fabric is written to `packets.pcapng`.
+    /// Whether every packet on the `tun` network is written to `packets.pcapng`.
     pub keep_packets: bool,
     /// Whether the run records no trace.
     pub no_trace: bool,

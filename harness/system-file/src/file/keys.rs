@@ -36,7 +36,7 @@ keys! {
             The final reads wait this long, in addition to the wait for queued work [0s]",
             link "queued work" => "recovery.md#backlogs";
         "tcp-retries": Number, "how often TCP repeats a packet before it gives up: the sysctl \
-            `net.ipv4.tcp_retries2` of each node, on the `tun` fabric [15]",
+            `net.ipv4.tcp_retries2` of each node, on the `tun` network [15]",
             link "before it gives up" => "network.md#hangs";
         "recovery-timeout": Text, "how long the system may take to serve its first request, and to recover \
             from a fault [the largest of 90s, the `timeout` of any role, and twice the duration of the first \

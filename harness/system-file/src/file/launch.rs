@@ -54,9 +54,9 @@ pub struct BackendCapabilities {
     pub supervised: bool,
     /// The nodes outlive a run and all runs share them, so runs must not overlap or leave a fault active.
     pub exclusive: bool,
-    /// The nodes can be reached from the `tun` fabric.
+    /// The nodes can be reached from the `tun` network.
     pub tun: bool,
-    /// The nodes run on the `loopback` fabric too.
+    /// The nodes run on the `loopback` network too.
     pub loopback: bool,
 }
 

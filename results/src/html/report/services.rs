@@ -31,7 +31,7 @@ pub(super) fn section(parts: &Parts<'_>) -> Markup {
         section #services {
             h2 { "Services" }
             @if table.connections.is_empty() {
-                p.empty { "No TCP connection was observed. That needs the tun fabric." }
+                p.empty { "No TCP connection was observed. That needs the tun network." }
             } @else {
                 p.hint { "An arrow leads from a caller to the service and port that it has connected to." }
                 div.wide { (drawing(table)) }

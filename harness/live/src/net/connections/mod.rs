@@ -1,4 +1,4 @@
-//! Tracks the TCP connections of the `tun` fabric, and injects faults into individual connections.
+//! Tracks the TCP connections of the `tun` network, and injects faults into individual connections.
 //!
 //! Every packet passes the [`Tracker`] before the switch. A fault begins by holding one message and all that
 //! follows on its connection. A `stall` later releases that queue, and so does a `reset` after a reply. The

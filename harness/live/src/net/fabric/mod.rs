@@ -118,14 +118,14 @@ pub(crate) struct Settings {
     tracer: Tracer,
     /// Holds the messages of a reference system at breakpoints.
     trap: Option<FrameTrap>,
-    /// The packet capture file, if enabled. Only the `tun` fabric has packets.
+    /// The packet capture file, if enabled. Only the `tun` network has packets.
     pub(crate) packets: Option<PathBuf>,
     /// Tracks TCP connections, if a fault may need that.
     pub(crate) tracker: Option<Tracker>,
     /// The channel on which the world is notified when a message reaches a breakpoint.
     pub(crate) notices: Notices,
     /// How often the nodes' TCP retransmits a packet before it gives up; `None` for the kernel's default.
-    /// Only the `tun` fabric can set this.
+    /// Only the `tun` network can set this.
     pub(crate) tcp_retries: Option<u16>,
 }
 

@@ -1,4 +1,4 @@
-//! The host names of a program's nodes, and their resolution on each machine of the `tun` fabric.
+//! The host names of a program's nodes, and their resolution on each machine of the `tun` network.
 //!
 //! A machine has the names in `/etc/hosts`, and a DNS server at 127.0.0.11 as a container of Docker does.
 //! Names are fixed for a run: they also resolve while a node is down or cut off.

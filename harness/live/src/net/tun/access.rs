@@ -1,4 +1,4 @@
-//! Whether this process can use the `tun` fabric, and what enables it.
+//! Whether this process can use the `tun` network, and what enables it.
 
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -22,7 +22,7 @@ pub enum Access {
     UserNamespace,
 }
 
-/// Gets the privileges for the `tun` fabric, through a user namespace if necessary.
+/// Gets the privileges for the `tun` network, through a user namespace if necessary.
 ///
 /// That works only while this process has a single thread. An error says what is missing and what enables it.
 pub fn acquire() -> io::Result<Access> {

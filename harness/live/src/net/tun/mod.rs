@@ -1,4 +1,4 @@
-//! The `tun` fabric: a network of its own for every node, and the harness as the switch.
+//! The `tun` network: a network of its own for every node, and the harness as the switch.
 //!
 //! The machine of each node has a network namespace with one interface, a TUN device that the harness holds.
 //! So programs run on it unchanged, and all of their packets pass the switch. The clients have a machine as

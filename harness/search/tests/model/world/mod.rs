@@ -1,4 +1,4 @@
-//! The world of a model program. Towards the interpreter, it behaves like the live world on the `tun` fabric.
+//! The world of a model program. Towards the interpreter, it acts like the live world on the `tun` network.
 //!
 //! It has no breakpoints, and no faults of single connections, files or threads.
 
