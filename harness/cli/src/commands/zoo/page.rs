@@ -34,6 +34,9 @@ allowed behaviour were provoked. This page is the output of
 A search in virtual time runs seeds until one is invalid, at most {seeds}. Each search begins with another seed. A correct
 system is run with {correct_seeds} seeds.
 
+The table has the bug of each system that needed the most seeds, and every result that was not as expected. Without
+`--markdown`, the command lists all results.
+
 - *in simulation*: how many searches found the bug. For allowed behaviour: how many runs showed it.
 - *seeds*: the median number of seeds until the bug was found.
 - *time*: the median of the real time until then, here with {jobs} seeds at a time. The seeds are the same on every
@@ -41,6 +44,18 @@ system is run with {correct_seeds} seeds.
 {processes}- *found by*: the checkers that reported a violation.
 
 {table}",
-        table = table::for_page(examinations),
+        table = table::for_page(&notable(examinations)),
     )
+}
+
+/// The bug of each system that needed the most seeds, and every unexpected result.
+fn notable(examinations: &[Examination]) -> Vec<Examination> {
+    let mut rows = Vec::new();
+    for results in examinations.chunk_by(|one, next| one.system == next.system) {
+        let is_expected = |one: &&Examination| one.outcome == ZooOutcome::Expected;
+        let found = results.iter().filter(is_expected).filter(|one| one.variant.is_faulty());
+        rows.extend(found.max_by_key(|one| one.sim.median_seeds).cloned());
+        rows.extend(results.iter().filter(|one| !is_expected(one)).cloned());
+    }
+    rows
 }
