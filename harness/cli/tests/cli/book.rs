@@ -66,7 +66,7 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
         )
     };
     let mut page = format!(
-        "<!-- Generated from {folder} by `UPDATE_DOCS=1 cargo test --test cli book`. -->\n\n# {name}\n\n{essay}\n\n\
+        "<!-- Generated from {folder}; see CONTRIBUTING.md. -->\n\n# {name}\n\n{essay}\n\n\
          ## Try it\n{script}\n\n\
          ## Details\n\n\
          - Code: `{folder}`\n- Nodes by default: {nodes}\n- [Workloads](../reference/workloads.md): `{}`\n",
