@@ -8,7 +8,7 @@ use serde_json::json;
 use super::details::{context, details, longest_order};
 use super::explain::{explain, two_holders};
 use super::key_history::KeyHistory;
-use super::minimal_core::{self, Core};
+use super::minimal_core::{self, Core, CoreBudget};
 use super::recording::Recording;
 use super::solver::{KeyResult, OutOfBudget, Solution, solve};
 use super::witness::Replay;
@@ -113,10 +113,11 @@ struct KeyChecker<'a> {
 
 impl KeyChecker<'_> {
     fn verdict(&self, keys: &mut [KeyHistory], solution: &Solution) -> Result<Verdict, HistoryError> {
+        let budget = CoreBudget::after(solution.configurations, self.budget);
         for (result, history) in solution.results.iter().zip(keys.iter_mut()) {
             let core = match result {
-                KeyResult::NoOrder(farthest) => minimal_core::from_search(history, farthest, self.budget),
-                KeyResult::Conflict(conflict) => minimal_core::from_conflict(history, conflict, self.budget),
+                KeyResult::NoOrder(farthest) => minimal_core::from_search(history, farthest, &budget),
+                KeyResult::Conflict(conflict) => minimal_core::from_conflict(history, conflict, &budget),
                 KeyResult::Order(_) | KeyResult::Undecided { .. } => continue,
             };
             return match core {

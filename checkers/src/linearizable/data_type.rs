@@ -164,6 +164,17 @@ pub trait DataType: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Those of the `pending` actions whose effect no result of the `completed` actions can show. The checker
+    /// leaves them out, so every order must stay valid without them.
+    #[doc(hidden)]
+    fn unobserved<'a>(
+        &self,
+        _pending: impl Iterator<Item = &'a Self::Action>,
+        _completed: impl Iterator<Item = &'a Self::Action>,
+    ) -> Vec<&'a Self::Action> {
+        Vec::new()
+    }
+
     /// Whether to reduce a violation to a minimal set of operations that prove it. That can be slow: without
     /// known effects, the reduction tries every update in every state. Otherwise a violation is shown as the
     /// first impossible result, with the operations before it.

@@ -10,19 +10,25 @@
 //! relaxing any one of its operations too makes an order possible. (A core alone, with the others deleted,
 //! has no order either, since an update that may or may not take effect can only help.)
 
+use std::cell::Cell;
+
 use super::key_history::{KeyHistory, NEVER, SearchOp, sorted};
 use super::monitors::Conflict;
-use super::prefix;
+use super::prefix::{self, Prefix};
 use super::search::{FarthestConfiguration, Search};
 use super::solver::{OutOfBudget, farthest_attempt, has_order};
 use crate::Budget;
 use crate::linearizable::{Effect, ObjectType};
 use crate::sort::OrderBy;
 
-/// Step limits of the reduction: per search, and in total. A quick core that is not minimal is more useful
-/// than a minimal core much later.
+/// The step limit of one search for a core.
 const STEPS_PER_SEARCH: u64 = 1_000_000;
-const STEPS: u64 = 10_000_000;
+
+/// All searches for a core together may take `MIN_STEPS`, plus one step for every `SHARE` configurations that
+/// the check itself visited. The violation is certain by then, and a quick core that is not minimal is more
+/// useful than a minimal core much later.
+const MIN_STEPS: u64 = 2_000_000;
+const SHARE: u64 = 4;
 
 /// The reduction first tries the operations on the state where the search got stuck, if there are at most
 /// this many.
@@ -70,6 +76,27 @@ pub(crate) struct Core {
     pub(crate) first_impossible: Option<usize>,
 }
 
+/// The budget of the checker, and the steps that are left for finding a core.
+pub(crate) struct CoreBudget<'a> {
+    checker: &'a Budget<'a>,
+    steps_left: Cell<u64>,
+}
+
+impl<'a> CoreBudget<'a> {
+    /// The budget after a check that visited so many configurations.
+    pub(crate) fn after(configurations: u64, checker: &'a Budget<'a>) -> CoreBudget<'a> {
+        CoreBudget { checker, steps_left: Cell::new(MIN_STEPS + configurations / SHARE) }
+    }
+
+    fn spend(&self, steps: u64) {
+        self.steps_left.update(|left| left.saturating_sub(steps));
+    }
+
+    fn is_spent(&self) -> bool {
+        self.steps_left.get() == 0 || (self.checker.expired)()
+    }
+}
+
 /// The operations of a core, and whether it is minimal.
 type Reduced = (Vec<usize>, bool);
 
@@ -80,11 +107,18 @@ type Reduced = (Vec<usize>, bool);
 pub(crate) fn from_search(
     history: &mut KeyHistory,
     farthest: &FarthestConfiguration,
-    budget: &Budget<'_>,
+    budget: &CoreBudget<'_>,
 ) -> Result<Option<Core>, OutOfBudget> {
-    let Some(end) = prefix::shortest(history, farthest.blocking_return, budget)? else { return Ok(None) };
+    let Some(Prefix { end, is_shortest }) =
+        prefix::shortest(history, farthest.blocking_return, budget.checker)?
+    else {
+        return Ok(None);
+    };
+    if !is_shortest {
+        return Ok(Some(Core { first_impossible: None, ..Core::of_prefix(history, end, farthest) }));
+    }
     if !history.object.reduces_cores() {
-        let end = prefix::extend_to_wrong_result(history, end, budget);
+        let end = prefix::extend_to_wrong_result(history, end, budget.checker);
         return Ok(Some(match prefix::stale_read(history, end) {
             Some(ops) => Core::new(history, ops.into(), false, None),
             None => Core::of_prefix(history, end, farthest),
@@ -97,7 +131,8 @@ pub(crate) fn from_search(
     let near = neighbourhood(history, end, &farthest, most, budget);
     let is_enough = near.as_ref().is_some_and(|(ops, _)| ops.len() <= SCREENFUL || !knows_all_effects);
     let recent = if is_enough { None } else { recent(history, end, usize::MAX, budget) };
-    if let Some(((ops, is_minimal), since)) = recent {
+    if let Some((mut reducer, ops, since)) = recent {
+        let (ops, is_minimal) = reducer.reduce(ops);
         history.initial = state_before(history, &ops);
         return Ok(Some(Core { since: Some(since), ..Core::new(history, ops, is_minimal, Some(farthest)) }));
     }
@@ -119,9 +154,9 @@ pub(crate) fn from_search(
 pub(crate) fn from_conflict(
     history: &mut KeyHistory,
     conflict: &Conflict,
-    budget: &Budget<'_>,
+    budget: &CoreBudget<'_>,
 ) -> Result<Option<Core>, OutOfBudget> {
-    if (budget.expired)() {
+    if (budget.checker.expired)() {
         return Err(OutOfBudget::Time);
     }
     let relevant = history.relevant_to(&conflict.ops);
@@ -195,7 +230,7 @@ fn neighbourhood(
     end: u32,
     farthest: &FarthestConfiguration,
     most: usize,
-    budget: &Budget<'_>,
+    budget: &CoreBudget<'_>,
 ) -> Option<Reduced> {
     let operations = &history.operations;
     let required = farthest.candidates.iter();
@@ -212,19 +247,16 @@ fn neighbourhood(
     }
     let count = operations.len();
     let called = operations.partition_point(|operation| operation.call < end);
-    let (mut reach, mut steps_left) = (8, STEPS);
+    let mut reach = 8;
     loop {
         let near = called.saturating_sub(reach)..called.saturating_add(reach / 8).min(count);
-        let is_all = near.len() == count || (budget.expired)();
+        let is_all = near.len() == count || budget.is_spent();
         if reach > most && !is_all {
             return None;
         }
         let ops =
             if is_all { (0..count).collect() } else { sorted(related.iter().copied().chain(near).collect()) };
-        let mut reducer = Reducer { steps_left, ..Reducer::new(history, history.relevant_to(&ops), budget) };
-        let core = reducer.core(&ops);
-        steps_left = reducer.steps_left;
-        match core {
+        match Reducer::new(history, history.relevant_to(&ops), budget).core(&ops) {
             Ok(Some(core)) => return Some(core),
             Ok(None) | Err(_) if is_all => return Some((ops, false)),
             Ok(None) | Err(_) => reach *= 2,
@@ -232,17 +264,23 @@ fn neighbourhood(
     }
 }
 
-/// Finds a *recent* core, which holds for any state before some event. Also returns that event.
+/// Finds a *recent* core, which holds for any state before some event. Returns the core before its reduction,
+/// with the reducer for it, and that event.
 ///
 /// If a few values are written repeatedly, any write of a value may explain any read of it, so an ordinary
 /// core contains most writes. But shortly before the end of the shortest prefix without an order, there is an
 /// event after which the operations have no order from *any* state. Operations that returned before that
 /// event are irrelevant; operations that were open at that event may have taken effect already.
-fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> Option<(Reduced, u32)> {
+fn recent<'a>(
+    history: &KeyHistory,
+    end: u32,
+    most: usize,
+    budget: &'a CoreBudget<'a>,
+) -> Option<(Reducer<'a>, Vec<usize>, u32)> {
     let operations = &history.operations;
     let called = operations.partition_point(|operation| operation.call < end);
     let mut reach = 8;
-    while !(budget.expired)() {
+    while !budget.is_spent() {
         let first = called.saturating_sub(reach);
         let since = operations.get(first)?.call;
         let is_open = |op: &usize| operations[*op].ret > since && !operations[*op].effect.is_read_only();
@@ -254,8 +292,8 @@ fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> O
         reducer.initial_states.dedup();
         // An operation that returned after `end` may have seen an operation that was called after `end`.
         let ended: Vec<usize> = (first..called).filter(|op| operations[*op].ret < end).collect();
-        if let Ok(Some(core)) = reducer.core(&ended) {
-            return Some((core, since));
+        if let Ok(Some(core)) = reducer.contradiction(&ended) {
+            return Some((reducer, core, since));
         }
         if first == 0 || reach >= most {
             break;
@@ -268,7 +306,7 @@ fn recent(history: &KeyHistory, end: u32, most: usize, budget: &Budget<'_>) -> O
 /// Whether the last few operations before the event `end` have no valid order, whatever the state was before
 /// them. This is a shortcut: the full search would first try all orders of the earlier operations.
 pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_>) -> bool {
-    history.knows_all_effects() && recent(history, end, RELATED, budget).is_some()
+    history.knows_all_effects() && recent(history, end, RELATED, &CoreBudget::after(0, budget)).is_some()
 }
 
 /// The initial state from which a search of these operations gets farthest.
@@ -291,12 +329,10 @@ struct Reducer<'a> {
     history: KeyHistory,
     /// The index in the whole history of each operation of the excerpt, sorted.
     relevant: Vec<usize>,
-    budget: &'a Budget<'a>,
+    budget: &'a CoreBudget<'a>,
     /// The possible initial states. Operations are a contradiction only if they have no order from any of
     /// these.
     initial_states: Vec<u32>,
-    /// The steps left for all searches.
-    steps_left: u64,
     /// All operations that may change the state, sorted by their effects, as the search groups them.
     updates: Vec<usize>,
     /// Memory reused by each search: which operations are kept, and the input of the search.
@@ -306,7 +342,7 @@ struct Reducer<'a> {
 }
 
 impl<'a> Reducer<'a> {
-    fn new(history: &KeyHistory, relevant: Vec<usize>, budget: &'a Budget<'a>) -> Reducer<'a> {
+    fn new(history: &KeyHistory, relevant: Vec<usize>, budget: &'a CoreBudget<'a>) -> Reducer<'a> {
         let history = history.excerpt(&relevant);
         let effect = |op: &usize| history.operations[*op].effect;
         let mut updates: Vec<usize> = (0..relevant.len()).filter(|op| !effect(op).is_read_only()).collect();
@@ -317,7 +353,6 @@ impl<'a> Reducer<'a> {
             history,
             relevant,
             budget,
-            steps_left: STEPS,
             updates,
             search_ops: Vec::new(),
             search: Search::default(),
@@ -327,19 +362,21 @@ impl<'a> Reducer<'a> {
     /// Reduces `ops`, which are indices in the whole history, to a core. Returns `None` if they are no
     /// contradiction: they have an order when all other operations may happen at any time or never.
     fn core(&mut self, ops: &[usize]) -> Result<Option<Reduced>, OutOfBudget> {
-        let mut core: Vec<usize> = ops.iter().filter_map(|op| self.relevant.binary_search(op).ok()).collect();
-        if !self.is_contradiction(&mut core, &[])? {
-            return Ok(None);
-        }
-        let is_minimal = self.reduce(&mut core);
-        Ok(Some((sorted(core.into_iter().map(|op| self.relevant[op]).collect()), is_minimal)))
+        Ok(self.contradiction(ops)?.map(|core| self.reduce(core)))
     }
 
-    /// Removes as many operations from a core as possible. Returns whether the rest is minimal.
+    /// If `ops` are a contradiction, returns a part of them that is one too, as indices in the excerpt.
+    fn contradiction(&mut self, ops: &[usize]) -> Result<Option<Vec<usize>>, OutOfBudget> {
+        let mut core: Vec<usize> = ops.iter().filter_map(|op| self.relevant.binary_search(op).ok()).collect();
+        Ok(self.is_contradiction(&mut core, &[])?.then_some(core))
+    }
+
+    /// Removes as many operations from a [`contradiction`](Reducer::contradiction) as possible. Returns the
+    /// rest as indices in the whole history.
     ///
     /// Reads are removed first. So the core prefers updates to reads: "9 was written" is simpler evidence
     /// than "9 was read".
-    fn reduce(&mut self, core: &mut Vec<usize>) -> bool {
+    fn reduce(&mut self, mut core: Vec<usize>) -> Reduced {
         let stage_of = |effect| match effect {
             Effect::ReadOnly => 0,
             Effect::Read(_) => 1,
@@ -350,11 +387,11 @@ impl<'a> Reducer<'a> {
             let (part, rest): (Vec<usize>, Vec<usize>) =
                 core.iter().partition(|op| stage_of(self.history.operations[**op].effect) == stage);
             let (part, is_part_minimal) = self.reduce_part(part, &rest);
-            *core = rest;
+            core = rest;
             core.extend(part);
             is_minimal &= is_part_minimal;
         }
-        is_minimal
+        (sorted(core.into_iter().map(|op| self.relevant[op]).collect()), is_minimal)
     }
 
     /// Removes as many operations from `part` as possible, in groups that get smaller, while `rest` is kept.
@@ -371,7 +408,7 @@ impl<'a> Reducer<'a> {
                     is_minimal &= is_contradiction.is_ok() || group > 1;
                     kept.extend(tried);
                 }
-                if (self.budget.expired)() {
+                if self.budget.is_spent() {
                     kept.append(&mut open);
                     is_minimal = false;
                 }
@@ -418,10 +455,11 @@ impl<'a> Reducer<'a> {
         }
         for state in &self.initial_states {
             self.history.initial = *state;
-            let steps = STEPS_PER_SEARCH.min(self.steps_left);
+            let steps = STEPS_PER_SEARCH.min(self.budget.steps_left.get());
             let (result, steps) =
-                has_order(&mut self.history, &mut self.search, &self.search_ops, steps, self.budget);
-            self.steps_left = self.steps_left.saturating_sub(steps);
+                has_order(&mut self.history, &mut self.search, &self.search_ops, steps, self.budget.checker);
+            // Preparing a search costs about one step for each operation.
+            self.budget.spend(steps + self.search_ops.len() as u64);
             if result? {
                 return Ok(false);
             }

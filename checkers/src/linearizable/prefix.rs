@@ -11,13 +11,21 @@ use crate::Budget;
 /// The step limit of a search that only improves an explanation.
 const EXPLAINING_STEPS: u64 = 1_000_000;
 
-/// The end of the shortest prefix without an order. `None` if the whole history has an order. `stuck` is the
+/// A prefix that has no order.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Prefix {
+    pub(super) end: u32,
+    /// False if the budget ran out before all shorter prefixes were known to have an order.
+    pub(super) is_shortest: bool,
+}
+
+/// The shortest prefix without an order. `None` if the whole history has an order. `stuck` is the
 /// return at which the first search got stuck.
 pub(super) fn shortest(
     history: &mut KeyHistory,
     stuck: u32,
     budget: &Budget<'_>,
-) -> Result<Option<u32>, OutOfBudget> {
+) -> Result<Option<Prefix>, OutOfBudget> {
     let mut search = Search::default();
     bisect(&returns(history), stuck, |end| {
         if has_recent_core(history, end, budget) {
@@ -41,7 +49,7 @@ pub(super) fn extend_to_wrong_result(history: &mut KeyHistory, end: u32, budget:
         has_order(history, &mut search, &prefix, EXPLAINING_STEPS, budget).0
     });
     history.object.ignore_results_from(None);
-    extended.ok().flatten().unwrap_or(end)
+    extended.ok().flatten().filter(|prefix| prefix.is_shortest).map_or(end, |prefix| prefix.end)
 }
 
 /// If the prefix ends with a read of a state that an earlier operation rules out, returns that operation and
@@ -62,14 +70,14 @@ fn returns(history: &KeyHistory) -> Vec<u32> {
     returns
 }
 
-/// The end of the shortest prefix that includes the return `first` and has no order.
+/// The shortest prefix that includes the return `first` and has no order.
 ///
 /// If a prefix has no order, neither has any longer prefix. So bisection finds the shortest.
 fn bisect(
     returns: &[u32],
     first: u32,
     mut has_order_before: impl FnMut(u32) -> Result<bool, OutOfBudget>,
-) -> Result<Option<u32>, OutOfBudget> {
+) -> Result<Option<Prefix>, OutOfBudget> {
     let Some(last) = returns.len().checked_sub(1) else { return Ok(None) };
     let mut low = returns.partition_point(|ret| *ret < first).min(last);
     let (mut high, mut stride) = (low, 1);
@@ -83,11 +91,12 @@ fn bisect(
     }
     while low < high {
         let middle = low.midpoint(high);
-        if has_order_before(returns[middle] + 1)? {
-            low = middle + 1;
-        } else {
-            high = middle;
+        match has_order_before(returns[middle] + 1) {
+            Ok(true) => low = middle + 1,
+            Ok(false) => high = middle,
+            // The violation is certain by now.
+            Err(_) => break,
         }
     }
-    Ok(Some(returns[high] + 1))
+    Ok(Some(Prefix { end: returns[high] + 1, is_shortest: low == high }))
 }

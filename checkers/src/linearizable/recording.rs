@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rashomon_core::history::Pair;
 use rashomon_core::{History, Kind, Op, Verdict};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::checker::{Linearizable, check};
 use super::key_history::{KeyHistory, NEVER, Operation};
@@ -71,6 +71,12 @@ impl<M: DataType> Recording<M> {
         let mut states = StateTable::new(ops.len());
         let initial = states.intern(&self.model, self.model.initial());
         let (mut operations, mut kept) = (Vec::with_capacity(ops.len()), Vec::with_capacity(ops.len()));
+        let actions = |is_pending: bool| {
+            let recorded = ops.iter().map(|op| &self.operations[*op as usize]);
+            recorded.filter(move |op| (op.ret == NEVER) == is_pending).filter_map(|op| op.action.as_ref())
+        };
+        let unobserved: FxHashSet<&M::Action> =
+            self.model.unobserved(actions(true), actions(false)).into_iter().collect();
         let mut unrecorded = 0;
         for op in ops {
             let RecordedOp { call, ret, action, .. } = &self.operations[*op as usize];
@@ -82,7 +88,7 @@ impl<M: DataType> Recording<M> {
                 Effect::Cas(from, to) if from == to => Effect::Read(from),
                 effect => effect,
             };
-            if *ret != NEVER || !effect.is_read_only() {
+            if *ret != NEVER || !(effect.is_read_only() || unobserved.contains(action)) {
                 operations.push(Operation { call: *call, ret: *ret, effect });
                 kept.push(*op);
             }

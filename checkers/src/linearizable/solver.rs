@@ -26,6 +26,8 @@ const STEPS_TOGETHER: u64 = 1024;
 /// After this many steps, and at each doubling, the solver checks whether the last few operations before the
 /// point where the search is stuck already rule out every order.
 const FIRST_LOOK: u64 = 4096;
+/// Building this many bytes of new states takes about as long as one step.
+const BYTES_PER_STEP: u64 = 32;
 /// The steps that [`farthest_attempt`] may take.
 const ATTEMPT_STEPS: u64 = 2_000;
 
@@ -209,7 +211,8 @@ fn solve_all(keys: &mut [&mut KeySolver<'_>], budget: &Budget<'_>) -> Option<Out
 }
 
 /// Decides whether `ops` have an order, within the budget and a number of steps. Reuses the memory of
-/// `search`, which uses the second seed. Also returns how many steps it took.
+/// `search`, which uses the second seed. Also returns how many steps it took. Large states count as
+/// several steps.
 pub(crate) fn has_order(
     history: &mut KeyHistory,
     search: &mut Search,
@@ -227,11 +230,13 @@ pub(crate) fn has_order(
         search.restart(history, ops, SECOND_SEED);
         search
     };
-    let mut left = steps;
-    while left > 0 {
-        let steps = left.min(STEPS_ALONE);
-        left -= steps;
-        let result = match search.run(history, steps) {
+    let bytes_before = history.object.state_bytes();
+    let mut cost = 0;
+    while cost < steps {
+        let progress = search.run(history, (steps - cost).min(STEPS_ALONE));
+        let new_bytes = history.object.state_bytes() - bytes_before;
+        cost = search.effort().steps + new_bytes as u64 / BYTES_PER_STEP;
+        let result = match progress {
             Progress::Found => Ok(true),
             Progress::Exhausted => Ok(false),
             Progress::Running if (budget.expired)() => Err(OutOfBudget::Time),
@@ -240,9 +245,9 @@ pub(crate) fn has_order(
             }
             Progress::Running => continue,
         };
-        return (result, search.effort().steps);
+        return (result, cost);
     }
-    (Err(OutOfBudget::Time), search.effort().steps)
+    (Err(OutOfBudget::Time), cost)
 }
 
 /// Where a search without pruning gets stuck. A person who orders `ops` by hand would get stuck at the same

@@ -1,7 +1,7 @@
 //! Compares the search, its orders and its minimal cores with an oracle that tries every order.
 
 use proptest::prelude::*;
-use rashomon_checkers::linearizable::models::{Counter, GrowOnlySet, Kv, Mutex, Register};
+use rashomon_checkers::linearizable::models::{Counter, GrowOnlySet, Kv, MultiRegister, Mutex, Register};
 use rashomon_checkers::linearizable::{DataType, Linearizable};
 use rashomon_checkers::{Budget, Checker};
 use rashomon_core::history::Pair;
@@ -46,6 +46,13 @@ fn strings(f: u8, one: u8, two: u8) -> (&'static str, Value, Value) {
         4 => ("put", json!(letter(one)), Value::Null),
         _ => ("append", json!(letter(one)), Value::Null),
     }
+}
+
+/// A transaction of two micro-operations on two registers, which start with 0.
+fn transactions(f: u8, one: u8, two: u8) -> (&'static str, Value, Value) {
+    let micro_op = |is_read, byte: u8| json!([if is_read { "r" } else { "w" }, byte % 2, byte / 2 % 3]);
+    let both = json!([micro_op(f & 1 == 0, one), micro_op(f & 2 == 0, two)]);
+    ("txn", both.clone(), both)
 }
 
 fn sets(f: u8, one: u8, two: u8) -> (&'static str, Value, Value) {
@@ -130,6 +137,24 @@ proptest! {
             json!(state)
         });
         assert_agreement(&Kv::default(), &history)?;
+    }
+
+    #[test]
+    fn transactions_on_several_registers(choices in choices(9)) {
+        let model = MultiRegister::default().with_initial(&json!(0));
+        assert_agreement(&model, &random_results(4, 6, &choices, transactions))?;
+        let history = observe(4, 9, &choices, [json!(0), json!(0)], transactions, |state, _, argument| {
+            let mut result = argument.clone();
+            for micro_op in result.as_array_mut().unwrap() {
+                let register = &mut state[usize::from(micro_op[1] == 1)];
+                if micro_op[0] == "w" {
+                    *register = micro_op[2].clone();
+                }
+                micro_op[2] = register.clone();
+            }
+            result
+        });
+        assert_agreement(&model, &history)?;
     }
 
     #[test]

@@ -1,82 +1,60 @@
 //! Long histories with outages, in which all open operations time out, are decided.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
 
 use rashomon_checkers::Budget;
-use rashomon_core::{History, Kind, Seed, Validity, Value};
-use serde_json::json;
+use rashomon_checkers::generate::{Model, Outages};
+use rashomon_core::{History, Kind, Op, Seed, Validity, Verdict};
 
-use crate::histories::op;
-
-const OPERATIONS: u64 = 3000;
-const CLIENTS: u64 = 10;
-/// The number of operations between two outages.
-const INTERVAL: u64 = 200;
-
-/// The content of a correct object. A counter has the amounts that were added.
-type State = VecDeque<u64>;
-
-fn apply(state: &mut State, f: &str, value: &Value) -> Value {
-    match f {
-        "read" => json!(state.iter().sum::<u64>()),
-        "dequeue" => json!(state.pop_front()),
-        "pop" => json!(state.pop_back()),
-        _ => {
-            state.extend(value.as_u64());
-            value.clone()
-        }
-    }
+/// Checks a history with a budget that counts steps, so the result does not depend on the machine.
+fn check(model: Model, has_rollback: bool, seed: u64) -> Verdict {
+    check_history(model, &Outages { model, operations: 1000, has_rollback, seed: Seed(seed) }.history())
 }
 
-/// A history of the operations `insert` and `remove`. With a `rollback`, the object returns to an older state
-/// near the end.
-fn history([insert, remove]: [&'static str; 2], rollback: bool) -> History {
-    let (mut state, mut saved) = (State::new(), State::new());
-    let mut open: Vec<Option<(&str, Value, Option<Value>)>> = vec![None; CLIENTS as usize];
-    let (mut events, mut begun) = (Vec::new(), 0);
-    for step in (0..).map(|step| Seed(1).split_number(step).0) {
-        let (client, choice) = (step % CLIENTS, step / CLIENTS);
-        // After an outage, each client is a new process.
-        let first_process = begun / INTERVAL * CLIENTS;
-        let own = &mut open[client as usize];
-        match own.take() {
-            Some((f, value, None)) => *own = Some((f, value.clone(), Some(apply(&mut state, f, &value)))),
-            Some((f, _, Some(result))) => events.push(op(Kind::Ok, first_process + client, f, result)),
-            None if begun == OPERATIONS => break,
-            None => {
-                let number = if insert == "add" { choice / 2 % 5 + 1 } else { begun };
-                let (f, value) =
-                    if choice % 2 == 0 { (insert, json!(number)) } else { (remove, Value::Null) };
-                events.push(op(Kind::Invoke, first_process + client, f, value.clone()));
-                *own = Some((f, value, None));
-                begun += 1;
-                match OPERATIONS - begun {
-                    150 => saved.clone_from(&state),
-                    50 if rollback => state.clone_from(&saved),
-                    _ => {}
-                }
-                for (call, process) in open.iter_mut().zip(first_process..).filter(|_| begun % INTERVAL == 0)
-                {
-                    events.extend(call.take().map(|(f, value, _)| op(Kind::Info, process, f, value)));
-                }
-            }
-        }
-    }
-    History::new(events).expect("a history")
+fn check_history(model: Model, history: &History) -> Verdict {
+    let checks = Cell::new(0);
+    let expired = || checks.replace(checks.get() + 1) > 20_000;
+    let checker = rashomon_checkers::by_name(&format!("linearizable-{model}")).unwrap();
+    checker.check(history, &Budget::new(1 << 30, &expired))
 }
 
 #[test]
-fn histories_with_outages_are_decided() {
-    for (model, operations) in
-        [("counter", ["add", "read"]), ("queue", ["enqueue", "dequeue"]), ("stack", ["push", "pop"])]
-    {
-        for (rollback, expected) in [(false, Validity::Valid), (true, Validity::Invalid)] {
-            let checks = Cell::new(0);
-            let expired = || checks.replace(checks.get() + 1) > 20_000;
-            let checker = rashomon_checkers::by_name(&format!("linearizable-{model}")).unwrap();
-            let verdict = checker.check(&history(operations, rollback), &Budget::new(1 << 30, &expired));
-            assert_eq!(verdict.valid, expected, "{model}: {}", verdict.summary);
-        }
+fn a_correct_object_of_each_model_is_valid() {
+    for model in Model::ALL {
+        let verdict = check(model, false, 1);
+        assert_eq!(verdict.valid, Validity::Valid, "{model}: {}", verdict.summary);
+    }
+}
+
+#[test]
+fn a_rollback_of_a_counter_or_a_collection_is_invalid() {
+    for model in [Model::Counter, Model::Queue, Model::Stack, Model::PriorityQueue, Model::Set, Model::List] {
+        let verdict = check(model, true, 1);
+        assert_eq!(verdict.valid, Validity::Invalid, "{model}: {}", verdict.summary);
+    }
+}
+
+#[test]
+fn a_queue_that_loses_more_values_than_its_timeouts_explain_is_invalid() {
+    let correct = Outages { model: Model::Queue, operations: 1000, has_rollback: false, seed: Seed(1) };
+    // From some point on, each dequeue finds the queue empty.
+    let lose = |op: &Op| match (op.kind, op.f.as_str()) {
+        (Kind::Ok, "dequeue") if op.index > 1500 => Op { value: ().into(), ..op.clone() },
+        _ => op.clone(),
+    };
+    let history = History::new(correct.history().ops().iter().map(lose).collect()).unwrap();
+    let verdict = check_history(Model::Queue, &history);
+    assert_eq!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
+    assert_eq!(verdict.stats["methods"]["queue-monitor"], 1);
+    assert!(verdict.summary.contains(": dequeue -> "), "{}", verdict.summary);
+}
+
+/// The search would need time for each operation without a response, at each of its steps.
+#[test]
+fn a_correct_queue_needs_no_search() {
+    for seed in 0..20 {
+        let verdict = check(Model::Queue, false, seed);
+        assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
+        assert_eq!(verdict.stats["methods"]["queue-monitor"], 1, "seed {seed}");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Each operation takes effect at a random moment between its call and its return. So a history is
 //! linearizable, except for the [`Violation`] that it is to contain. [`HistoryKind`] names the objects that
-//! clients can use.
+//! clients can use. [`Outages`] makes harder histories, in which many operations time out together.
 
 mod config;
 mod generator;
@@ -14,11 +14,16 @@ mod transactions;
 
 mod kinds;
 
+mod outages;
+mod sequential;
+
 use rashomon_core::{History, Value};
 
 pub use config::{HistoryConfig, Violation};
 pub use generator::HistoryGenerator;
 pub use kinds::HistoryKind;
+pub use outages::Outages;
+pub use sequential::Model;
 
 use collections::ElementSet;
 use generator::Object;

@@ -7,9 +7,9 @@ use super::config::{RandomNumbers, Violation};
 use super::generator::{Invocation, Object, Outcome};
 
 /// The number of accounts, as in the workload `bank`.
-const ACCOUNTS: u64 = 6;
+pub(super) const ACCOUNTS: u64 = 6;
 /// The balance of each account before the first transfer.
-const BALANCE: i64 = 20;
+pub(super) const BALANCE: i64 = 20;
 
 /// The greatest amount of an add or a transfer.
 const MAX_AMOUNT: u64 = 5;

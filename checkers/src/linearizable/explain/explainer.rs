@@ -38,8 +38,10 @@ pub(in crate::linearizable) fn explain(
         return Ok(explainer.first_impossible(&history.operations[op], core.left_out, attempt));
     }
     if core.left_out > 0 {
-        let (name, because) = explainer.no_order(attempt);
-        return Ok((name, format!("{because}; {} earlier operations belong to them", core.left_out)));
+        // Without the earlier operations, the state in which `attempt` ends would be wrong.
+        let because =
+            format!("{}; {} earlier operations belong to them", explainer.no_order_of(""), core.left_out);
+        return Ok(("nonlinearizable".to_owned(), because));
     }
     let explanation = match history.object.object_type() {
         // A lock has no reads or writes.
@@ -128,10 +130,15 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    /// The operation to show as impossible: the one that returned last. The set of operations is minimal, so
-    /// the others would have a valid order without its result.
+    /// The operation to show as impossible: the last one that returned a result. The set of operations is
+    /// minimal, so the others would have a valid order without that result.
     fn impossible(&self) -> Option<&Operation> {
-        self.core.iter().filter(|operation| operation.ret != NEVER).max_by_key(|operation| operation.ret)
+        let has_result = |operation: &Operation| {
+            let op = self.history.operations.partition_point(|other| other.call < operation.call);
+            !self.history.object.is_blind(op)
+        };
+        let completed = self.core.iter().filter(|operation| operation.ret != NEVER);
+        completed.max_by_key(|operation| (has_result(operation), operation.ret))
     }
 
     /// Formats a sentence such as `dequeue -> 2 (op 4) on n1 is impossible: no order of these 4 operations

@@ -1,10 +1,11 @@
 //! Registers: objects whose values are read and overwritten.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rashomon_core::Value;
 use rashomon_core::history::Pair;
+use rustc_hash::FxHashSet;
 
 use crate::describe::returned;
 use crate::linearizable::{DataType, Effect};
@@ -275,6 +276,22 @@ impl DataType for MultiRegister {
         action.iter().all(|micro_op| matches!(micro_op, RegisterMicroOp::Write(..)))
     }
 
+    /// A transaction without a response only writes. It matters only if one of its values was read.
+    fn unobserved<'a>(
+        &self,
+        pending: impl Iterator<Item = &'a MultiRegisterAction>,
+        completed: impl Iterator<Item = &'a MultiRegisterAction>,
+    ) -> Vec<&'a MultiRegisterAction> {
+        let seen: FxHashSet<RegisterMicroOp> = completed.flat_map(|action| action.iter().copied()).collect();
+        let is_unread = |micro_op: &RegisterMicroOp| match *micro_op {
+            RegisterMicroOp::Write(register, value) => {
+                !seen.contains(&RegisterMicroOp::Read(register, value))
+            }
+            RegisterMicroOp::Read(..) => false,
+        };
+        pending.filter(|action| action.iter().all(is_unread)).collect()
+    }
+
     fn show(&self, state: &Self::State) -> Value {
         let shown = state.iter().map(|(register, value)| (self.name_of(*register), self.values.get(*value)));
         Value::Object(shown.collect())
@@ -360,6 +377,32 @@ impl DataType for Kv {
 
     fn is_blind(&self, action: &KvAction) -> bool {
         !matches!(action, KvAction::Get(_))
+    }
+
+    /// Until the next put, each get contains the string of a put or an append. So such an update matters only
+    /// if some get contains its string. Only the last few bytes are compared, so the time is linear.
+    fn unobserved<'a>(
+        &self,
+        pending: impl Iterator<Item = &'a KvAction>,
+        completed: impl Iterator<Item = &'a KvAction>,
+    ) -> Vec<&'a KvAction> {
+        const COMPARED: usize = 8;
+        let written = |action: &'a KvAction| match action {
+            KvAction::Put(text) | KvAction::Append(text) if !text.is_empty() => {
+                Some((action, &text.as_bytes()[text.len().saturating_sub(COMPARED)..]))
+            }
+            _ => None,
+        };
+        let updates: Vec<(&KvAction, &[u8])> = pending.filter_map(written).collect();
+        let lengths: BTreeSet<usize> = updates.iter().map(|(_, text)| text.len()).collect();
+        let mut unseen: FxHashSet<&[u8]> = updates.iter().map(|(_, text)| *text).collect();
+        for action in completed {
+            let KvAction::Get(text) = action else { continue };
+            for part in lengths.iter().flat_map(|length| text.as_bytes().windows(*length)) {
+                unseen.remove(part);
+            }
+        }
+        updates.into_iter().filter(|(_, text)| unseen.contains(text)).map(|(action, _)| action).collect()
     }
 
     fn reachable(&self, from: &Arc<str>, to: &Arc<str>) -> bool {

@@ -13,8 +13,11 @@
 //!   the time when a value enqueued after it was dequeued. This fails if fewer than k pending dequeues were
 //!   called before the k-th deadline.
 //!
-//! A pending enqueue takes effect if its value was dequeued. Keys with both pending dequeues and dequeues
-//! that found the queue empty are left to `pending_removals`.
+//! A pending enqueue takes effect if its value was dequeued.
+//!
+//! A dequeue that found the queue empty also sets a deadline for the values before it. But it may need a
+//! value to be gone before its deadline, so another assignment of pending dequeues might succeed where ours
+//! fails. Such keys are left to `pending_removals`.
 //!
 //! The order of values follows from two interval orders: u precedes v if the enqueue of u returned before
 //! that of v was called, or likewise for their dequeues. If no remaining value can come next, then two values
@@ -78,6 +81,12 @@ impl Lifetime {
         }
     }
 
+    /// Represents a dequeue that found the queue empty at some moment between its call and its return.
+    fn of_empty_interval(history: &KeyHistory, dequeue: u32) -> Lifetime {
+        let Operation { call, ret, .. } = history.operations[dequeue as usize];
+        Lifetime { enqueue_call: double(call), ..Lifetime::of_empty(double(ret), dequeue) }
+    }
+
     fn ops(&self) -> [u32; 2] {
         [self.enqueue, self.dequeue]
     }
@@ -90,24 +99,31 @@ pub(super) fn check(history: &KeyHistory) -> Result<Decision, &'static str> {
     if history.operations.iter().any(|operation| operation.call > LATEST || is_too_late(operation.ret)) {
         return Err("the history is too long");
     }
-    if !ops.pending_removals.is_empty() && !ops.found_empty.is_empty() {
-        return Err("some dequeues found the queue empty, and others have no response");
-    }
-    Ok(lifetimes(history, &ops).and_then(|list| {
+    let mut list = match lifetimes(history, &ops) {
+        Ok(list) => list,
+        Err(conflict) => return Ok(Err(conflict)),
+    };
+    let decision = add_empty_dequeues(history, &mut list, &ops.found_empty).and_then(|()| {
         let order = order_values(&list)?;
         let values = order.iter().map(|value| (list[*value as usize].enqueue, list[*value as usize].dequeue));
         Ok(order_queue(&history.operations, &values.collect::<Vec<_>>()))
-    }))
+    });
+    if decision.is_err() && !ops.pending_removals.is_empty() && !ops.found_empty.is_empty() {
+        return Err("some dequeues found the queue empty, and others have no response");
+    }
+    Ok(decision)
 }
 
 /// The lifetimes of all values that were certainly enqueued, sorted by enqueue call. A value that must have
-/// been removed, but is in no response, is assigned a pending dequeue. Dequeues that found the queue empty
-/// come last.
+/// been removed, but is in no response, is assigned a pending dequeue.
 fn lifetimes(history: &KeyHistory, ops: &OpsByValue) -> Result<Vec<Lifetime>, Conflict> {
     ops.check_values(history)?;
     let mut list = Vec::with_capacity(ops.values.len() + ops.found_empty.len());
     for (enqueue, dequeue) in ops.inserted(history) {
         list.push(Lifetime::of_value(history, enqueue, dequeue)?);
+    }
+    if !ops.pending_removals.is_empty() {
+        list.extend(ops.found_empty.iter().map(|dequeue| Lifetime::of_empty_interval(history, *dequeue)));
     }
     list.sort_unstable_by_key(|value| value.enqueue_call);
     let deadlines = deadlines(&list);
@@ -123,7 +139,8 @@ fn lifetimes(history: &KeyHistory, ops: &OpsByValue) -> Result<Vec<Lifetime>, Co
         };
         list[deadline.value] = Lifetime::of_value(history, list[deadline.value].enqueue, *dequeue)?;
     }
-    add_empty_dequeues(history, &mut list, &ops.found_empty)?;
+    // The dequeues that found the queue empty were here only for their deadlines.
+    list.retain(|value| value.enqueue != NO_OP);
     Ok(list)
 }
 

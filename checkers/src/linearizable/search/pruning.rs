@@ -160,6 +160,7 @@ impl Search {
     /// Lists all groups that are possible now. Those from which a required state is reachable are tried
     /// first.
     fn list_all_choices(&mut self, history: &mut KeyHistory, top: Frame, required: &[u32]) {
+        self.steps += self.pending.len() as u64;
         let mut first = Vec::new();
         for group in 0..self.pending.len() as u32 {
             let Some(op) = self.pending.next(group, top.first_return) else { continue };
