@@ -23,6 +23,9 @@ pub mod ptrace;
 pub mod seccomp;
 pub mod vdso;
 
+#[cfg(target_arch = "x86_64")]
+mod memory;
+
 use std::fmt::Display;
 use std::io;
 

@@ -2,7 +2,7 @@
 
 pub(crate) use rashomon_adapters::beginning;
 use rashomon_core::client::{Outcome, Reason};
-use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Time, Value};
+use rashomon_core::{MessagePoint, NodeId, ProbeRecord, Time};
 use tokio::sync::mpsc::Sender;
 
 use super::control::{ProbeLine, Report};
@@ -59,13 +59,10 @@ pub(crate) enum OutputLine {
 impl OutputLine {
     /// Parses a line.
     pub(crate) fn parse(line: &[u8]) -> OutputLine {
-        let invalid = || OutputLine::Invalid(beginning(line));
-        let Ok(line) = serde_json::from_slice::<Value>(line) else { return invalid() };
-        if line.get("report").is_some() {
-            return serde_json::from_value(line).map_or_else(|_| invalid(), OutputLine::Report);
-        }
-        serde_json::from_value(line)
-            .map_or_else(|_| invalid(), |ProbeLine { at, record }| OutputLine::Probe(at, record))
+        serde_json::from_slice(line)
+            .map(|ProbeLine { at, record }| OutputLine::Probe(at, record))
+            .or_else(|_| serde_json::from_slice(line).map(OutputLine::Report))
+            .unwrap_or_else(|_| OutputLine::Invalid(beginning(line)))
     }
 }
 

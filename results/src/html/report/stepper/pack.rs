@@ -3,6 +3,7 @@
 //! The trace of a finished run usually fits. Of a larger one, the page keeps the part around one moment, and
 //! has gaps in place of the rest. An event that is on trails has their positions in an additional field.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::Range;
@@ -72,7 +73,9 @@ fn window(events: &[Entry<'_>], centre: usize, mut room: usize) -> (Range<usize>
         side.push(line);
     }
     earlier.reverse();
-    (centre - earlier.len()..centre + later.len(), [earlier.concat(), later.concat()].concat())
+    let kept = centre - earlier.len()..centre + later.len();
+    earlier.append(&mut later);
+    (kept, earlier.concat())
 }
 
 /// Writes a gap in place of `events`, and up to `room` bytes each of their landmarks and their trails.
@@ -134,23 +137,26 @@ fn write_states(events: &[Entry<'_>], room: usize, lines: &mut Vec<u8>) {
 
 fn line((event, trails): Entry<'_>) -> Vec<u8> {
     #[derive(Serialize)]
-    struct OnTrails {
+    struct OnTrails<'a> {
         #[serde(flatten)]
-        event: TraceEvent,
+        event: &'a TraceEvent,
         trails: Vec<usize>,
     }
-    let mut event = event.clone();
-    match &mut event {
-        TraceEvent::State { fields, .. } => fields.values_mut().for_each(quote_large_numbers),
-        TraceEvent::Probe { probe, .. } => probe.fields.values_mut().for_each(quote_large_numbers),
-        TraceEvent::Log { text, .. } => *text = without_module(text),
-        _ => {}
+    let mut event = Cow::Borrowed(event);
+    // Most events are messages, which need no copy.
+    if matches!(*event, TraceEvent::State { .. } | TraceEvent::Probe { .. } | TraceEvent::Log { .. }) {
+        match event.to_mut() {
+            TraceEvent::State { fields, .. } => fields.values_mut().for_each(quote_large_numbers),
+            TraceEvent::Probe { probe, .. } => probe.fields.values_mut().for_each(quote_large_numbers),
+            TraceEvent::Log { text, .. } => *text = without_module(text),
+            _ => {}
+        }
     }
     let mut line = Vec::with_capacity(256);
     if trails.is_empty() {
         event.write_line(&mut line);
     } else {
-        let event = OnTrails { event, trails: trails.positions().collect() };
+        let event = OnTrails { event: &event, trails: trails.positions().collect() };
         serde_json::to_writer(&mut line, &event).expect("an event is plain data");
         line.push(b'\n');
     }
@@ -160,6 +166,6 @@ fn line((event, trails): Entry<'_>) -> Vec<u8> {
 fn compress(lines: &[u8]) -> String {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::new(3));
     // Redact now, because the redactor of the page cannot read compressed text.
-    let written = gzip.write_all(redact(&String::from_utf8_lossy(lines)).as_bytes());
+    let written = gzip.write_all(redact(str::from_utf8(lines).expect("JSON is UTF-8")).as_bytes());
     BASE64_STANDARD.encode(written.and_then(|()| gzip.finish()).expect("writing to memory cannot fail"))
 }
