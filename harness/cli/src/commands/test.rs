@@ -23,6 +23,9 @@ use crate::output::results::{Highlights, conclude, conclude_suite, print};
 /// Run a system as real processes under faults, and check what its clients saw.
 #[derive(Debug, Args)]
 #[command(after_help = "\
+Three flags say what a violation ends. They can be combined, since each applies to another level:
+a run (--full-length), the trials of a test (--keep-going), or a series of runs (--until-failure).
+
 Examples:
   rashomon test compose.yaml
   rashomon test compose.yaml --only 'kill db'
