@@ -3,6 +3,7 @@
 //! A benchmark measures and prints. It never asserts a time, since that depends on the machine.
 
 mod check;
+mod cost;
 mod disks;
 mod experiments;
 mod findings;
@@ -41,6 +42,8 @@ enum Command {
     Memory(memory::Arguments),
     /// Compare the throughput of real processes with and without a trace.
     Trace(trace::Arguments),
+    /// Compare the CPU time of two binaries, in simulation and with real processes.
+    Cost(cost::Arguments),
     /// Measure crashes a minute, and the speed of programs on Rashomon's file system and on the real disk.
     Disks(disks::Arguments),
     /// Kill a running harness at many moments, and look for what is left of it.
@@ -65,6 +68,7 @@ fn main() -> Result<()> {
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
+        Command::Cost(arguments) => cost::run(&arguments),
         Command::Disks(arguments) => disks::run(&arguments),
         Command::Kills(arguments) => kills::run(&arguments),
         Command::Network(arguments) => network::run(&arguments),

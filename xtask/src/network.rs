@@ -1,4 +1,4 @@
-//! Compares the `tun` fabric with namespaces that are joined by pairs of virtual Ethernet devices.
+//! Compares the `tun` network with namespaces that are joined by pairs of virtual Ethernet devices.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -52,7 +52,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         let (tun, tracked, veth) = (on_tun("none")?, on_tun("reset")?, on_veth()?);
         let (tun_up, veth_up) = (five_on_tun()?, five_on_veth()?);
         for (name, Measurements { round_trip, rate, megabytes }, up) in
-            [("`tun` fabric", tun, tun_up), ("veth pairs", veth, veth_up)]
+            [("`tun` network", tun, tun_up), ("veth pairs", veth, veth_up)]
         {
             let (trip, up) = (round_trip.as_micros(), up.as_millis());
             println!("| {name} | {trip} us | {rate:.0} | {megabytes:.0} MB/s | {up} ms |");
@@ -74,7 +74,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Runs this command on each node of the `tun` fabric. Returns the folder with the run.
+/// Runs this command on each node of the `tun` network. Returns the folder with the run.
 fn nodes_on_tun(nodes: u32, command: &str, ready: &str, nemesis: &str) -> Result<TempDir> {
     let folder = tempfile::tempdir()?;
     let system = folder.path().join("peers.toml");
@@ -96,7 +96,7 @@ fn nodes_on_tun(nodes: u32, command: &str, ready: &str, nemesis: &str) -> Result
     Ok(folder)
 }
 
-/// Measures TCP between two nodes on the `tun` fabric. They measure before they report that they are ready,
+/// Measures TCP between two nodes on the `tun` network. They measure before they report that they are ready,
 /// and so before any fault.
 fn on_tun(nemesis: &str) -> Result<Measurements> {
     let command = format!("{} peer {{index}} {{peers}} --stay", std::env::current_exe()?.display());

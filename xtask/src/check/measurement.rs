@@ -26,7 +26,7 @@ pub(super) struct Measurement {
 pub(super) fn measure(binary: &Path, file: &Path, model: &str, arguments: &[&str]) -> Result<Measurement> {
     let processor = cpu_time();
     let output = Command::new(binary)
-        .args(["check", "--json", "--model", model, "--budget-memory", "16GB", "--budget", "10m"])
+        .args(["check", "--json", "--model", model, "--budget-memory", "16GB"])
         .args(arguments)
         .arg(file)
         .stderr(Stdio::null())

@@ -6,15 +6,19 @@ mod recorded;
 mod rival;
 mod rows;
 
+use std::fs::File;
+use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use rashomon_histories::formats::{EventFormat, EventWriter};
 
 use crate::runs;
 use measurement::Measurement;
+pub(crate) use rival::cpu_time;
 use rival::{Limits, Rival};
 use rows::{Row, Table};
 
@@ -71,7 +75,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             published::measure(&mut bench, &histories.join("sessions"))?;
         }
     }
-    for table in &rows::TABLES {
+    for table in &rows::tables() {
         if bench.is_wanted(table.title) {
             bench.table(table)?;
         }
@@ -133,6 +137,14 @@ impl Bench<'_> {
     /// Generates the history of a row.
     fn generate(&self, row: &Row, format: &str) -> Result<PathBuf> {
         let file = self.folder.join(format!("history.{format}"));
+        if let Some(outages) = row.outages {
+            let mut writer = EventWriter::new(BufWriter::new(File::create(&file)?), EventFormat::Jsonl)?;
+            for op in outages.history().ops() {
+                writer.write(op)?;
+            }
+            writer.finish()?;
+            return Ok(file);
+        }
         let status = Command::new(self.binary)
             .args(["generate", row.kind, "--format", format, "--ops", &row.ops.to_string()])
             .args(["--concurrency", &row.clients.to_string()])
@@ -149,13 +161,13 @@ impl Bench<'_> {
         let file = self.generate(row, "jsonl")?;
         let mut all = Vec::new();
         for _ in 0..self.arguments.runs.max(1) {
-            all.push(measurement::measure(self.binary, &file, row.kind, table.arguments)?);
+            all.push(measurement::measure(self.binary, &file, &row.checker(), table.arguments)?);
         }
         all.sort_by(|one, other| one.checking.total_cmp(&other.checking));
         let mut median = all.swap_remove(all.len() / 2);
         median.file = std::fs::metadata(&file)?.len();
-        if median.verdict != row.wanted {
-            self.errors.push(format!("{}: {}, not {}", row.name, median.verdict, row.wanted));
+        if !row.wanted.contains(&median.verdict.as_str()) {
+            self.errors.push(format!("{}: {}, not {}", row.name, median.verdict, row.wanted[0]));
         }
         Ok(median)
     }
@@ -166,7 +178,7 @@ impl Bench<'_> {
             return Ok(" |".to_owned());
         };
         let is_harder = |(other, stopped): &&(&str, Row)| {
-            *other == name && (stopped.kind, stopped.more) == (row.kind, row.more) && stopped.ops < row.ops
+            *other == name && stopped.has_shape_of(row) && stopped.ops < row.ops
         };
         if let Some((_, stopped)) = self.stopped.iter().find(is_harder) {
             return Ok(format!(" not tried, since it was stopped at {} |", stopped.ops));
@@ -199,8 +211,9 @@ impl Bench<'_> {
 fn cells_of(row: &Row, measured: &Measurement) -> String {
     let reading = if measured.reading > 0.0 { seconds(measured.reading) } else { "with checking".to_owned() };
     format!(
-        "| {} | {} | {} | {:.1} MB | {reading} | {} | {} | {:.0} MB | {} |",
+        "| {}{} | {} | {} | {:.1} MB | {reading} | {} | {} | {:.0} MB | {} |",
         row.name,
+        if row.has_rollback() { ", with a rollback" } else { "" },
         row.ops,
         row.clients,
         measured.file as f64 / 1e6,

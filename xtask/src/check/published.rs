@@ -12,7 +12,7 @@ const TITLE: &str = "Published transaction histories";
 
 /// The level that Rashomon checks. It matches what the other checkers call serializability, which also
 /// respects the order within each session.
-const PROMISED: [&str; 2] = ["--isolation", "strong-session-serializable"];
+const PROMISED: [&str; 4] = ["--isolation", "strong-session-serializable", "--budget", "10m"];
 
 /// Prints a row for each folder of histories. A history is a file, or a folder with the logs of Cobra.
 pub(super) fn measure(bench: &mut Bench<'_>, folder: &Path) -> Result<()> {

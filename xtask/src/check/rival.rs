@@ -42,9 +42,18 @@ const SUPPORTED: [Supported; 4] = [
         kinds: &[
             "register",
             "cas-register",
+            "multi-register",
+            "kv",
+            "counter",
             "queue",
             "stack",
             "priority-queue",
+            "set",
+            "element-set",
+            "list",
+            "mutex",
+            "fenced-mutex",
+            "bank",
             "porcupine-etcd",
             "porcupine-kv",
         ],
@@ -167,7 +176,7 @@ fn parse(text: &str) -> Option<Outcome> {
 }
 
 /// The CPU time of all processes that this one started and that have ended, in seconds.
-pub(super) fn cpu_time() -> f64 {
+pub(crate) fn cpu_time() -> f64 {
     ticks("self", 2..4)
 }
 
