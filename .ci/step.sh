@@ -31,3 +31,13 @@ need_rashomon() {
     [ -n "${RASHOMON:-}" ] || cargo build --release --quiet
     rashomon=${RASHOMON:-$PWD/target/release/rashomon}
 }
+
+# Sets `$rashomon` to the binary in the archive that the step `dist` has built. Every user can run it.
+need_published() {
+    compgen -G 'target/artifacts/*-linux.tar.gz' >/dev/null || cannot_run "it needs the step dist first"
+    chmod 755 "$work"
+    tar --extract --file target/artifacts/*-linux.tar.gz --strip-components 1 --directory "$work"
+    rashomon=$work/rashomon
+    # The version names the commit, which may be older than this checkout.
+    "$rashomon" --version
+}
