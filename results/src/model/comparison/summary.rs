@@ -13,7 +13,7 @@ use crate::model::measurement::{Metric, Quantity, Reading, Window};
 
 const LEGEND: &str = "Medians with 90% confidence intervals, or with the range of fewer than five runs. Against the \
     first column, or the first system with the same value: ↑ higher, ↓ lower, ≈ within the noise; no mark if that is \
-    open. ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the figure.";
+    open. ≥ is a lower bound: the end was not observed. A dash means that the runs did not show the metric.";
 
 /// A table with a column for each system and value.
 pub(crate) struct Summary<'a> {
