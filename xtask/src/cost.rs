@@ -39,10 +39,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
                 times.push(if is_per_operation { seconds / run.total("ok") as f64 } else { seconds });
             }
         }
-        let [baseline, binary] = times.map(|mut times| {
-            times.sort_by(f64::total_cmp);
-            times[times.len() / 2]
-        });
+        let [baseline, binary] = times.map(|times| runs::median(times).expect("there is at least one run"));
         let (scale, unit) = if is_per_operation { (1e3, "ms") } else { (1.0, "s") };
         let ratio = binary / baseline;
         println!("| {name} | {:.2} {unit} | {:.2} {unit} | {ratio:.2} |", baseline * scale, binary * scale);

@@ -124,8 +124,8 @@ pub(crate) fn in_parallel<J: Send, R: Send>(
 }
 
 /// The median.
-pub(crate) fn median(mut values: Vec<Duration>) -> Option<Duration> {
-    values.sort_unstable();
+pub(crate) fn median<T: Copy + PartialOrd>(mut values: Vec<T>) -> Option<T> {
+    values.sort_by(|one, other| one.partial_cmp(other).expect("a measurement is a number"));
     values.get(values.len() / 2).copied()
 }
 

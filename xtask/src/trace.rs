@@ -29,10 +29,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
                 rates.push(throughput(&format!("{system} --seed {seed} --time-limit {limit} {flag}"))?);
             }
         }
-        let [without, with] = rates.map(|mut rates| {
-            rates.sort_by(f64::total_cmp);
-            rates[rates.len() / 2]
-        });
+        let [without, with] = rates.map(|rates| runs::median(rates).expect("there is at least one run"));
         println!("| {system} | {without:.0} | {with:.0} | {:.2} |", with / without);
     }
     Ok(())

@@ -21,9 +21,9 @@ pub(super) enum RemovalOrder {
 
 /// A collection with half insertions of unique values and half removals.
 ///
-/// A removal that never returns may have taken any value. The fast algorithms can check such a history only
-/// for a queue that is never found empty, and the general search is too slow for a long one. So removals from
-/// a stack or a priority queue always return, and a queue with removals that never return is never emptied.
+/// A removal that never returns may have taken any value. The fast algorithms are certain to decide such a
+/// history only for a queue that is never found empty. So removals from a stack or a priority queue always
+/// return, and a queue with removals that never return is never emptied. `Outages` has no such limits.
 pub(super) struct Collection {
     order: RemovalOrder,
     clients: u64,

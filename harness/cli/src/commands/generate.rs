@@ -34,7 +34,7 @@ pub(crate) struct GenerateArguments {
     #[arg(long, short = 'c', value_name = "C", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(crate) concurrency: u64,
     /// The share of operations that never return, such as `1%` or `0.01`, in steps of 0.1%. In some objects,
-    /// such as a stack, removals always return, because no fast algorithm could check the history otherwise.
+    /// such as a stack, removals always return, because the check of the history might be slow otherwise.
     #[arg(long, value_name = "RATE", default_value = "0", value_parser = per_mille)]
     pub(crate) info: u64,
     /// The number that all random choices are derived from.
