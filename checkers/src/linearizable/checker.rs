@@ -8,7 +8,7 @@ use serde_json::json;
 use super::details::{context, details, longest_order};
 use super::explain::{explain, two_holders};
 use super::key_history::KeyHistory;
-use super::minimal_core::{self, Core, CoreBudget};
+use super::minimal_core::{self, Core, ProofBudget};
 use super::recording::Recording;
 use super::solver::{KeyResult, OutOfBudget, Solution, solve};
 use super::witness::Replay;
@@ -113,7 +113,7 @@ struct KeyChecker<'a> {
 
 impl KeyChecker<'_> {
     fn verdict(&self, keys: &mut [KeyHistory], solution: &Solution) -> Result<Verdict, HistoryError> {
-        let budget = CoreBudget::after(solution.configurations, self.budget);
+        let budget = ProofBudget::after(solution.configurations, self.budget);
         for (result, history) in solution.results.iter().zip(keys.iter_mut()) {
             let core = match result {
                 KeyResult::NoOrder(farthest) => minimal_core::from_search(history, farthest, &budget),
@@ -126,7 +126,7 @@ impl KeyChecker<'_> {
                     let key = prefix(self.name, history.key.as_deref());
                     let summary = format!("{key}{}: {}", anomaly.name, anomaly.because);
                     let verdict = Verdict::invalid(self.name, summary, vec![anomaly]);
-                    Ok(match core.first_impossible {
+                    Ok(match core.first_impossible() {
                         Some(op) => verdict.with_stat("farthest", history.operations[op].ret),
                         None => verdict,
                     })

@@ -23,7 +23,7 @@ const CHARACTERS: usize = 120;
 /// Finds the operations outside `core` that wrote the values which `core` reads. Their timing does not
 /// matter, but without them a diagram would show values of unknown origin.
 pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
-    if core.since.is_some() || core.first_impossible.is_some() {
+    if core.since.is_some() || core.prefix_end.is_some() {
         return Vec::new();
     }
     let effect = |op: &usize| history.operations[*op].effect;
@@ -38,7 +38,7 @@ pub(super) fn context(history: &KeyHistory, core: &Core) -> Vec<usize> {
 /// Orders as many operations of the violation and its context as possible, to show where every order gets
 /// stuck.
 pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestConfiguration {
-    if let (Some(_), Some(farthest)) = (core.first_impossible, &core.farthest) {
+    if let (Some(_), Some(farthest)) = (core.prefix_end, &core.farthest) {
         // The core may lack the beginning of the prefix, without which every state would be wrong.
         return farthest.clone();
     }
@@ -64,7 +64,8 @@ pub(super) fn longest_order(history: &mut KeyHistory, core: &Core) -> FarthestCo
 /// - `longest`: the same for the shortest prefix of the whole key that has no order: the number of operations
 ///   `placed`, the `last` of them, the `state` after them, and the `next` ones, all impossible. Null if a
 ///   long key was checked by a monitor, or if the model itself named the core;
-/// - `illegal`: the operation with the first impossible result, only if the core was not reduced;
+/// - `illegal`: the operation with the first impossible result, only if it is known and the core was not
+///   reduced;
 /// - `minimal`: whether the core is known to be minimal;
 /// - `left_out`: how many operations of a core are not in `ops`, because it is large;
 /// - `since`: null, or the event at which a recent core starts. Earlier states do not matter, and `initial`
@@ -106,7 +107,7 @@ pub(super) fn details(
         ("since", core.since.into()),
         ("longest", longest.into()),
     ];
-    let illegal = core.first_impossible.map(|op| ("illegal", history.operations[op].call.into()));
+    let illegal = core.first_impossible().map(|op| ("illegal", history.operations[op].call.into()));
     details.into_iter().chain(illegal).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 

@@ -13,7 +13,7 @@
 use std::cell::Cell;
 
 use super::key_history::{KeyHistory, NEVER, SearchOp, sorted};
-use super::monitors::Conflict;
+use super::monitors::{Conflict, counter};
 use super::prefix::{self, Prefix};
 use super::search::{FarthestConfiguration, Search};
 use super::solver::{OutOfBudget, farthest_attempt, has_order};
@@ -21,12 +21,12 @@ use crate::Budget;
 use crate::linearizable::{Effect, ObjectType};
 use crate::sort::OrderBy;
 
-/// The step limit of one search for a core.
+/// The step limit of one search that only makes a proof smaller.
 const STEPS_PER_SEARCH: u64 = 1_000_000;
 
 /// All searches for a core together may take `MIN_STEPS`, plus one step for every `SHARE` configurations that
 /// the check itself visited. The violation is certain by then, and a quick core that is not minimal is more
-/// useful than a minimal core much later.
+/// useful than a minimal core much later. Finding the shortest prefix may take as many steps again.
 const MIN_STEPS: u64 = 2_000_000;
 const SHARE: u64 = 4;
 
@@ -72,24 +72,43 @@ pub(crate) struct Core {
     pub(crate) is_minimal: bool,
     /// Where a search got stuck in the shortest prefix without an order. `None` if no such search ran.
     pub(crate) farthest: Option<FarthestConfiguration>,
-    /// The operation with the first impossible result, if the core is a whole prefix that was not reduced.
-    pub(crate) first_impossible: Option<usize>,
+    /// How the core ends, if it is a whole prefix that was not reduced.
+    pub(crate) prefix_end: Option<PrefixEnd>,
 }
 
-/// The budget of the checker, and the steps that are left for finding a core.
-pub(crate) struct CoreBudget<'a> {
-    checker: &'a Budget<'a>,
+/// The last return of a prefix that has no order.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PrefixEnd {
+    pub(crate) op: usize,
+    /// False if a shorter prefix may have no order either. The result of `op` may then be correct.
+    pub(crate) is_impossible: bool,
+}
+
+/// The budget of the checker, and the steps that are left for making the proof of a violation smaller.
+#[derive(Clone)]
+pub(crate) struct ProofBudget<'a> {
+    pub(super) checker: &'a Budget<'a>,
     steps_left: Cell<u64>,
 }
 
-impl<'a> CoreBudget<'a> {
+impl<'a> ProofBudget<'a> {
     /// The budget after a check that visited so many configurations.
-    pub(crate) fn after(configurations: u64, checker: &'a Budget<'a>) -> CoreBudget<'a> {
-        CoreBudget { checker, steps_left: Cell::new(MIN_STEPS + configurations / SHARE) }
+    pub(crate) fn after(configurations: u64, checker: &'a Budget<'a>) -> ProofBudget<'a> {
+        ProofBudget { checker, steps_left: Cell::new(MIN_STEPS + configurations / SHARE) }
     }
 
-    fn spend(&self, steps: u64) {
-        self.steps_left.update(|left| left.saturating_sub(steps));
+    /// Decides whether `ops` have an order, and spends the steps that this takes.
+    pub(super) fn has_order(
+        &self,
+        history: &mut KeyHistory,
+        search: &mut Search,
+        ops: &[SearchOp],
+    ) -> Result<bool, OutOfBudget> {
+        let limit = STEPS_PER_SEARCH.min(self.steps_left.get());
+        let (result, steps) = has_order(history, search, ops, limit, self.checker);
+        // Preparing a search costs about one step for each operation.
+        self.steps_left.update(|left| left.saturating_sub(steps + ops.len() as u64));
+        result
     }
 
     fn is_spent(&self) -> bool {
@@ -107,21 +126,19 @@ type Reduced = (Vec<usize>, bool);
 pub(crate) fn from_search(
     history: &mut KeyHistory,
     farthest: &FarthestConfiguration,
-    budget: &CoreBudget<'_>,
+    budget: &ProofBudget<'_>,
 ) -> Result<Option<Core>, OutOfBudget> {
+    let prefix_budget = budget.clone();
     let Some(Prefix { end, is_shortest }) =
-        prefix::shortest(history, farthest.blocking_return, budget.checker)?
+        prefix::shortest(history, farthest.blocking_return, &prefix_budget)?
     else {
         return Ok(None);
     };
-    if !is_shortest {
-        return Ok(Some(Core { first_impossible: None, ..Core::of_prefix(history, end, farthest) }));
-    }
     if !history.object.reduces_cores() {
-        let end = prefix::extend_to_wrong_result(history, end, budget.checker);
+        let end = prefix::extend_to_wrong_result(history, end, &prefix_budget);
         return Ok(Some(match prefix::stale_read(history, end) {
             Some(ops) => Core::new(history, ops.into(), false, None),
-            None => Core::of_prefix(history, end, farthest),
+            None => Core::of_prefix(history, Prefix { end, is_shortest }, farthest),
         }));
     }
     let prefix = history.ops_before(end);
@@ -142,8 +159,9 @@ pub(crate) fn from_search(
     // correct result from after the violation.
     let has_general_explanation = !knows_all_effects && history.object.object_type() == ObjectType::Register;
     let returns_later = |op: &usize| (end..NEVER).contains(&history.operations[*op].ret);
-    if has_general_explanation && !is_minimal && ops.iter().any(returns_later) {
-        return Ok(Some(Core::of_prefix(history, end, &farthest)));
+    let may_blame_wrongly = !is_shortest || (has_general_explanation && ops.iter().any(returns_later));
+    if !is_minimal && may_blame_wrongly {
+        return Ok(Some(Core::of_prefix(history, Prefix { end, is_shortest }, &farthest)));
     }
     Ok(Some(Core::new(history, ops, is_minimal, Some(farthest))))
 }
@@ -154,7 +172,7 @@ pub(crate) fn from_search(
 pub(crate) fn from_conflict(
     history: &mut KeyHistory,
     conflict: &Conflict,
-    budget: &CoreBudget<'_>,
+    budget: &ProofBudget<'_>,
 ) -> Result<Option<Core>, OutOfBudget> {
     if (budget.checker.expired)() {
         return Err(OutOfBudget::Time);
@@ -174,7 +192,13 @@ pub(crate) fn from_conflict(
         let prefix = history.ops_before(end + 1);
         farthest_attempt(history, &prefix)
     });
-    Ok(Some(Core::new(history, ops, is_minimal, farthest)))
+    let mut core = Core::new(history, ops, is_minimal, farthest);
+    if let Some(read) = counter::first_read(history, &core.ops) {
+        // The core lacks the adds that lead from the initial count to this read.
+        core.since = Some(read.call);
+        history.initial = read.effect.required_state().unwrap_or(history.initial);
+    }
+    Ok(Some(core))
 }
 
 impl Core {
@@ -199,13 +223,19 @@ impl Core {
             since: None,
             is_minimal: is_minimal && left_out == 0,
             farthest,
-            first_impossible: None,
+            prefix_end: None,
         }
     }
 
-    /// The operations before the event `end`, which have no order. A long prefix keeps only the operations
-    /// that returned last or are still open.
-    fn of_prefix(history: &mut KeyHistory, end: u32, farthest: &FarthestConfiguration) -> Core {
+    /// The operation with the first impossible result, if the core is a whole prefix that ends with it.
+    pub(crate) fn first_impossible(&self) -> Option<usize> {
+        self.prefix_end.filter(|end| end.is_impossible).map(|end| end.op)
+    }
+
+    /// The operations of a prefix that has no order. A long prefix keeps only the operations that returned
+    /// last or are still open.
+    fn of_prefix(history: &mut KeyHistory, prefix: Prefix, farthest: &FarthestConfiguration) -> Core {
+        let Prefix { end, is_shortest } = prefix;
         let prefix = history.ops_before(end);
         // A search with pruning gets stuck early, but a new attempt may give up even earlier.
         let farthest = if farthest.blocking_return == end - 1 {
@@ -214,11 +244,12 @@ impl Core {
             farthest_attempt(history, &prefix)
         };
         let mut ops: Vec<usize> = prefix.iter().map(|op| op.op as usize).collect();
-        let first_impossible = ops.iter().copied().find(|op| history.operations[*op].ret == end - 1);
-        ops.order_by(|op| (Some(*op) == first_impossible, history.operations[*op].ret));
+        let last = ops.iter().copied().find(|op| history.operations[*op].ret == end - 1);
+        ops.order_by(|op| (Some(*op) == last, history.operations[*op].ret));
         let left_out = ops.len().saturating_sub(DESCRIBED);
         let ops = sorted(ops.split_off(left_out));
-        Core { ops, left_out, since: None, is_minimal: false, farthest: Some(farthest), first_impossible }
+        let prefix_end = last.map(|op| PrefixEnd { op, is_impossible: is_shortest });
+        Core { ops, left_out, since: None, is_minimal: false, farthest: Some(farthest), prefix_end }
     }
 }
 
@@ -230,7 +261,7 @@ fn neighbourhood(
     end: u32,
     farthest: &FarthestConfiguration,
     most: usize,
-    budget: &CoreBudget<'_>,
+    budget: &ProofBudget<'_>,
 ) -> Option<Reduced> {
     let operations = &history.operations;
     let required = farthest.candidates.iter();
@@ -275,7 +306,7 @@ fn recent<'a>(
     history: &KeyHistory,
     end: u32,
     most: usize,
-    budget: &'a CoreBudget<'a>,
+    budget: &'a ProofBudget<'a>,
 ) -> Option<(Reducer<'a>, Vec<usize>, u32)> {
     let operations = &history.operations;
     let called = operations.partition_point(|operation| operation.call < end);
@@ -306,7 +337,7 @@ fn recent<'a>(
 /// Whether the last few operations before the event `end` have no valid order, whatever the state was before
 /// them. This is a shortcut: the full search would first try all orders of the earlier operations.
 pub(crate) fn has_recent_core(history: &KeyHistory, end: u32, budget: &Budget<'_>) -> bool {
-    history.knows_all_effects() && recent(history, end, RELATED, &CoreBudget::after(0, budget)).is_some()
+    history.knows_all_effects() && recent(history, end, RELATED, &ProofBudget::after(0, budget)).is_some()
 }
 
 /// The initial state from which a search of these operations gets farthest.
@@ -329,7 +360,7 @@ struct Reducer<'a> {
     history: KeyHistory,
     /// The index in the whole history of each operation of the excerpt, sorted.
     relevant: Vec<usize>,
-    budget: &'a CoreBudget<'a>,
+    budget: &'a ProofBudget<'a>,
     /// The possible initial states. Operations are a contradiction only if they have no order from any of
     /// these.
     initial_states: Vec<u32>,
@@ -342,7 +373,7 @@ struct Reducer<'a> {
 }
 
 impl<'a> Reducer<'a> {
-    fn new(history: &KeyHistory, relevant: Vec<usize>, budget: &'a CoreBudget<'a>) -> Reducer<'a> {
+    fn new(history: &KeyHistory, relevant: Vec<usize>, budget: &'a ProofBudget<'a>) -> Reducer<'a> {
         let history = history.excerpt(&relevant);
         let effect = |op: &usize| history.operations[*op].effect;
         let mut updates: Vec<usize> = (0..relevant.len()).filter(|op| !effect(op).is_read_only()).collect();
@@ -455,12 +486,7 @@ impl<'a> Reducer<'a> {
         }
         for state in &self.initial_states {
             self.history.initial = *state;
-            let steps = STEPS_PER_SEARCH.min(self.budget.steps_left.get());
-            let (result, steps) =
-                has_order(&mut self.history, &mut self.search, &self.search_ops, steps, self.budget.checker);
-            // Preparing a search costs about one step for each operation.
-            self.budget.spend(steps + self.search_ops.len() as u64);
-            if result? {
+            if self.budget.has_order(&mut self.history, &mut self.search, &self.search_ops)? {
                 return Ok(false);
             }
         }

@@ -3,13 +3,9 @@
 //! The *end* of a prefix is the event after its last return. Operations that are open at the end are pending.
 
 use super::key_history::{KeyHistory, NEVER};
-use super::minimal_core::has_recent_core;
+use super::minimal_core::{ProofBudget, has_recent_core};
 use super::search::Search;
 use super::solver::{OutOfBudget, has_order};
-use crate::Budget;
-
-/// The step limit of a search that only improves an explanation.
-const EXPLAINING_STEPS: u64 = 1_000_000;
 
 /// A prefix that has no order.
 #[derive(Clone, Copy, Debug)]
@@ -21,18 +17,27 @@ pub(super) struct Prefix {
 
 /// The shortest prefix without an order. `None` if the whole history has an order. `stuck` is the
 /// return at which the first search got stuck.
+///
+/// Only the checker's budget limits the searches until one has confirmed the violation. Later searches also
+/// spend the steps of `budget`.
 pub(super) fn shortest(
     history: &mut KeyHistory,
     stuck: u32,
-    budget: &Budget<'_>,
+    budget: &ProofBudget<'_>,
 ) -> Result<Option<Prefix>, OutOfBudget> {
     let mut search = Search::default();
+    let mut is_confirmed = false;
     bisect(&returns(history), stuck, |end| {
-        if has_recent_core(history, end, budget) {
-            return Ok(false);
-        }
         let prefix = history.ops_before(end);
-        has_order(history, &mut search, &prefix, u64::MAX, budget).0
+        let is_ordered = if has_recent_core(history, end, budget.checker) {
+            false
+        } else if is_confirmed {
+            budget.has_order(history, &mut search, &prefix)?
+        } else {
+            has_order(history, &mut search, &prefix, u64::MAX, budget.checker).0?
+        };
+        is_confirmed |= !is_ordered;
+        Ok(is_ordered)
     })
 }
 
@@ -41,12 +46,12 @@ pub(super) fn shortest(
 ///
 /// An open update with a wrong result cannot be placed. So the shortest prefix may end with a correct
 /// operation that has merely seen this update.
-pub(super) fn extend_to_wrong_result(history: &mut KeyHistory, end: u32, budget: &Budget<'_>) -> u32 {
+pub(super) fn extend_to_wrong_result(history: &mut KeyHistory, end: u32, budget: &ProofBudget<'_>) -> u32 {
     let mut search = Search::default();
     let extended = bisect(&returns(history), end - 1, |end| {
         history.object.ignore_results_from(Some(end));
         let prefix = history.ops_before(end);
-        has_order(history, &mut search, &prefix, EXPLAINING_STEPS, budget).0
+        budget.has_order(history, &mut search, &prefix)
     });
     history.object.ignore_results_from(None);
     extended.ok().flatten().filter(|prefix| prefix.is_shortest).map_or(end, |prefix| prefix.end)

@@ -12,10 +12,15 @@ fn check(model: Model, has_rollback: bool, seed: u64) -> Verdict {
 }
 
 fn check_history(model: Model, history: &History) -> Verdict {
+    check_within(model, history, 20_000).0
+}
+
+/// The time is up after the checker has asked for it `limit` times. Also returns how often it asked.
+fn check_within(model: Model, history: &History, limit: u32) -> (Verdict, u32) {
     let checks = Cell::new(0);
-    let expired = || checks.replace(checks.get() + 1) > 20_000;
+    let expired = || checks.replace(checks.get() + 1) > limit;
     let checker = rashomon_checkers::by_name(&format!("linearizable-{model}")).unwrap();
-    checker.check(history, &Budget::new(1 << 30, &expired))
+    (checker.check(history, &Budget::new(1 << 30, &expired)), checks.get())
 }
 
 #[test]
@@ -57,4 +62,26 @@ fn a_correct_queue_needs_no_search() {
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
         assert_eq!(verdict.stats["methods"]["queue-monitor"], 1, "seed {seed}");
     }
+}
+
+/// A search asks for the time after every 256 steps, so the two million steps for a core are 7,800 questions.
+#[test]
+fn making_a_core_smaller_ends_long_before_the_budget() {
+    for model in [Model::MultiRegister, Model::Set, Model::FencedMutex] {
+        let history = Outages { model, operations: 1000, has_rollback: true, seed: Seed(1) }.history();
+        let (verdict, checks) = check_within(model, &history, 20_000);
+        assert_eq!(verdict.valid, Validity::Invalid, "{model}: {}", verdict.summary);
+        assert!(checks < 10_000, "{model}: {checks}");
+    }
+}
+
+#[test]
+fn no_result_is_blamed_if_finding_the_first_impossible_one_takes_too_long() {
+    let model = Model::Kv;
+    let history = Outages { model, operations: 1000, has_rollback: true, seed: Seed(1) }.history();
+    let (verdict, checks) = check_within(model, &history, 50_000);
+    assert_eq!(verdict.valid, Validity::Invalid, "{}", verdict.summary);
+    assert!(checks < 50_000, "{checks}");
+    assert!(verdict.summary.ends_with("may be an earlier one"), "{checks}: {}", verdict.summary);
+    assert!(!verdict.anomalies[0].details.contains_key("illegal"));
 }

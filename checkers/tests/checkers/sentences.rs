@@ -289,6 +289,27 @@ fn a_priority_queue_that_is_out_of_order() {
 }
 
 #[test]
+fn a_repeated_value_that_was_removed_once_is_not_called_never_removed() {
+    let insert = |value: u32| format!("0 invoke insert {value}\n0 ok insert {value}\n");
+    let poll = |value: u32| format!("1 invoke poll\n1 ok poll {value}\n");
+    let verdict = check::<PriorityQueue>(&[insert(1), insert(2), insert(2), poll(2), poll(1)].concat());
+    assert_eq!(verdict.anomalies[0].name, "nonlinearizable", "{}", verdict.summary);
+    assert!(verdict.anomalies[0].because.starts_with("poll -> 1 (op 8) "), "{}", verdict.summary);
+}
+
+#[test]
+fn the_evidence_for_a_counter_that_went_backwards_starts_at_the_earlier_read() {
+    let verdict = assert_anomaly::<Counter>(
+        &[ADD_2, ADD_2, &read("4"), ADD_2, &read("4")].concat(),
+        "nonlinearizable",
+        "read -> 4 (op 8) on n3 is impossible: no order of these 3 operations explains their results: read -> 4 \
+         (op 4), add 2 (op 6) and read -> 4 (op 8); the longest possible order ends in the state 6",
+    );
+    let details = &verdict.anomalies[0].details;
+    assert_eq!([&details["initial"], &details["since"], &details["stuck"]], [4, 4, 8]);
+}
+
+#[test]
 fn counters_and_several_registers() {
     let counter = "0 invoke add 2\n0 ok add 2\n1 invoke add -1\n1 info add -1\n2 invoke read\n2 ok read 1";
     assert_valid::<Counter>(counter);

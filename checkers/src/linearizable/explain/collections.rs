@@ -76,12 +76,14 @@ impl Explainer<'_> {
                 };
                 Some((insert, other, order))
             })?;
-            let removed = match removals().find(|(_, removed)| *removed == next) {
-                Some((later, _)) if self.core.len() <= 4 && removal.ret < later.call => {
+            // A value that was inserted several times may have removals outside the core.
+            let all_removals = self.history.collection_ops().filter(|op| *op == CollectionOp::Remove(next));
+            let removed = match (removals().find(|(_, removed)| *removed == next), all_removals.count()) {
+                (Some((later, _)), 1) if self.core.len() <= 4 && removal.ret < later.call => {
                     format!("removed only later, by {}", self.name(later))
                 }
-                None if self.core.len() <= 3 => "never removed".to_owned(),
-                Some(_) | None => return None,
+                (None, 0) if self.core.len() <= 3 => "never removed".to_owned(),
+                _ => return None,
             };
             let (name, next) = (self.full_name(removal), short(&self.pair(insert).invoke.value));
             found("out-of-order", format!("{name} is out of order: {order}, and {next} was {removed}"))

@@ -7,7 +7,7 @@ use rashomon_core::{HistoryError, Kind};
 use crate::archive::{Archive, Excerpt};
 use crate::describe::{describe, node, short};
 use crate::linearizable::key_history::{KeyHistory, NEVER, Operation};
-use crate::linearizable::minimal_core::Core;
+use crate::linearizable::minimal_core::{Core, PrefixEnd};
 use crate::linearizable::search::FarthestConfiguration;
 use crate::linearizable::{CollectionOp, ObjectType};
 
@@ -34,8 +34,9 @@ pub(in crate::linearizable) fn explain(
     let operations = core.ops.iter().map(|op| history.operations[*op]).collect();
     let ops = core.ops.iter().map(|op| history.object.collection_op(*op)).collect();
     let explainer = Explainer { excerpt, history, core: operations, ops };
-    if let Some(op) = core.first_impossible {
-        return Ok(explainer.first_impossible(&history.operations[op], core.left_out, attempt));
+    if let Some(end) = core.prefix_end {
+        let because = explainer.no_order_of_prefix(end, core.left_out, attempt);
+        return Ok(("nonlinearizable".to_owned(), because));
     }
     if core.left_out > 0 {
         // Without the earlier operations, the state in which `attempt` ends would be wrong.
@@ -106,19 +107,21 @@ impl<'a> Explainer<'a> {
         ("nonlinearizable".to_owned(), format!("{}{end}", self.no_order_of("")))
     }
 
-    /// The explanation for a prefix that was not reduced, and that ends with the result of `operation`.
-    fn first_impossible(
-        &self,
-        operation: &Operation,
-        left_out: usize,
-        attempt: &FarthestConfiguration,
-    ) -> Explanation {
-        let reason = match self.core.len() + left_out {
+    /// The explanation for a prefix that was not reduced.
+    fn no_order_of_prefix(&self, end: PrefixEnd, left_out: usize, attempt: &FarthestConfiguration) -> String {
+        let last = &self.history.operations[end.op];
+        let (name, count) = (self.full_name(last), self.core.len() + left_out);
+        if !end.is_impossible {
+            return format!(
+                "no order of the {count} operations up to the return of {name} explains their results; the first \
+                 impossible result may be an earlier one"
+            );
+        }
+        let reason = match count {
             1 => "the initial state does not allow its result".to_owned(),
-            count => format!("no order of the {count} operations up to its return explains their results"),
+            _ => format!("no order of the {count} operations up to its return explains their results"),
         };
-        let (name, end) = (self.full_name(operation), self.last_state(operation, attempt));
-        ("nonlinearizable".to_owned(), format!("{name} is impossible: {reason}{end}"))
+        format!("{name} is impossible: {reason}{}", self.last_state(last, attempt))
     }
 
     /// A clause with the state in which `attempt` got stuck. Empty if it got stuck at another operation.

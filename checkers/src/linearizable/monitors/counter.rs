@@ -6,7 +6,7 @@
 use super::Conflict;
 use super::events::{Event, events};
 use crate::linearizable::CounterOp;
-use crate::linearizable::key_history::{KeyHistory, NO_OP};
+use crate::linearizable::key_history::{KeyHistory, NO_OP, Operation};
 
 /// A count that the counter has certainly reached, with the operations that prove it.
 #[derive(Clone, Copy, Debug)]
@@ -53,4 +53,19 @@ pub(super) fn find_conflict(history: &KeyHistory) -> Option<Conflict> {
         }
     }
     None
+}
+
+/// The read with which `ops` begin, if they are a part of a conflict that still has two reads, and enough adds
+/// between them to make the second read too low.
+pub(crate) fn first_read(history: &KeyHistory, ops: &[usize]) -> Option<Operation> {
+    let [first, between @ .., last] = ops else { return None };
+    let counter_op = |op: &usize| history.object.counter_op(*op);
+    let (CounterOp::Read(mut floor), CounterOp::Read(count)) = (counter_op(first)?, counter_op(last)?) else {
+        return None;
+    };
+    for op in between {
+        let CounterOp::Add(amount) = counter_op(op)? else { return None };
+        floor += amount;
+    }
+    (count < floor).then(|| history.operations[*first])
 }

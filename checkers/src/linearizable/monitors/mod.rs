@@ -13,7 +13,7 @@ mod cover_tree;
 mod events;
 mod values;
 
-mod counter;
+pub(super) mod counter;
 mod register;
 
 mod pending_removals;
