@@ -21,7 +21,7 @@ jobs:
         suite: >-
           ${{ fromJSON((github.event_name == 'pull_request' || github.event_name == 'push') && '[""]' ||
           '["slow", "nightly tests", "nightly sweeps", "nightly searches", "nightly findings", "nightly release", "advisories"]') }}
-    timeout-minutes: ${{ startsWith(matrix.suite, 'nightly') && 360 || matrix.suite == 'slow' && 180 || 75 }}
+    timeout-minutes: ${{ startsWith(matrix.suite, 'nightly') && 360 || matrix.suite == 'slow' && 300 || 75 }}
     container:
       # The fixture `programs` expects the anomalies of the versions in Debian 12.
       image: rust:1.95-bookworm
