@@ -55,8 +55,8 @@ pub(super) fn find_conflict(history: &KeyHistory) -> Option<Conflict> {
     None
 }
 
-/// The read with which `ops` begin, if they are a part of a conflict that still has two reads, and enough adds
-/// between them to make the second read too low.
+/// The read with which `ops` begin, if they are a part of a conflict that still has two reads, and enough
+/// adds between them to make the second read too low.
 pub(crate) fn first_read(history: &KeyHistory, ops: &[usize]) -> Option<Operation> {
     let [first, between @ .., last] = ops else { return None };
     let counter_op = |op: &usize| history.object.counter_op(*op);
