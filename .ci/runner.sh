@@ -55,6 +55,15 @@ run() {
     done
 }
 
+# in_background COMMAND...: starts a command without its output, which the summary shows if the command fails.
+in_background() {
+    # Without this `trap`, the background jobs of a script ignore Ctrl-C.
+    (
+        trap - INT
+        "$@" >/dev/null
+    ) &
+}
+
 # optional NAME: like `run`, for a check whose inputs a machine may be unable to get. Without the inputs, the result is
 # NOT RUN, which neither counts as passed nor fails the suite.
 optional() { is_optional=1 run "$1"; }
