@@ -1,5 +1,9 @@
 //! Scenarios that once had a wrong verdict.
 
+use std::time::Duration;
+
+use rashomon_core::Cause;
+
 use crate::draw::{script_text, step};
 use crate::program::{Flaw, Layout, Program, Traits, Workload, millis, seconds};
 use crate::scenario::Scenario;
@@ -94,4 +98,21 @@ fn a_few_errors_of_a_late_start_do_not_excuse_a_broken_node() {
     Scenario::new(program, &format!("seed = 983\nrate = 20\nconcurrency = 2\n{script}"))
         .run()
         .assert_invalid("slow-recovery");
+}
+
+#[test]
+fn a_locked_key_is_found_although_its_errors_are_too_rare_to_decide() {
+    let traits = Traits {
+        slow_start: seconds(6),
+        service_time: Duration::from_nanos(139_285_714),
+        exits_without_database: true,
+        own_tests: true,
+        ..Traits::default()
+    };
+    let flaw = Some(Flaw::LockedKey);
+    let program = Program { layout: Layout::Tiers, workload: Workload::Register, traits, flaw };
+    let script = script_text(&[step(2, 2, "kill", "db"), step(22, 2, "kill", "api")], 27);
+    let plan = format!("seed = 93\nrate = 3\nconcurrency = 7\n{script}");
+    let outcome = Scenario::new(program, &plan).run().assert_invalid("slow-recovery");
+    assert!(outcome.verdict().problems.iter().any(|problem| problem.cause == Cause::Inconclusive));
 }

@@ -354,13 +354,24 @@ impl Interpreter<'_> {
     /// Runs the recovery check after the final reads. Clients send requests under `load`, if there is one.
     /// Returns the part of the verdict's summary that says whether a new write succeeded.
     pub(crate) fn check_at_end(&mut self, load: Option<&Load>) -> Step<&'static str> {
-        if self.has_given_up() || self.recovery.status() == Status::Undecided {
-            return Err(Halt::Reported);
+        let is_undecided = |run: &Self| run.recovery.status() == Status::Undecided;
+        let is_open = !self.has_given_up() && !is_undecided(self);
+        let result = if is_open { self.check_new_requests(load) } else { Err(Halt::Reported) };
+        // An undecided check has not reached the interrupted keys. One of them may cause the rare errors.
+        if matches!(result, Err(Halt::Reported))
+            && is_undecided(self)
+            && self.recovery.has_interrupted_writes()
+        {
+            self.check_new_requests(load)?;
         }
+        result
+    }
+
+    fn check_new_requests(&mut self, load: Option<&Load>) -> Step<&'static str> {
         let requests = match self.recovery.status() {
             _ if load.is_none() || !self.recovery.is_enforced() => Requests::None,
-            Status::Recovered => Requests::OneOfEach,
-            Status::Unchecked | Status::Undecided | Status::Failed { .. } => Requests::Window,
+            Status::Recovered | Status::Undecided => Requests::OneOfEach,
+            Status::Unchecked | Status::Failed { .. } => Requests::Window,
         };
         let mut has_written = false;
         if let (Requests::None, Some(load)) = (requests, load) {

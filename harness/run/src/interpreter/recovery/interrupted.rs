@@ -47,6 +47,10 @@ impl InterruptedWrites {
         InterruptedWrites { max_per_fault, ..InterruptedWrites::default() }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.writes.is_empty()
+    }
+
     pub(super) fn observe_injection(&mut self) {
         self.of_latest_fault = 0;
     }

@@ -225,6 +225,11 @@ impl<'a> Recovery<'a> {
         self.backlog.is_settling() || self.check.as_ref().is_some_and(Check::holds_clients)
     }
 
+    /// Whether a fault has interrupted a write, and its key has not been written since.
+    pub(super) fn has_interrupted_writes(&self) -> bool {
+        !self.interrupted.is_empty()
+    }
+
     pub(super) fn timeline(&self) -> Option<&Timeline> {
         self.open.as_ref().map(|open| &open.timeline)
     }

@@ -21,7 +21,8 @@ const AGE_PER_PAUSE: u32 = 100;
 pub(crate) enum Requests {
     /// Enough requests to estimate the share of errors.
     Window,
-    /// One success of each operation. That is enough if no fault and no error has come since the last check.
+    /// One success of each operation. That is enough if no fault and no error has come since the last check,
+    /// or if more requests have not decided that check.
     OneOfEach,
     /// Clients send nothing.
     None,
