@@ -81,7 +81,7 @@ pub use excerpt::excerpt;
 pub use exit::{JobsDone, ProcessExit};
 pub use fault::{
     Cluster, Counter, Counts, DataLoss, Direction, Disruption, Downtime, Family, Fault, FaultKind, FaultName,
-    FaultSpec, HeldCall, Impact, Need, Reconfiguration, SearchGroup, Shape, Target, ToleranceRule,
+    FaultSpec, HeldCall, Impact, Need, Reconfiguration, SearchGroup, Shape, Share, Target, ToleranceRule,
     ToleranceSpec,
 };
 pub use fault_record::{FaultActions, FaultRecord, Killed};

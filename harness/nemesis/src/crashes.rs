@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{Breakpoint, Cluster, Fault, FaultKind, NodeId, NodePhase, Point, Rng, Target, Time};
+use rashomon_core::{
+    Breakpoint, Cluster, Fault, FaultKind, NodeId, NodePhase, Point, Rng, Share, Target, Time,
+};
 use rashomon_plan::{Avoidance, MaxDown, Random, is_first_start, is_removal};
 use rashomon_results::{PointCoverage, Tries};
 
@@ -314,6 +316,9 @@ fn is_candidate(moment: Moment, point: &Point, tries: Tries) -> bool {
 pub fn planned(fault: Fault, point: &Point, cluster: &Cluster<'_>, rng: &mut Rng) -> Attempt {
     let (fault, nodes) = match fault.target() {
         Some(Target::One) => (fault.at(Target::Source), cluster.roles.fault_targets()),
+        Some(Target::Part(Share::Count(1), role)) => {
+            (fault.at(Target::Source), cluster.roles.nodes(&role).to_vec())
+        }
         Some(Target::All) if fault.kind().is_connection() => {
             (fault.at(Target::Source), cluster.roles.fault_targets())
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Cluster, Fault, Link, NodeId, Reconfiguration, Shape, Target};
+use rashomon_core::{Cluster, Fault, NodeId};
 
 /// The node that each name means. No two names mean the same node.
 #[derive(Debug, Default)]
@@ -24,22 +24,7 @@ impl Names {
     }
 
     /// The same fault, with nodes in place of their names.
-    pub(super) fn resolve(&self, mut fault: Fault) -> Fault {
-        if let Some(Target::Nodes(names)) = fault.target() {
-            return fault.at(Target::Nodes(names.into_iter().map(|name| self.node(name)).collect()));
-        }
-        match &mut fault {
-            Fault::Partition { shape: Shape::Groups(lists) }
-            | Fault::Membership { change: Reconfiguration::Members(lists) } => {
-                lists.iter_mut().flatten().for_each(|name| *name = self.node(*name));
-            }
-            Fault::Partition { shape: Shape::Links(links) } => {
-                for link in links {
-                    *link = Link { from: self.node(link.from), to: self.node(link.to) };
-                }
-            }
-            _ => {}
-        }
-        fault
+    pub(super) fn resolve(&self, fault: Fault) -> Fault {
+        fault.renamed(|name| self.node(name))
     }
 }

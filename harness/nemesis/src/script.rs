@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_core::{AnyProbe, Breakpoint, Cluster, FaultId, NodeId, Point, ProbeRecord, Rng, Target, Time};
+use rashomon_core::{
+    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Time,
+};
 use rashomon_plan::{ProbeMatch, Script, ScriptStep, is_first_start};
 
 use super::names::Names;
@@ -23,6 +25,8 @@ pub(super) struct ScriptedFaults {
     fired: BTreeSet<usize>,
     /// The positions of the steps whose fault found no target.
     skipped: BTreeSet<usize>,
+    /// What each step has hit when it last fired.
+    disruptions: BTreeMap<usize, Disruption>,
     names: Names,
     next_id: u32,
     /// The crashes that wait for a point or have just reached it, by the position of their step.
@@ -54,6 +58,7 @@ impl ScriptedFaults {
             without_leader: BTreeSet::new(),
             fired: BTreeSet::new(),
             skipped: BTreeSet::new(),
+            disruptions: BTreeMap::new(),
             names: Names::default(),
             next_id: script.steps.iter().filter_map(|step| step.id).max().map_or(0, |id| id + 1),
             attempts: BTreeMap::new(),
@@ -113,6 +118,11 @@ impl ScriptedFaults {
         }
     }
 
+    fn active(&self) -> impl Iterator<Item = &Disruption> {
+        let is_active = |position: usize| matches!(self.steps[position].1, State::Active { .. });
+        self.disruptions.iter().filter(move |(position, _)| is_active(**position)).map(|(_, active)| active)
+    }
+
     /// The step that has been due for longest.
     fn next_due_step(&self, now: Time) -> Option<usize> {
         self.steps
@@ -154,11 +164,12 @@ impl ScriptedFaults {
             self.names.name_leader(name, cluster);
         }
         let Some(fault) = step.fault.clone() else { return State::Done };
+        let fault = self.names.resolve(fault).with_sides(cluster.nodes, self.active());
         let fault = match (reached, &step.point) {
             (Some(attempt), _) => attempt.fault,
-            (None, None) => self.names.resolve(fault),
+            (None, None) => fault,
             (None, Some(point)) => {
-                self.attempts.insert(position, planned(self.names.resolve(fault), point, cluster, rng));
+                self.attempts.insert(position, planned(fault, point, cluster, rng));
                 self.waits.entry(position).or_insert((now, now + POINT_WAIT));
                 return State::Watching;
             }
@@ -166,6 +177,7 @@ impl ScriptedFaults {
         let id = FaultId(step.id.unwrap_or(self.next_id));
         self.next_id += 1;
         if let Some(disruption) = fault.resolve(cluster, rng) {
+            self.disruptions.insert(position, disruption.clone());
             commands.push(FaultCommand::Inject { id, fault, disruption });
             State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
         } else {
@@ -210,10 +222,7 @@ impl Strategy for ScriptedFaults {
                 State::Armed { source, .. }
                     if cluster.leader.is_none()
                         && !self.attempts.contains_key(&position)
-                        && (step.leader_as.is_some()
-                            || step.fault.iter().any(|fault| {
-                                matches!(fault.target(), Some(Target::Leader | Target::Follower))
-                            })) =>
+                        && (step.leader_as.is_some() || step.fault.iter().any(Fault::needs_leader)) =>
                 {
                     self.without_leader.insert(position);
                     self.steps[position].1 = State::Armed { at: now + LEADER_POLL, source };

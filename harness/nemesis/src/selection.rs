@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{NodeId, Roles};
 use rashomon_plan::{AdaptiveOptions, Nemesis, Pacing, Plan, PlanError, Random};
 
 use crate::trials::selectable_trials;
@@ -20,11 +19,10 @@ pub fn select_trials(mut plan: Plan, patterns: &[String]) -> Result<Plan, PlanEr
         return Ok(plan);
     }
     let wrong = |reason| PlanError { origin: "--only".to_owned(), line: None, reason };
+    let roles = plan.roles();
     let Nemesis::Random(random @ Random { pacing: Pacing::Adaptive(_), .. }) = &mut plan.nemesis else {
         return Err(wrong("this plan has no trials: it has timed faults, or none".to_owned()));
     };
-    let roles = Roles::assign(&plan.system.roles, &NodeId::first(plan.nodes))
-        .expect("a plan has enough nodes for every role");
     let trials = selectable_trials(random, &roles);
     let names: Vec<&str> = trials.keys().map(String::as_str).collect();
     let mut selected = BTreeSet::new();

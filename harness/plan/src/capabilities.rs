@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Shape, Target};
+use rashomon_core::{DiskKind, Disruption, FabricKind, Fault, FaultKind, Link, Need, NodeId, Target};
 
 use crate::{ExternalProgram, System};
 
@@ -131,11 +131,10 @@ impl Capabilities {
 
 /// Whether a fault of a plan names the clients.
 pub(super) fn names_clients(fault: &Fault) -> bool {
-    match (fault, fault.target()) {
-        (Fault::Partition { shape: Shape::Groups(groups) }, _) => groups.concat().contains(&NodeId::CLIENTS),
-        (_, Some(Target::Nodes(nodes))) => nodes.contains(&NodeId::CLIENTS),
-        (_, target) => target == Some(Target::Clients),
-    }
+    fault.targets().iter().any(|target| match target {
+        Target::Nodes(nodes) => nodes.contains(&NodeId::CLIENTS),
+        other => *other == Target::Clients,
+    })
 }
 
 /// Whether a disruption affects links of clients.

@@ -9,7 +9,9 @@ use rashomon_core::{
 };
 
 use super::capabilities::{Capabilities, affects_clients, names_clients};
-use super::{Environment, Nemesis, Pacing, ProbeMatch, RecordedFault, Timed, points, programs};
+use super::{
+    Environment, Nemesis, Pacing, ProbeMatch, RecordedFault, Script, ScriptStep, Timed, points, programs,
+};
 use crate::{System, SystemKind, registry};
 
 /// Minimum delay at which a message counts as late rather than slow.
@@ -18,8 +20,9 @@ const MAX_NODES: u16 = 32;
 const MAX_SIMULATED_NODES: u16 = 128;
 const MAX_CONCURRENCY: usize = 1000;
 
-/// Checks that the number of nodes is within the limits, and enough for the roles of the system.
-pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment) -> Result<(), String> {
+/// Checks that the number of nodes is within the limits, and enough for the roles of the system. Returns
+/// the roles.
+pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment) -> Result<Roles, String> {
     let most = if environment == Environment::Simulation { MAX_SIMULATED_NODES } else { MAX_NODES };
     if !(1..=most).contains(&nodes) {
         return Err(format!(
@@ -27,7 +30,7 @@ pub(super) fn cluster_size(nodes: u16, system: &System, environment: Environment
         ));
     }
     let roles = Roles::assign(&system.roles, &NodeId::first(nodes));
-    roles.map(drop).map_err(|error| format!("{}: {error}", system.name))
+    roles.map_err(|error| format!("{}: {error}", system.name))
 }
 
 pub(super) fn distinct_bugs(bugs: &[String]) -> Result<(), String> {
@@ -112,9 +115,11 @@ pub(super) fn nemesis(
                     }
                     (Some(fault), true) => {
                         fault_fits(fault, system, nodes, world).map_err(wrong)?;
-                        if let Some((target, reason)) = unresolvable(fault, system, step.on.is_some()) {
-                            let reason = format!("the target `{target}` cannot be resolved: {reason}");
-                            return Err((format!("\"{target}\""), wrong(reason).1));
+                        for target in fault.targets() {
+                            if let Some(reason) = unresolvable(&target, system, script, number) {
+                                let reason = format!("the target `{target}` cannot be resolved: {reason}");
+                                return Err((format!("\"{target}\""), wrong(reason).1));
+                            }
                         }
                     }
                     (None, false) => {}
@@ -169,20 +174,24 @@ pub(super) fn fault_fits(
 ) -> Result<(), String> {
     kind_fits(fault.kind(), names_clients(fault), system, nodes, world).map_err(|(_, reason)| reason)?;
     names_exist(fault, system, nodes, world)?;
-    programs::supports_at(fault.kind(), fault.target(), system, nodes)
+    programs::supports_at(fault.kind(), &fault.targets(), system, nodes)
 }
 
-/// Returns the fault's target and the reason, if the target can never resolve to a node.
-fn unresolvable(fault: &Fault, system: &System, has_probe: bool) -> Option<(&'static str, String)> {
-    match fault.target()? {
-        Target::Leader if system.leads.is_none() && !system.kind.is_black_box() => Some((
-            "leader",
-            format!("{} does not report its leader. Use `one`, or name each node in turn", system.name),
-        )),
-        Target::Follower if system.leads.is_none() && !system.kind.is_black_box() => {
-            Some(("follower", format!("{} does not report its leader", system.name)))
+/// Why a target of the step at this position can never resolve to a node.
+fn unresolvable(target: &Target, system: &System, script: &Script, position: usize) -> Option<String> {
+    let cuts = |(other, step): (usize, &ScriptStep)| {
+        other != position && matches!(step.fault, Some(Fault::Partition { .. } | Fault::Isolate { .. }))
+    };
+    match target {
+        Target::Leader | Target::Follower if system.leads.is_none() && !system.kind.is_black_box() => {
+            Some(format!("{} does not report its leader. Use `one`, or name each node in turn", system.name))
         }
-        Target::Source if !has_probe => Some(("source", "the step waits for no probe (`on`)".to_owned())),
+        Target::Source if script.steps[position].on.is_none() => {
+            Some("the step waits for no probe (`on`)".to_owned())
+        }
+        Target::SmallerSide | Target::LargerSide if !script.steps.iter().enumerate().any(cuts) => {
+            Some("no other step is a partition".to_owned())
+        }
         _ => None,
     }
 }
@@ -199,12 +208,7 @@ pub(crate) fn recorded(
     kind_fits(disruption.kind(), affects_clients(disruption), system, nodes, world)
         .map_err(|(_, reason)| reason)?;
     nodes_struck_exist(disruption, nodes)?;
-    programs::supports_at(
-        disruption.kind(),
-        Some(Target::Nodes(disruption.nodes().to_vec())),
-        system,
-        nodes,
-    )?;
+    programs::supports_at(disruption.kind(), &[Target::Nodes(disruption.nodes().to_vec())], system, nodes)?;
     if recorded.until.is_some_and(|until| until < recorded.at) {
         return Err("it ends before it starts".to_owned());
     }
@@ -411,32 +415,24 @@ fn probe_exists(on: &ProbeMatch, system: &System) -> Result<(), String> {
 
 /// Checks that every node and role that a fault names exists, and that percentages are in their range.
 fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities) -> Result<(), String> {
-    let role_exists = |name: &String| {
-        if system.roles.iter().any(|role| role.name == *name) {
-            return Ok(());
-        }
-        let roles = system.roles.iter().map(|role| role.name.as_str());
-        Err(unknown_of("role", name, &system.name, roles))
-    };
     if names_clients(fault) && fault.kind().is_connection() {
         return Err(format!("{} targets nodes; name `clients` in the `from` of a `point`", fault.kind()));
     }
     if names_clients(fault) && !fault.kind().is_link() {
-        return Err(format!("{} targets nodes, and `clients` are none", fault.kind()));
+        return Err(format!(
+            "`clients` is a target only for faults of the network, and not for {}",
+            fault.kind()
+        ));
     }
     let exists = |node: &NodeId| if *node == NodeId::CLIENTS { Ok(()) } else { exists(*node, nodes) };
-    let target = |target: &Target| match target {
-        Target::Nodes(named) => named.iter().try_for_each(exists),
-        Target::Role(name) => role_exists(name),
-        Target::One
-        | Target::Minority
-        | Target::Majority
-        | Target::All
-        | Target::Leader
-        | Target::Follower
-        | Target::Source
-        | Target::Clients => Ok(()),
-    };
+    let roles = Roles::assign(&system.roles, &NodeId::first(nodes)).map_err(|error| error.0)?;
+    for target in fault.targets() {
+        match &target {
+            Target::Nodes(named) if named.is_empty() => return Err("a target is empty".to_owned()),
+            Target::Nodes(named) => named.iter().try_for_each(exists)?,
+            other => other.check_roles(&roles)?,
+        }
+    }
     let share = |percent: u8| {
         // A comparison may need a column without the fault.
         let least = u8::from(!world.is_experiment);
@@ -447,55 +443,30 @@ fn names_exist(fault: &Fault, system: &System, nodes: u16, world: &Capabilities)
         }
     };
     match fault {
-        Fault::Partition { shape: Shape::Groups(groups) } => groups.iter().flatten().try_for_each(exists),
+        Fault::Partition { shape: Shape::Sides(sides) } if sides[..] == [Target::All] => {
+            Err("a partition cannot cut off `all`, since no node would be on the other side".to_owned())
+        }
         Fault::Partition { shape: Shape::Links(links) } => links.iter().try_for_each(|link| {
             if link.from == link.to {
                 return Err(format!("{} has no link to itself", link.from));
             }
             self::exists(link.from, nodes).and(self::exists(link.to, nodes))
         }),
-        Fault::Partition { shape: Shape::Role(name) } => role_exists(name),
         Fault::Membership { change: Reconfiguration::Members(steps) } => {
             never_empty(steps)?;
             steps.iter().flatten().try_for_each(|node| self::exists(*node, nodes))
         }
-        Fault::Partition { .. } | Fault::Membership { .. } => Ok(()),
         Fault::Bandwidth { bytes_per_second: 0, .. } => {
             Err("a bandwidth of 0; use isolate or partition to cut links".to_owned())
         }
-        Fault::Wipe { target: Target::Nodes(wiped) } => {
-            wiped.iter().try_for_each(exists).and_then(|()| wipeable(wiped, system, nodes, world))
-        }
-        Fault::Preempt { target: nodes, calls } => target(nodes).and_then(|()| programs::can_hold(calls)),
-        Fault::SlowNode { target: nodes, factor } => target(nodes).and_then(|()| slowdown(*factor)),
-        Fault::Isolate { target: nodes, .. }
-        | Fault::Bandwidth { target: nodes, .. }
-        | Fault::Delay { target: nodes, .. }
-        | Fault::Jitter { target: nodes, .. }
-        | Fault::Kill { target: nodes }
-        | Fault::PowerOff { target: nodes }
-        | Fault::Pause { target: nodes }
-        | Fault::Restart { target: nodes }
-        | Fault::SlowDisk { target: nodes }
-        | Fault::Wipe { target: nodes }
-        | Fault::Stop { target: nodes }
-        | Fault::RollingRestart { target: nodes }
-        | Fault::RollingUpgrade { target: nodes }
-        | Fault::BitFlip { target: nodes }
-        | Fault::Truncate { target: nodes }
-        | Fault::FsyncError { target: nodes }
-        | Fault::KillChild { target: nodes }
-        | Fault::Reset { target: nodes }
-        | Fault::Stall { target: nodes }
-        | Fault::Blackhole { target: nodes }
-        | Fault::Custom { target: nodes, .. }
-        | Fault::FullDisk { target: nodes } => target(nodes),
-        Fault::Clock { target: nodes, skew } => {
-            target(nodes).and_then(|()| skew.validate().map_err(|error| error.to_string()))
-        }
-        Fault::Loss { target: nodes, percent }
-        | Fault::Duplicate { target: nodes, percent, .. }
-        | Fault::Reorder { target: nodes, percent, .. }
-        | Fault::Corrupt { target: nodes, percent } => target(nodes).and_then(|()| share(*percent)),
+        Fault::Wipe { target: Target::Nodes(wiped) } => wipeable(wiped, system, nodes, world),
+        Fault::Preempt { calls, .. } => programs::can_hold(calls),
+        Fault::SlowNode { factor, .. } => slowdown(*factor),
+        Fault::Clock { skew, .. } => skew.validate().map_err(|error| error.to_string()),
+        Fault::Loss { percent, .. }
+        | Fault::Duplicate { percent, .. }
+        | Fault::Reorder { percent, .. }
+        | Fault::Corrupt { percent, .. } => share(*percent),
+        _ => Ok(()),
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use humantime::parse_duration;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Value,
+    DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Roles, Value,
 };
 use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
@@ -221,6 +221,16 @@ impl Nemesis {
     /// The options of random faults. `None` for scripted or recorded faults.
     pub fn random(&self) -> Option<&Random> {
         if let Nemesis::Random(random) = self { Some(random) } else { None }
+    }
+
+    /// Replaces names such as `worker-2` in the targets of a script.
+    pub(super) fn with_node_ids(mut self, roles: &Roles) -> Nemesis {
+        if let Nemesis::Script(script) = &mut self {
+            for step in &mut script.steps {
+                step.fault = step.fault.take().map(|fault| fault.with_node_ids(roles));
+            }
+        }
+        self
     }
 
     pub(super) fn with_max_down(self, max_down: MaxDown) -> Nemesis {

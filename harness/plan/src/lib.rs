@@ -46,8 +46,8 @@ pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use rashomon_checkers::isolation::Level;
 use rashomon_core::generator::KeySizes;
 use rashomon_core::{
-    DiskKind, FabricKind, FaultKind, FoundIn, Map, RuledOut, Scenario, Seed, Tolerance, Unit, Value,
-    unknown_of,
+    DiskKind, FabricKind, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit,
+    Value, unknown_of,
 };
 use rashomon_results::UntestedFault;
 use rashomon_sim::Timing;
@@ -475,7 +475,7 @@ impl Plan {
         }
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
-        check::cluster_size(nodes, &system, faults.environment)
+        let roles = check::cluster_size(nodes, &system, faults.environment)
             .map_err(|reason| wrong("\"nodes\"", reason))?;
         let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
@@ -488,7 +488,8 @@ impl Plan {
         let nemesis = faults
             .on_top_of(asked.nemesis.take(), nodes, &system, &asked.options, asked.time_limit, &world)
             .map_err(|reason| PlanError::of_flags(reason.to_owned()))?;
-        let nemesis = choice.adapt(nemesis).with_max_down(asked.max_down.unwrap_or_default());
+        let nemesis =
+            choice.adapt(nemesis).with_node_ids(&roles).with_max_down(asked.max_down.unwrap_or_default());
         let time_limit = asked.time_limit.unwrap_or_else(|| default_time_limit(&nemesis, &system));
         check::time_limit(time_limit).map_err(|reason| wrong("\"time-limit\"", reason))?;
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;
@@ -551,6 +552,12 @@ impl Plan {
     pub fn tolerances(&self) -> Vec<Tolerance> {
         let setup = self.system.setup(self.nodes, &self.options);
         self.system.tolerates.and_then(|tolerates| tolerates(&setup?).ok()).unwrap_or_default()
+    }
+
+    /// The roles of the nodes.
+    pub fn roles(&self) -> Roles {
+        Roles::assign(&self.system.roles, &NodeId::first(self.nodes))
+            .expect("a plan has enough nodes for every role")
     }
 
     /// The kinds of fault in the plan.

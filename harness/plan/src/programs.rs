@@ -176,7 +176,7 @@ fn only_custom(kind: FaultKind) -> String {
 /// that.
 pub(super) fn supports_at(
     kind: FaultKind,
-    target: Option<Target>,
+    targets: &[Target],
     system: &System,
     nodes: u16,
 ) -> Result<(), String> {
@@ -184,12 +184,11 @@ pub(super) fn supports_at(
     if !system.kind.is_program() {
         return Ok(());
     }
-    let named = match target {
-        Some(Target::Nodes(nodes)) => nodes,
-        Some(Target::Role(role)) => roles.nodes(&role).to_vec(),
-        _ => Vec::new(),
-    };
-    named.into_iter().filter_map(|node| roles.of(node)).try_for_each(|role| match kind {
+    let named = targets.iter().flat_map(|target| match target {
+        Target::Nodes(nodes) => nodes,
+        other => other.role().map(|role| roles.nodes(role)).unwrap_or_default(),
+    });
+    named.filter_map(|node| roles.of(*node)).try_for_each(|role| match kind {
         _ if role.operational_faults.contains(&kind) => Ok(()),
         FaultKind::Custom(_) => Err(format!("{kind} is no fault of the role {}", role.name)),
         // A role whose processes the harness starts supports `stop`, and all other built-in faults.

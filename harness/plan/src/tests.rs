@@ -89,7 +89,7 @@ fn errors_name_file_line_and_reason() {
         "plan.json:2: step 1 of the script: there is no n6",
     );
     wrong(
-        "{\"version\":1,\"system\":\"raft\",\"nodes\":3,\n\"nemesis\":{\"script\":[{\"at\":\"1s\",\"do\":{\"fault\":\"kill\",\"target\":{\"nodes\":[\"n4\"]}}}]}}",
+        "{\"version\":1,\"system\":\"raft\",\"nodes\":3,\n\"nemesis\":{\"script\":[{\"at\":\"1s\",\"do\":{\"fault\":\"kill\",\"target\":\"n4\"}}]}}",
         "plan.json:2: step 1 of the script: there is no n4",
     );
     wrong(
@@ -150,7 +150,7 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
         "plan.json:2: step 1 of the script: delay on links of clients cannot be",
     );
     refused(
-        r#"{"script":[{"at":"1s","do":{"fault":"partition","shape":{"groups":[["n1","clients"]]}}}]}"#,
+        r#"{"script":[{"at":"1s","do":{"fault":"partition","shape":"n1 clients"}}]}"#,
         "plan.json:2: step 1 of the script: partition on links of clients cannot be",
     );
     refused(
@@ -178,7 +178,7 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
 fn clients_are_no_node() {
     for (fault, reason) in [
         (r#"{"fault":"kill","target":"clients"}"#, "kill targets nodes, and `clients` are none"),
-        (r#"{"fault":"clock","target":{"nodes":["n1","clients"]}}"#, "clock targets nodes"),
+        (r#"{"fault":"clock","target":"n1 clients"}"#, "and not for clock"),
         (r#"{"fault":"membership","change":{"members":[["clients"]]}}"#, "`clients` is no node"),
         (r#"{"fault":"bandwidth","bytes-per-second":0}"#, "a bandwidth of 0"),
     ] {
@@ -353,7 +353,7 @@ fn plans_with_every_key() -> Vec<Value> {
     let cluster = rashomon_core::Cluster { nodes, roles, running: nodes, leader: None, source: None };
     let mut faults: Vec<Value> = FaultKind::builtin_names().map(|name| json!({"fault": name})).collect();
     faults.extend([
-        json!({"fault": "custom", "name": "mine", "target": {"nodes": ["n1"]}}),
+        json!({"fault": "custom", "name": "mine", "target": "n1"}),
         json!({"fault": "isolate", "direction": "incoming"}),
         json!({"fault": "duplicate", "up-to": "1s"}),
         json!({"fault": "reorder", "up-to": "1s"}),

@@ -116,7 +116,7 @@ fn gfs_repairs_chunks_that_lack_many_replicas_in_time() {
     let text = r#"{"version": 1, "system": "gfs", "nodes": 14, "time-limit": "8s", "rate": 600,
         "options": {"chunk-size": 4, "copies": 11},
         "nemesis": {"script": [{"at": "0s", "do": {"fault": "kill",
-            "target": {"nodes": ["n6", "n7", "n8", "n9", "n10", "n11", "n12", "n13", "n14"]}}}]},
+            "target": "n6 n7 n8 n9 n10 n11 n12 n13 n14"}}]},
         "simulation": {"timing": {"message": {"at-least": "100us", "at-most": "500us"}}}}"#;
     let verdict = check(&plan(text));
     assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.summary);

@@ -71,8 +71,7 @@ impl Rules {
         let system = &plan.system;
         let kinds = Vec::from_iter(plan.kinds());
         let servers = system.roles.iter().filter(|role| role.serves != Serves::Nothing);
-        let roles = Roles::assign(&system.roles, &NodeId::first(plan.nodes))
-            .expect("a plan has enough nodes for every role");
+        let roles = plan.roles();
         Rules {
             guarantees: Guarantees::of(plan),
             checkers: checkers.iter().copied().map(str::to_owned).collect(),

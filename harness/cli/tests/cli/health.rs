@@ -13,8 +13,7 @@ use crate::support::{command, example};
 
 /// Restarts the only node when every key has been written.
 const RESTART: &str = r#"{"at": "1500ms", "do": {"fault": "kill"}, "for": "200ms"}"#;
-const RESTART_FOLLOWER: &str =
-    r#"{"at": "1500ms", "do": {"fault": "kill", "target": {"nodes": ["n3"]}}, "for": "200ms"}"#;
+const RESTART_FOLLOWER: &str = r#"{"at": "1500ms", "do": {"fault": "kill", "target": "n3"}, "for": "200ms"}"#;
 
 /// A test of the store.
 struct Test {
@@ -239,7 +238,7 @@ fn the_start_of_a_client_does_not_count_against_the_timeout() {
 }
 
 fn fault(at: &str, kind: &str, node: &str) -> Value {
-    json!({"at": at, "do": {"fault": kind, "target": {"nodes": [node]}}, "for": "1s"})
+    json!({"at": at, "do": {"fault": kind, "target": node}, "for": "1s"})
 }
 
 /// Runs three nodes at such a low rate that hardly any request meets the restart of a control run. `node` has

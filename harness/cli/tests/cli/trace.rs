@@ -24,7 +24,7 @@ fn assert_has(events: &[Value], names: &str) {
 
 /// A folder with a plan that kills the coordinator at this point.
 fn with_plan(point: &Value) -> TempDir {
-    let kill = json!({"fault": "kill", "target": {"role": "coordinator"}});
+    let kill = json!({"fault": "kill", "target": "coordinator"});
     let plan = json!({
         "version": 1, "system": "two_phase_commit", "time-limit": "2s", "rate": 30, "seed": 1, "scenarios": [],
         "nemesis": {"script": [{"at": "0s", "point": point, "do": kill, "for": "500ms"}]},

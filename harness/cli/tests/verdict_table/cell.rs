@@ -153,7 +153,7 @@ impl Cell {
         let target = if self.row.spares_primary() { json!("all") } else { json!({"nodes": ["n1"]}) };
         match kind {
             FaultKind::Custom(name) => json!({"fault": "custom", "name": name}),
-            FaultKind::Partition => json!({"fault": kind, "shape": {"groups": [["n1"], ["n2", "n3"]]}}),
+            FaultKind::Partition => json!({"fault": kind, "shape": "n1 | n2 n3"}),
             FaultKind::Bandwidth => json!({"fault": kind, "bytes-per-second": 2000}),
             FaultKind::Clock => json!({"fault": kind, "target": target, "skew": {"ahead": "10m"}}),
             FaultKind::Wipe | FaultKind::Membership => json!({"fault": kind}),

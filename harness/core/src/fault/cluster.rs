@@ -20,12 +20,12 @@ pub struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// Chooses a running node that has the same role as the leader, and is not the leader.
-    pub(super) fn follower(&self, rng: &mut Rng) -> Option<NodeId> {
+    /// Chooses a running node that has the same role as the leader, and is neither the leader nor `taken`.
+    pub(super) fn follower(&self, taken: &[NodeId], rng: &mut Rng) -> Option<NodeId> {
         let leader = self.leader?;
         let role = |node| self.roles.of(node).map(|role| &role.name);
         let mut followers = self.running.to_vec();
-        followers.retain(|node| *node != leader && role(*node) == role(leader));
+        followers.retain(|node| *node != leader && !taken.contains(node) && role(*node) == role(leader));
         followers.choose(rng).copied()
     }
 }

@@ -124,6 +124,43 @@ impl Disruption {
         }
     }
 
+    /// The links on which no message arrives.
+    pub fn cut_links(&self) -> &[Link] {
+        match self {
+            Disruption::Links { links, rule, .. } if rule.cut => links,
+            _ => &[],
+        }
+    }
+
+    /// The same disruption of other nodes, with all lists in order.
+    pub fn renamed(&self, rename: impl Fn(NodeId) -> NodeId) -> Disruption {
+        let rename_all = |nodes: &mut Vec<NodeId>| {
+            *nodes = nodes.iter().copied().map(&rename).collect();
+            nodes.sort_unstable();
+        };
+        let mut renamed = self.clone();
+        match &mut renamed {
+            Disruption::Links { links, .. } => {
+                *links =
+                    links.iter().map(|link| Link { from: rename(link.from), to: rename(link.to) }).collect();
+                links.sort_unstable();
+            }
+            Disruption::Membership { steps } => steps.iter_mut().for_each(rename_all),
+            Disruption::Kill { nodes }
+            | Disruption::PowerOff { nodes }
+            | Disruption::Pause { nodes }
+            | Disruption::Restart { nodes }
+            | Disruption::SlowDisk { nodes, .. }
+            | Disruption::FullDisk { nodes }
+            | Disruption::SlowNode { nodes, .. }
+            | Disruption::Wipe { nodes }
+            | Disruption::Preempt { nodes, .. }
+            | Disruption::Operational { nodes, .. }
+            | Disruption::Clock { nodes, .. } => rename_all(nodes),
+        }
+        renamed
+    }
+
     /// The target nodes; empty for links and membership.
     pub fn nodes(&self) -> &[NodeId] {
         match self {

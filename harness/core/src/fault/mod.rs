@@ -11,92 +11,21 @@ mod tolerance;
 mod impact;
 mod spec;
 mod kind;
+mod target;
 mod resolve;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Link, NodeId, Skew};
+use crate::{NodeId, Skew};
 pub use cluster::Cluster;
 pub use disruption::Disruption;
 pub use impact::{Counter, Counts, HeldCall, Impact};
 pub use kind::{FaultKind, FaultName};
 pub use spec::{DataLoss, Downtime, Family, FaultSpec, Need, SearchGroup};
+pub use target::{Shape, Share, Target};
 pub use tolerance::{ToleranceRule, ToleranceSpec};
-
-/// Which nodes a fault targets.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Target {
-    /// One node, at random.
-    #[default]
-    One,
-    /// The largest number of nodes that still leaves a majority.
-    Minority,
-    /// The smallest number of nodes that is a majority.
-    Majority,
-    /// Every node.
-    All,
-    /// The running node that reported the highest term as leader; one at random if there is none.
-    Leader,
-    /// A running node that has the same role as the leader, and is not the leader.
-    Follower,
-    /// The node whose probe triggered the fault.
-    Source,
-    /// All clients: the links between them and every node. Only for faults of the network.
-    Clients,
-    /// Every node that plays this role.
-    Role(String),
-    /// These nodes.
-    Nodes(Vec<NodeId>),
-}
-
-/// How the links are cut.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Shape {
-    /// Separates one node from the others.
-    One,
-    /// The smaller and the larger half, in order of their numbers.
-    Halves,
-    /// The smaller and the larger half, at random.
-    #[default]
-    RandomHalves,
-    /// Separates a random minority, which includes the leader if there is one.
-    Minority,
-    /// Every node reaches a majority, but no two reach the same majority.
-    MajorityRing,
-    /// Two halves that share one node.
-    Bridge,
-    /// Separates the leader from the others.
-    Leader,
-    /// Separates one follower from the other nodes.
-    Follower,
-    /// One node receives and cannot send, or sends and cannot receive.
-    OneWay,
-    /// The nodes of this role are separated from all others.
-    Role(String),
-    /// Nodes reach each other only within a group. A node in several groups connects them. Clients reach
-    /// every node, unless a group names them.
-    Groups(Vec<Vec<NodeId>>),
-    /// Exactly these links, each in one direction.
-    Links(Vec<Link>),
-}
-
-impl Shape {
-    /// The shapes without parameters, with their names.
-    pub const NAMED: [(Shape, &'static str); 8] = [
-        (Shape::One, "one"),
-        (Shape::Minority, "minority"),
-        (Shape::Halves, "halves"),
-        (Shape::RandomHalves, "random-halves"),
-        (Shape::MajorityRing, "majority-ring"),
-        (Shape::Bridge, "bridge"),
-        (Shape::Leader, "leader"),
-        (Shape::OneWay, "one-way"),
-    ];
-}
 
 /// Which messages of an isolated node are dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -471,8 +400,7 @@ mod tests {
         assert_eq!(fault, Fault::Kill { target: Target::Leader });
         let fault: Fault = serde_json::from_str(r#"{"fault":"delay","by":"80ms"}"#).unwrap();
         assert_eq!(fault, Fault::Delay { target: Target::All, by: Duration::from_millis(80) });
-        let groups: Fault =
-            serde_json::from_str(r#"{"fault":"partition","shape":{"groups":[["n1","n2"],["n3"]]}}"#).unwrap();
+        let groups: Fault = serde_json::from_str(r#"{"fault":"partition","shape":"n1 n2 | n3"}"#).unwrap();
         assert_eq!(groups.kind(), FaultKind::Partition);
         let clock: Fault =
             serde_json::from_str(r#"{"fault":"clock","target":"leader","skew":{"fast":5}}"#).unwrap();

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::{Cluster, Direction, Disruption, Fault, FaultKind, Reconfiguration, Shape, Target};
+use super::{Cluster, Direction, Disruption, Fault, FaultKind, Reconfiguration, Shape, Share, Target};
 use crate::switch::LinkRule;
-use crate::{Link, NodeId, Rng};
+use crate::{Link, NodeId, Rng, Roles};
 
 impl Fault {
     /// The target. `None` for partitions and membership changes, which have a shape or steps instead.
@@ -60,6 +60,63 @@ impl Fault {
             *own = target;
         }
         self
+    }
+
+    /// The [parts](Target::parts) of the target, or of the sides of a partition.
+    pub fn targets(&self) -> Vec<Target> {
+        match self {
+            Fault::Partition { shape } => shape.targets(),
+            _ => self.target().map(|target| target.parts().to_vec()).unwrap_or_default(),
+        }
+    }
+
+    /// Whether the fault can be resolved only while there is a leader.
+    pub fn needs_leader(&self) -> bool {
+        self.targets().iter().any(|target| matches!(target, Target::Leader | Target::Follower))
+    }
+
+    fn map_targets(mut self, replace: impl Fn(&Target) -> Target) -> Fault {
+        if let Fault::Partition { shape: Shape::Sides(sides) } = &mut self {
+            *sides = sides.iter().map(|side| side.map(&replace)).collect();
+        } else if let Some(target) = self.target_mut() {
+            *target = target.map(&replace);
+        }
+        self
+    }
+
+    /// See [`Target::with_node_ids`].
+    pub fn with_node_ids(self, roles: &Roles) -> Fault {
+        self.map_targets(|target| target.with_node_ids(roles))
+    }
+
+    /// Replaces the sides that the fault names by their nodes. A side is empty unless one of the `active`
+    /// faults cuts links between the `nodes`.
+    pub fn with_sides<'a>(self, nodes: &[NodeId], active: impl Iterator<Item = &'a Disruption>) -> Fault {
+        let cut: Vec<Link> = active.flat_map(Disruption::cut_links).copied().collect();
+        self.map_targets(|target| match target {
+            Target::SmallerSide => Target::Nodes(sides(nodes, &cut).0),
+            Target::LargerSide => Target::Nodes(sides(nodes, &cut).1),
+            other => other.clone(),
+        })
+    }
+
+    /// Replaces each node that the fault names by its id.
+    pub fn renamed(mut self, rename: impl Fn(NodeId) -> NodeId) -> Fault {
+        match &mut self {
+            Fault::Membership { change: Reconfiguration::Members(steps) } => {
+                steps.iter_mut().flatten().for_each(|node| *node = rename(*node));
+            }
+            Fault::Partition { shape: Shape::Links(links) } => {
+                for link in links {
+                    *link = Link { from: rename(link.from), to: rename(link.to) };
+                }
+            }
+            _ => {}
+        }
+        self.map_targets(|target| match target {
+            Target::Nodes(nodes) => Target::Nodes(nodes.iter().copied().map(&rename).collect()),
+            other => other.clone(),
+        })
     }
 
     /// Targets a random node instead of the leader if the cluster has no leader.
@@ -143,7 +200,7 @@ impl Fault {
             }
             Fault::Wipe { target } => {
                 let mut wipeable = match target {
-                    Target::Leader | Target::Nodes(_) => cluster.nodes.to_vec(),
+                    Target::Leader | Target::Nodes(_) | Target::List(_) => cluster.nodes.to_vec(),
                     _ if cluster.roles.allows_any_loss() => cluster.nodes.to_vec(),
                     _ => cluster.roles.wipeable(),
                 };
@@ -238,45 +295,60 @@ impl Target {
         if kind.damages_files() && *self == Target::One && !wipeable.is_empty() {
             targets = wipeable;
         }
-        let nodes = self.pick_of(&targets, cluster, &from, rng);
+        let nodes = self.pick_of(&targets, cluster, &from, &[], rng);
         (!nodes.is_empty()).then_some(Disruption::Operational { kind, nodes })
     }
 
     /// Selects the target nodes among `from`. Minority and majority refer to the whole cluster.
     fn pick(&self, cluster: &Cluster<'_>, from: &[NodeId], rng: &mut Rng) -> Vec<NodeId> {
-        self.pick_of(&cluster.roles.fault_targets(), cluster, from, rng)
+        self.pick_of(&cluster.roles.fault_targets(), cluster, from, &[], rng)
     }
 
     /// Like `pick`, but chooses only among `targets`, and computes minority and majority from their number.
+    /// A random choice leaves out the nodes that are `taken`.
     fn pick_of(
         &self,
         targets: &[NodeId],
         cluster: &Cluster<'_>,
         from: &[NodeId],
+        taken: &[NodeId],
         rng: &mut Rng,
     ) -> Vec<NodeId> {
         let among = |nodes: &[NodeId]| nodes.iter().copied().filter(|node| from.contains(node)).collect();
         let candidates: Vec<NodeId> = among(targets);
         let unless_spared =
             |node: Option<NodeId>| node.into_iter().filter(|node| candidates.contains(node)).collect();
-        let majority = targets.len() / 2 + 1;
-        let some = |count: usize, rng: &mut Rng| {
-            let mut nodes: Vec<NodeId> =
-                candidates.sample(rng, count.min(candidates.len())).copied().collect();
+        let some = |share: Share, group: &[NodeId], rng: &mut Rng| {
+            let mut free: Vec<NodeId> = among(group);
+            free.retain(|node| !taken.contains(node));
+            let count = share.of(group.len()).min(free.len());
+            let mut nodes: Vec<NodeId> = free.sample(rng, count).copied().collect();
             nodes.sort_unstable();
             nodes
         };
         match self {
-            Target::One => some(1, rng),
-            Target::Minority => some(targets.len().saturating_sub(majority).max(1), rng),
-            Target::Majority => some(majority, rng),
+            Target::One => some(Share::Count(1), targets, rng),
+            Target::Minority => some(Share::Minority, targets, rng),
+            Target::Majority => some(Share::Majority, targets, rng),
             Target::All => candidates,
             Target::Leader => unless_spared(cluster.leader),
-            Target::Follower => unless_spared(cluster.follower(rng)),
+            Target::Follower => unless_spared(cluster.follower(taken, rng)),
             Target::Source => unless_spared(cluster.source),
             Target::Clients => among(&[NodeId::CLIENTS]),
+            // Only `Fault::with_sides` knows the active partitions.
+            Target::SmallerSide | Target::LargerSide => Vec::new(),
             Target::Role(role) => among(cluster.roles.nodes(role)),
+            Target::Part(share, role) => some(*share, cluster.roles.nodes(role), rng),
             Target::Nodes(nodes) => among(nodes),
+            Target::List(parts) => {
+                let mut nodes = Vec::new();
+                for part in parts {
+                    nodes.extend(part.pick_of(targets, cluster, from, &[taken, &nodes].concat(), rng));
+                }
+                nodes.sort_unstable();
+                nodes.dedup();
+                nodes
+            }
         }
     }
 }
@@ -302,7 +374,7 @@ impl Shape {
         match self {
             Shape::One => alone(shuffled[0]),
             Shape::Leader => cluster.leader.map(alone).unwrap_or_default(),
-            Shape::Follower => cluster.follower(rng).map(alone).unwrap_or_default(),
+            Shape::Follower => cluster.follower(&[], rng).map(alone).unwrap_or_default(),
             Shape::Halves => split(&nodes[..half], &nodes[half..]),
             Shape::RandomHalves => split(&shuffled[..half], &shuffled[half..]),
             Shape::Minority => {
@@ -330,18 +402,43 @@ impl Shape {
                     .filter(|link| if cannot_receive { link.to == node } else { link.from == node })
                     .collect()
             }
-            Shape::Groups(groups) => {
-                let clients = groups.iter().flatten().find(|node| **node == NodeId::CLIENTS);
-                outside(&cluster.nodes.iter().chain(clients).copied().collect::<Vec<_>>(), groups)
-            }
+            Shape::Sides(sides) => between(sides, cluster, rng),
             Shape::Links(links) => links.clone(),
-            Shape::Role(role) => {
-                let (inside, others): (Vec<NodeId>, Vec<NodeId>) =
-                    cluster.nodes.iter().partition(|node| cluster.roles.nodes(role).contains(node));
-                outside(cluster.nodes, &[inside, others])
-            }
         }
     }
+}
+
+/// The links that [`Shape::Sides`] cuts. There are none if a side has no node.
+fn between(sides: &[Target], cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> {
+    let targets = cluster.roles.fault_targets();
+    let mut ends = [cluster.nodes, &[NodeId::CLIENTS]].concat();
+    let mut groups: Vec<Vec<NodeId>> = Vec::new();
+    for side in sides {
+        groups.push(side.pick_of(&targets, cluster, &ends, &groups.concat(), rng));
+    }
+    if groups.is_empty() || groups.iter().any(Vec::is_empty) {
+        return Vec::new();
+    }
+    let named = groups.concat();
+    let others: Vec<NodeId> = cluster.nodes.iter().copied().filter(|node| !named.contains(node)).collect();
+    if groups.len() == 1 {
+        groups.push(others);
+    } else {
+        groups.iter_mut().for_each(|group| group.extend(&others));
+    }
+    ends.retain(|end| *end != NodeId::CLIENTS || named.contains(end));
+    outside(&ends, &groups)
+}
+
+/// The smallest group that one of the `nodes` reaches in both directions, and all other nodes. Both are empty
+/// if every node reaches all others.
+fn sides(nodes: &[NodeId], cut: &[Link]) -> (Vec<NodeId>, Vec<NodeId>) {
+    let is_cut = |from, to| cut.contains(&Link { from, to }) || cut.contains(&Link { from: to, to: from });
+    let split = |node: &NodeId| -> (Vec<NodeId>, Vec<NodeId>) {
+        nodes.iter().partition(|other| !is_cut(*node, **other))
+    };
+    let splits = nodes.iter().map(split).filter(|(_, rest)| !rest.is_empty());
+    splits.min_by_key(|(side, _)| side.len()).unwrap_or_default()
 }
 
 /// The links between nodes that have no group in common.
@@ -354,7 +451,6 @@ fn outside(nodes: &[NodeId], groups: &[Vec<NodeId>]) -> Vec<Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Roles;
     use crate::{RoleInfo, Seed};
 
     fn cut(shape: &Shape, count: u16, leader: Option<u16>) -> Vec<Link> {
@@ -437,7 +533,7 @@ mod tests {
         let inbound = links(r#"{"fault":"isolate","target":"leader","direction":"incoming"}"#, 2);
         assert_eq!(inbound, ["n1->n2", "n3->n2", "clients->n2"]);
         // Isolated nodes reach each other.
-        let two = links(r#"{"fault":"isolate","target":{"nodes":["n1","n2"]},"direction":"incoming"}"#, 2);
+        let two = links(r#"{"fault":"isolate","target":"n1 n2","direction":"incoming"}"#, 2);
         assert_eq!(two, ["n3->n1", "n3->n2", "clients->n1", "clients->n2"]);
     }
 
@@ -447,17 +543,65 @@ mod tests {
         let lost = links(r#"{"fault":"loss","target":"clients"}"#, 1);
         assert_eq!(lost.len(), 6);
         assert!(lost.iter().all(|link| link.contains("clients")), "{lost:?}");
-        assert_eq!(links(r#"{"fault":"loss","target":{"nodes":["n1","clients"]}}"#, 1).len(), 10);
-        let groups = |names: &str| {
-            links(&format!(r#"{{"fault":"partition","shape":{{"groups":[["n1","n2"],{names}]}}}}"#), 1)
-        };
-        assert_eq!(groups(r#"["n3"]"#).len(), 4);
-        assert_eq!(groups(r#"["n3","clients"]"#).len(), 8, "clients reach only n3");
+        assert_eq!(links(r#"{"fault":"loss","target":"n1 clients"}"#, 1).len(), 10);
+        let groups = |names: &str| links(&format!(r#"{{"fault":"partition","shape":"n1 n2 | {names}"}}"#), 1);
+        assert_eq!(groups("n3").len(), 4);
+        assert_eq!(groups("n3 clients").len(), 8, "clients reach only n3");
         let nodes = NodeId::first(3);
         let roles = Roles::assign(&[RoleInfo::PEER], &nodes).unwrap();
         let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader: None, source: None };
         let kill = Fault::Kill { target: Target::Clients };
         assert_eq!(kill.resolve(&cluster, &mut Seed(1).rng()), None, "clients are no process of the cluster");
+    }
+
+    /// What a fault hits in a cluster of two servers and five workers, which n3 leads.
+    fn resolved(fault: &Fault, seed: u64) -> Option<Disruption> {
+        let nodes = NodeId::first(7);
+        let roles = [RoleInfo { at_most: 2, ..RoleInfo::new("server", "") }, RoleInfo::new("worker", "")];
+        let roles = Roles::assign(&roles, &nodes).unwrap();
+        let leader = Some(NodeId(3));
+        let cluster = Cluster { nodes: &nodes, roles: &roles, running: &nodes, leader, source: None };
+        fault.resolve(&cluster, &mut Seed(seed).rng())
+    }
+
+    #[test]
+    fn a_target_has_one_some_or_all_nodes_of_a_role() {
+        for (text, servers, workers) in [
+            ("worker", 0, 5),
+            ("one of server", 1, 0),
+            ("3 of worker", 0, 3),
+            ("minority of worker", 0, 2),
+            ("majority of worker server", 2, 3),
+            ("leader follower follower 2 of worker", 0, 5),
+        ] {
+            for seed in 0..20 {
+                let kill = resolved(&Fault::Kill { target: text.parse().unwrap() }, seed).unwrap();
+                let count = kill.nodes().iter().filter(|node| node.0 <= 2).count();
+                assert_eq!((count, kill.nodes().len() - count), (servers, workers), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn one_side_is_cut_off_from_the_rest_and_several_from_each_other() {
+        for (text, pairs) in [("leader follower", 2 * 5), ("server | leader", 2), ("one | one | one", 3)] {
+            for seed in 0..20 {
+                let cut = resolved(&Fault::Partition { shape: text.parse().unwrap() }, seed).unwrap();
+                assert_eq!(cut.cut_links().len(), 2 * pairs, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_side_of_an_active_partition_is_a_target() {
+        let cut = resolved(&Fault::Partition { shape: "n2 n5".parse().unwrap() }, 0);
+        let side = |target, active: Option<&Disruption>| {
+            let kill = Fault::Kill { target }.with_sides(&NodeId::first(7), active.into_iter());
+            resolved(&kill, 0).map(|kill| kill.to_string())
+        };
+        assert_eq!(side(Target::SmallerSide, cut.as_ref()).unwrap(), "kill n2 n5");
+        assert_eq!(side(Target::LargerSide, cut.as_ref()).unwrap(), "kill n1 n3 n4 n6 n7");
+        assert_eq!(side(Target::LargerSide, None), None);
     }
 
     #[test]
@@ -543,7 +687,7 @@ mod tests {
         assert_eq!(kill(Target::Source, &mut rng), None, "n1 is dead already");
         let server = kill(Target::Role("server".to_owned()), &mut rng);
         assert_eq!(server, Some(Disruption::Kill { nodes: vec![NodeId(2)] }));
-        let partition = Fault::Partition { shape: Shape::Role("server".to_owned()) };
+        let partition = Fault::Partition { shape: "server".parse().unwrap() };
         let Some(Disruption::Links { links, .. }) = partition.resolve(&cluster, &mut rng) else { panic!() };
         assert_eq!(links.len(), 12, "two nodes apart from three");
         assert_eq!(Target::Minority.pick(&cluster, &nodes, &mut rng).len(), 2);

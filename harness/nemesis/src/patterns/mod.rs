@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::{Cluster, Fault, FaultKind, Link, Rng, Shape, Target};
+use rashomon_core::{Cluster, Fault, FaultKind, Rng, Shape, Target};
 use rashomon_plan::{MaxDown, Random, SLOW_BEFORE_POWER_OFF};
 
 pub(super) use self::rare::SHORT_ABSENCE;
@@ -85,13 +85,7 @@ impl Patterns {
                 vec![self.at(*kind, Target::Role(role.clone()), rng), wait(rng)]
             }
             Trial::Link(one, other) => {
-                let role = |node| cluster.roles.of(node).map(|role| &role.name);
-                let is_between = |link: &Link| {
-                    [[one, other], [other, one]]
-                        .map(|ends| ends.map(Some))
-                        .contains(&[link.from, link.to].map(role))
-                };
-                let shape = Shape::Links(Link::all(cluster.nodes).filter(is_between).collect());
+                let shape = Shape::Sides([one, other].map(|role| Target::Role(role.clone())).into());
                 vec![Step::Inject(Fault::Partition { shape }), Step::Linger(200)]
             }
             Trial::Long(kind, role) => {
@@ -156,7 +150,9 @@ impl Patterns {
 
     fn at(&mut self, kind: FaultKind, target: Target, rng: &mut Rng) -> Step {
         Step::Inject(match (kind, target) {
-            (FaultKind::Partition, Target::Role(role)) => Fault::Partition { shape: Shape::Role(role) },
+            (FaultKind::Partition, side @ (Target::Role(_) | Target::Nodes(_))) => {
+                Fault::Partition { shape: Shape::Sides(vec![side]) }
+            }
             (FaultKind::Partition, _) => Fault::Partition { shape: Shape::Leader },
             (_, target) => self.choices.fault(kind, rng).at(target),
         })
@@ -168,10 +164,6 @@ impl Patterns {
         match members.choose(rng).copied() {
             _ if cluster.leader.is_some_and(|leader| members.contains(&leader)) => {
                 self.at(kind, Target::Leader, rng)
-            }
-            Some(node) if members.len() > 1 && kind == FaultKind::Partition => {
-                let others = cluster.nodes.iter().copied().filter(|other| *other != node).collect();
-                Step::Inject(Fault::Partition { shape: Shape::Groups(vec![vec![node], others]) })
             }
             Some(node) if members.len() > 1 => self.at(kind, Target::Nodes(vec![node]), rng),
             _ => self.at(kind, Target::Role(role.to_owned()), rng),

@@ -57,8 +57,7 @@ fn the_correct_system_is_valid_under_faults() {
 fn a_wipe_hits_the_first_node_of_a_role_but_no_more_nodes_than_it_survives() {
     crate::register_systems();
     // These are the first two OSDs, and Ceph survives the loss of one.
-    let wipe =
-        |node| json!({"at": "1s", "do": {"fault": "wipe", "target": {"nodes": [node]}}, "for": "100ms"});
+    let wipe = |node| json!({"at": "1s", "do": {"fault": "wipe", "target": node}, "for": "100ms"});
     let file = json!({
         "version": 1, "system": "ceph", "time-limit": "2s", "rate": 50, "seed": 1,
         "nemesis": {"script": [wipe("n6"), wipe("n7")]},

@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn hdfs_recovers_leases_with_slow_disks() {
         let text = r#"{"version": 1, "system": "hdfs", "time-limit": "5s", "rate": 20, "concurrency": 2,
-            "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": {"role": "client"}}}]},
+            "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": "client"}}]},
             "simulation": {"timing": {"sync": {"at-least": "150ms", "at-most": "150ms"}}}}"#;
         let verdict = check_text(text);
         assert_ne!(verdict.valid, Validity::Invalid, "{}", verdict.summary);

@@ -48,8 +48,8 @@ fn an_element_that_a_queue_drops_is_lost() {
 fn a_restart_that_is_due_before_the_recovery_timeout_does_not_hide_a_stuck_worker() {
     let plan = "time-limit = '16s'
         nemesis.script = [
-            { at = '1s', for = '1s', do = { fault = 'kill', target.role = 'db' } },
-            { at = '14s', for = '1s', do = { fault = 'kill', target.role = 'worker' } },
+            { at = '1s', for = '1s', do = { fault = 'kill', target = 'db' } },
+            { at = '14s', for = '1s', do = { fault = 'kill', target = 'worker' } },
         ]";
     let program = Program { layout: Layout::Queue, ..Program::with_flaw(Flaw::StuckWorker) };
     let outcome = Scenario::new(program, plan).run().assert_invalid("no-progress");

@@ -188,8 +188,8 @@ fn script(layout: Layout, kinds: Vec<&'static str>) -> impl Strategy<Value = Str
 pub(crate) fn step(at: u64, length: u64, kind: &str, role: &str) -> String {
     let details = match kind {
         "partition" => "shape = 'halves'".to_owned(),
-        "clock" => format!("target.role = '{role}', skew.ahead = '1m'"),
-        _ => format!("target.role = '{role}'"),
+        "clock" => format!("target = '{role}', skew.ahead = '1m'"),
+        _ => format!("target = '{role}'"),
     };
     format!("{{ at = '{at}s', for = '{length}s', do = {{ fault = '{kind}', {details} }} }}")
 }

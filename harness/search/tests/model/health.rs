@@ -16,7 +16,7 @@ const RESTART: &str = "time-limit = '10s'
 const RESTART_AT_END: &str = "time-limit = '10s'
     nemesis.script = [{ at = '8s', do = { fault = 'kill', target = 'all' } }]";
 const RESTART_SECOND_API: &str = "time-limit = '10s'
-    nemesis.script = [{ at = '8s', for = '1s', do = { fault = 'kill', target.nodes = ['n3'] } }]";
+    nemesis.script = [{ at = '8s', for = '1s', do = { fault = 'kill', target = 'n3' } }]";
 
 fn run(layout: Layout, plan: &str, interceptor: Interceptor) -> Outcome {
     let program = Program { layout, workload: Workload::Register, ..Program::default() };

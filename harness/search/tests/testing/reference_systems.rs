@@ -3,7 +3,7 @@
 use rashomon_search::testing::Simulation;
 
 const PLAN: &str = r#"{"version": 1, "time-limit": "5s", "rate": 30, "concurrency": 5, "simulation": {},
-    "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": {"nodes": ["n1"]}}}]}}"#;
+    "nemesis": {"script": [{"at": "4s", "do": {"fault": "kill", "target": "n1"}}]}}"#;
 
 #[test]
 fn every_correct_system_is_valid_and_repeats() {

@@ -113,7 +113,7 @@ fn one_fault(
     Ok(Treatment {
         name: name.to_owned(),
         nemesis: Nemesis::Script(Script { steps: vec![step] }),
-        has_fixed_target: aim.is_none_or(Aim::is_fixed),
+        has_fixed_target: aim.is_none_or(|aim| aim.is_fixed),
         steady: Some(steady),
         fault_time: Some(lasts),
         time_limit: if stays_down { end } else { time_limit },
@@ -190,12 +190,11 @@ fn fault(kind: FaultKind, aim: Option<&Aim>, parameters: &Map<String, Value>) ->
     if let FaultKind::Custom(_) = kind {
         (fields["fault"], fields["name"]) = (json!("custom"), json!(kind.name()));
     }
-    match (kind, aim) {
-        (FaultKind::Partition, Some(aim)) => fields["shape"] = aim.shape()?,
-        (_, Some(aim)) => fields["target"] = aim.target(),
-        (_, None) => {}
+    if let Some(aim) = aim {
+        fields[if kind == FaultKind::Partition { "shape" } else { "target" }] = json!(aim.name);
     }
-    serde_json::from_value(fields).map_err(|error| wrong("--vary", format!("the fault {kind}: {error}")))
+    serde_json::from_value(fields)
+        .map_err(|error| wrong("command line", format!("the fault {kind}: {error}")))
 }
 
 /// Formats a duration as a flag value.

@@ -29,11 +29,11 @@ pub(crate) struct CompareArguments {
     pub(crate) plan: PlanArguments,
     /// The other systems.
     pub(crate) others: Vec<String>,
-    /// The targets of faults: leader, follower, one, minority, majority, all, clients, or a role.
+    /// The targets of faults, such as leader,follower or 'one of datanode'; see `rashomon docs plans`.
     ///
-    /// Each target gets separate runs. A role stands for its first node. If the systems have different names
-    /// for a role, list them all. Default: `leader` in systems that have one, or else `one`. A partition cuts
-    /// off a `minority` unless all have a leader, and a wipe hits the role that stores data.
+    /// Each target gets separate runs. If the systems have different names for a role, list them all.
+    /// Default: `leader` in systems that have one, or else `one`. A partition cuts off a `minority` unless
+    /// all have a leader, and a wipe hits the first node of the role that stores data.
     #[arg(long, value_name = "TARGETS", value_delimiter = ',')]
     pub(crate) target: Vec<String>,
     /// How long the steady state lasts [default: 2s, or a fifth of a short time limit; without a fault, the

@@ -2,63 +2,37 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_core::{FaultKind, NodeId, RoleInfo, Roles, Shape, Target, Value, Wipes, unknown};
+use rashomon_core::{FaultKind, RoleInfo, Shape, Target, Wipes};
 use rashomon_plan::{Plan, PlanError};
-use serde_json::json;
 
 use super::columns::named_once;
 use super::wrong;
-
-/// The targets that need no role.
-const GENERAL: [&str; 7] = ["leader", "follower", "one", "minority", "majority", "all", "clients"];
 
 /// The target of a fault in one system.
 pub(super) struct Aim {
     /// The value of `--target`.
     pub(super) name: String,
-    /// For a role: its first node, and all other nodes of the cluster.
-    nodes: Option<(NodeId, Vec<NodeId>)>,
+    /// Whether the name says which roles are meant in every system. Otherwise they depend on the run.
+    pub(super) is_fixed: bool,
 }
 
 impl Aim {
-    /// `None` if `name` is neither a general target nor a role with a node in this plan.
-    fn new(name: &str, plan: &Plan) -> Option<Aim> {
-        if GENERAL.contains(&name) {
-            return Some(Aim { name: name.to_owned(), nodes: None });
-        }
-        let mut others = NodeId::first(plan.nodes);
-        let node = *Roles::assign(&plan.system.roles, &others).ok()?.nodes(name).first()?;
-        others.retain(|other| *other != node);
-        Some(Aim { name: name.to_owned(), nodes: Some((node, others)) })
-    }
-
-    /// Whether the name says which nodes are meant in every system. Otherwise they depend on the run.
-    pub(super) fn is_fixed(&self) -> bool {
-        self.nodes.is_some() && self.name != RoleInfo::PEER.name
-            || ["all", "clients"].contains(&self.name.as_str())
-    }
-
-    /// The `target` of a fault, as a plan file would have it.
-    pub(super) fn target(&self) -> Value {
-        self.nodes.as_ref().map_or_else(|| json!(self.name), |(node, _)| json!(Target::Nodes(vec![*node])))
-    }
-
-    /// The `shape` of a partition that cuts this target off.
-    pub(super) fn shape(&self) -> Result<Value, PlanError> {
-        match (&self.nodes, self.name.as_str()) {
-            (Some((node, others)), _) => Ok(json!(Shape::Groups(vec![vec![*node], others.clone()]))),
-            (None, "majority" | "all" | "clients") => Err(wrong(
-                "--target",
-                "a partition cuts off `leader`, `follower`, `one`, a `minority` or a role",
-            )),
-            (None, name) => Ok(json!(name)),
-        }
+    /// Fails unless `name` is a target, or the sides of a partition, whose roles exist in this plan.
+    fn new(name: &str, plan: &Plan) -> Result<Aim, String> {
+        let targets = name.parse::<Shape>().map_err(|error| error.to_string())?.targets();
+        let roles = plan.roles();
+        targets.iter().try_for_each(|target| target.check_roles(&roles))?;
+        let has_roles = roles.nodes(RoleInfo::PEER.name).is_empty();
+        let is_fixed = |target: &Target| {
+            matches!(target, Target::All | Target::Clients) || has_roles && target.role().is_some()
+        };
+        Ok(Aim { name: name.to_owned(), is_fixed: !targets.is_empty() && targets.iter().all(is_fixed) })
     }
 }
 
 /// Whether every system has this target.
 pub(super) fn is_common(name: &str, plans: &[Plan]) -> bool {
-    plans.iter().all(|plan| Aim::new(name, plan).is_some())
+    plans.iter().all(|plan| Aim::new(name, plan).is_ok())
 }
 
 /// The targets of a kind of fault, each with its title and its aim in every plan. The roles that only some
@@ -69,13 +43,15 @@ pub(super) fn aims(
     plans: &[Plan],
 ) -> Result<Vec<(String, Vec<Aim>)>, PlanError> {
     named_once("--target", asked)?;
-    if let Some(name) = asked.iter().find(|name| plans.iter().all(|plan| Aim::new(name, plan).is_none())) {
-        let known_roles: BTreeSet<&str> = plans.iter().flat_map(roles).collect();
-        let known = GENERAL.iter().chain(&known_roles).copied();
-        return Err(wrong("--target", unknown("target", name, known)));
+    for name in asked {
+        let errors: Option<Vec<String>> = plans.iter().map(|plan| Aim::new(name, plan).err()).collect();
+        if let Some(mut errors) = errors {
+            errors.dedup();
+            return Err(wrong("--target", errors.join("\n")));
+        }
     }
     if asked.is_empty() {
-        let aim = |plan| only_one(&[default(kind, plan, plans)], plan);
+        let aim = |plan| only_one(&[&default(kind, plan, plans)], plan);
         let aims: Vec<Aim> = plans.iter().map(aim).collect::<Result<_, _>>()?;
         let names: BTreeSet<&str> = aims.iter().map(|aim| aim.name.as_str()).collect();
         return Ok(vec![(Vec::from_iter(names).join("/"), aims)]);
@@ -92,17 +68,17 @@ pub(super) fn aims(
 
 /// The default target in one plan. It is the leader wherever there may be one. Otherwise one system might
 /// lose its leader, and another only a follower.
-fn default<'p>(kind: FaultKind, plan: &'p Plan, plans: &[Plan]) -> &'p str {
+fn default(kind: FaultKind, plan: &Plan, plans: &[Plan]) -> String {
     let may_lead =
         |plan: &Plan| plan.system.leads.is_some() || plan.system.kind.is_black_box() && plan.nodes > 1;
     let all_may_lead = plans.iter().all(may_lead);
-    if kind.is_rolling() {
+    let keyword = if kind.is_rolling() {
         "all"
     } else if kind == FaultKind::Wipe {
         // Roles that keep the data come last.
         let roles = &plan.system.roles;
         let wipeable = roles.iter().rfind(|role| role.survives_wipes != Wipes::UpTo(0));
-        wipeable.or(roles.last()).map_or("one", |role| &role.name)
+        return wipeable.or(roles.last()).map_or("one".to_owned(), |role| format!("{}-1", role.name));
     } else if kind == FaultKind::Partition && !all_may_lead {
         // Few systems serve from a single node, so cutting off only one would hide their differences.
         "minority"
@@ -110,11 +86,12 @@ fn default<'p>(kind: FaultKind, plan: &'p Plan, plans: &[Plan]) -> &'p str {
         "leader"
     } else {
         "one"
-    }
+    };
+    keyword.to_owned()
 }
 
 fn only_one(names: &[&str], plan: &Plan) -> Result<Aim, PlanError> {
-    let mut aims = names.iter().filter_map(|name| Aim::new(name, plan));
+    let mut aims = names.iter().flat_map(|name| Aim::new(name, plan));
     aims.next().filter(|_| aims.next().is_none()).ok_or_else(|| {
         let (system, roles) = (&plan.system.name, roles(plan).collect::<Vec<_>>().join(", "));
         wrong(

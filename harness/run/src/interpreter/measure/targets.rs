@@ -1,6 +1,6 @@
 //! Which part of a system a fault has targeted, so that a comparison can check that its columns agree.
 
-use rashomon_core::{Cluster, Disruption, Fault, FaultKind, NodeId, Target};
+use rashomon_core::{Cluster, Disruption, Fault, FaultKind, NodeId};
 use rashomon_nemesis::hit;
 use rashomon_results::measurement::LEADER;
 
@@ -8,11 +8,10 @@ use rashomon_results::measurement::LEADER;
 /// `follower`s.
 pub(super) fn roles(fault: &Fault, disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<String> {
     let role = |node: NodeId| cluster.roles.of(node).map_or("", |role| role.name.as_str());
-    let needs_leader = matches!(fault.target(), Some(Target::Leader | Target::Follower));
     let name = |node: NodeId| match cluster.leader {
         Some(leader) if leader == node => LEADER.to_owned(),
         Some(leader) if role(leader) == role(node) => "follower".to_owned(),
-        None if needs_leader => format!("{} (no leader was found)", role(node)),
+        None if fault.needs_leader() => format!("{} (no leader was found)", role(node)),
         _ => role(node).to_owned(),
     };
     nodes(disruption, cluster).into_iter().map(name).collect()

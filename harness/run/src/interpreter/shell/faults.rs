@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_core::{Disruption, Downtime, Fault, FaultId, Map, NodeId, Point, Target, Value};
+use rashomon_core::{Disruption, Downtime, Fault, FaultId, Map, NodeId, Point, Value};
 use rashomon_results::terminal::{Align, Table};
 use rashomon_verdict::Incident;
 
@@ -16,9 +16,10 @@ impl Shell {
         fault: &Fault,
         point: Option<&Point>,
     ) -> Result<(), Stop> {
-        if matches!(fault.target(), Some(Target::Leader | Target::Follower)) {
+        if fault.needs_leader() {
             self.await_leader(run)?;
         }
+        let fault = &fault.clone().with_sides(run.nodes(), run.active_faults().values());
         if let Some(point) = point {
             if self.attempt.is_some() {
                 return Err("another fault still waits for its message; `heal` cancels that"
@@ -30,9 +31,12 @@ impl Shell {
             return Ok(self.follow_attempt(run)?);
         }
         let Some(disruption) = run.resolve(fault) else {
-            return Err("the fault finds nothing to hit: its nodes are down, paused or spared"
-                .to_owned()
-                .into());
+            return Err(
+                "the fault finds nothing to hit: its nodes are down, paused or spared, or it names a \
+                side and no partition is active"
+                    .to_owned()
+                    .into(),
+            );
         };
         let id = run.inject(fault.clone(), disruption)?;
         self.target = target(run, id).or(self.target);

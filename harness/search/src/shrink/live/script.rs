@@ -16,10 +16,7 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn of(plan: &Plan) -> Layout {
-        let nodes = NodeId::first(plan.nodes);
-        let roles =
-            Roles::assign(&plan.system.roles, &nodes).expect("a plan has enough nodes for every role");
-        Layout { nodes, roles }
+        Layout { nodes: NodeId::first(plan.nodes), roles: plan.roles() }
     }
 
     pub(super) fn resolve(&self, fault: &Fault, leader: Option<NodeId>, seed: Seed) -> Option<Disruption> {
@@ -34,14 +31,7 @@ impl Layout {
             self.nodes.iter().copied().filter(|node| holds(*node)).collect()
         };
         let nodes = match (&fault, disruption) {
-            _ if matches!(
-                fault.target(),
-                Some(Target::All | Target::Clients | Target::Role(_) | Target::Nodes(_))
-            ) =>
-            {
-                return fault;
-            }
-            (Fault::Partition { shape: Shape::Groups(_) | Shape::Role(_) }, _) => return fault,
+            _ if is_fixed(&fault) => return fault,
             (_, Disruption::Membership { steps }) => {
                 return Fault::Membership { change: Reconfiguration::Members(steps.clone()) };
             }
@@ -50,7 +40,7 @@ impl Layout {
                 // A node that reaches all others is in every group.
                 let groups: BTreeSet<_> =
                     self.nodes.iter().copied().map(reached).filter(|group| *group != self.nodes).collect();
-                let groups = Fault::Partition { shape: Shape::Groups(groups.into_iter().collect()) };
+                let groups = Fault::Partition { shape: Shape::of_groups(groups) };
                 return if is_exact(&groups) {
                     groups
                 } else {
@@ -137,13 +127,16 @@ pub(super) fn on_leader_only(base: &Plan, timed: &TimedFault) -> Option<Fault> {
 
 /// The nodes that a fault names as its target, or the smallest side of a partition.
 fn targets(fault: &Fault) -> Vec<NodeId> {
-    match (fault, fault.target()) {
-        (Fault::Partition { shape: Shape::Groups(groups) }, _) => {
-            groups.iter().min_by_key(|group| group.len()).cloned().unwrap_or_default()
-        }
-        (_, Some(Target::Nodes(nodes))) => nodes,
-        _ => Vec::new(),
-    }
+    let ids = |target| if let Target::Nodes(nodes) = target { Some(nodes) } else { None };
+    fault.targets().into_iter().filter_map(ids).min_by_key(Vec::len).unwrap_or_default()
+}
+
+/// Whether a fault hits the same nodes in every run.
+fn is_fixed(fault: &Fault) -> bool {
+    let is_fixed = |target: &Target| {
+        matches!(target, Target::All | Target::Clients | Target::Role(_) | Target::Nodes(_))
+    };
+    !fault.targets().is_empty() && fault.targets().iter().all(is_fixed)
 }
 
 fn names_nodes(fault: &Fault) -> bool {

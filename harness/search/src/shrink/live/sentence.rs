@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::{Fault, FaultKind, NodeId, Point, Shape, Target};
+use rashomon_core::{Fault, FaultKind, Point, Shape, Target};
 use rashomon_plan::{Nemesis, Plan};
 
 /// The faults of a shrunk plan, such as `partition the leader for 6 s`.
@@ -50,24 +50,29 @@ fn seconds(time: Duration) -> f64 {
     time.as_millis() as f64 / 1000.0
 }
 
+fn nodes(target: &Target) -> String {
+    match target {
+        Target::Role(role) => format!("every {role}"),
+        Target::Nodes(nodes) => rashomon_run::interpreter::names(nodes),
+        Target::Leader => "the leader".to_owned(),
+        Target::All => "all nodes".to_owned(),
+        Target::Clients => "the clients".to_owned(),
+        Target::List(parts) => parts.iter().map(nodes).collect::<Vec<_>>().join(" and "),
+        _ => "some nodes".to_owned(),
+    }
+}
+
 fn action(fault: &Fault) -> String {
-    let names = |nodes: &Vec<NodeId>| rashomon_run::interpreter::names(nodes);
     let object = match (fault, fault.target()) {
         (Fault::Membership { .. }, _) => return "change the membership".to_owned(),
         (Fault::Partition { shape: Shape::Links(links) }, _) => {
             let links: Vec<String> = links.iter().map(|link| format!("{}>{}", link.from, link.to)).collect();
             return format!("cut the links {}", links.join(" "));
         }
-        (Fault::Partition { shape: Shape::Groups(groups) }, _) => {
-            groups.iter().map(names).collect::<Vec<_>>().join(" | ")
+        (Fault::Partition { shape: Shape::Sides(sides) }, _) => {
+            sides.iter().map(nodes).collect::<Vec<_>>().join(" | ")
         }
-        (Fault::Partition { shape: Shape::Role(role) }, _) => format!("every {role}"),
-        (_, Some(Target::Role(role))) => format!("every {role}"),
-        (_, Some(Target::Nodes(nodes))) => names(&nodes),
-        (_, Some(Target::Leader)) => "the leader".to_owned(),
-        (_, Some(Target::All)) => "all nodes".to_owned(),
-        (_, Some(Target::Clients)) => "the clients".to_owned(),
-        _ => "some nodes".to_owned(),
+        (_, target) => nodes(&target.unwrap_or_default()),
     };
     if let Fault::Preempt { calls, .. } = fault
         && !calls.is_empty()

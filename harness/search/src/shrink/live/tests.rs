@@ -48,8 +48,8 @@ fn original() -> Original {
     let entries = (0..13).flat_map(|number: u32| {
         let fault = match number {
             6 => json!({"fault": "partition", "shape": "minority"}),
-            7 => json!({"fault": "kill", "target": {"nodes": ["n2"]}}),
-            _ => json!({"fault": "pause", "target": {"nodes": ["n5"]}}),
+            7 => json!({"fault": "kill", "target": "n2"}),
+            _ => json!({"fault": "pause", "target": "n5"}),
         };
         let fault = from_value(fault).unwrap();
         let leader = Some(NodeId(if number < 7 { 2 } else { 3 }));

@@ -1,16 +1,23 @@
 //! Parses a fault as it is typed in a shell: its name, its target, and its other fields as `name=value`.
 
-use rashomon_core::{Fault, FaultKind, Map, MessagePoint, NodeId, Point, Shape, Value, unknown};
+use rashomon_core::{Fault, FaultKind, Map, MessagePoint, Point, Shape, Target, Value};
 use rashomon_plan::{Plan, plain};
 use serde_json::json;
 
-/// The names of targets, besides nodes and roles.
-pub(super) const TARGETS: [&str; 7] = ["leader", "follower", "one", "minority", "majority", "all", "clients"];
 pub(super) const CHANGES: [&str; 3] = ["shrink", "grow", "replace"];
 
-/// The names of partitions, besides nodes and roles.
+/// The keywords of targets. `source` is left out, since a typed fault waits for no probe.
+pub(super) fn keywords() -> Vec<&'static str> {
+    Target::KEYWORDS
+        .into_iter()
+        .filter(|(target, _)| *target != Target::Source)
+        .map(|(_, word)| word)
+        .collect()
+}
+
+/// The names of the shapes that are no targets.
 pub(super) fn shapes() -> Vec<&'static str> {
-    Shape::NAMED.iter().map(|(_, name)| *name).chain(["follower"]).collect()
+    Shape::NAMED.into_iter().map(|(_, name)| name).filter(|name| !keywords().contains(name)).collect()
 }
 
 /// The default values of the fields of a fault of this kind.
@@ -54,65 +61,26 @@ pub(super) fn parse(kind: FaultKind, words: &[&str], plan: &Plan) -> Result<(Fau
     let point = (!point.is_empty()).then(|| serde_json::from_value(point.into()).map(Point::Message));
     let point = point.transpose().map_err(|error| plain(&error.to_string()))?;
     if !targets.is_empty() {
-        let (field, target) = target(kind, &targets.join(" "), plan)?;
-        fields.insert(field.to_owned(), target);
+        let text = targets.join(" ");
+        let (field, value) = match kind {
+            FaultKind::Partition => ("shape", text.into()),
+            FaultKind::Membership => ("change", change(&text, plan)?),
+            _ => ("target", text.into()),
+        };
+        fields.insert(field.to_owned(), value);
     }
     let fault: Fault = serde_json::from_value(fields.into()).map_err(|error| plain(&error.to_string()))?;
+    let fault = fault.with_node_ids(&plan.roles());
     plan.check_fault(&fault, point.as_ref()).map(|()| (fault, point))
 }
 
-/// The field that says where a fault acts, and its value.
-fn target(kind: FaultKind, text: &str, plan: &Plan) -> Result<(&'static str, Value), String> {
-    let (field, names) = match kind {
-        FaultKind::Partition => ("shape", shapes()),
-        FaultKind::Membership => ("change", CHANGES.to_vec()),
-        _ => ("target", TARGETS.to_vec()),
-    };
-    let is_role =
-        |word: &str| kind != FaultKind::Membership && plan.system.roles.iter().any(|role| role.name == word);
-    if names.contains(&text) {
-        return Ok((field, text.into()));
+/// A change of the membership: its name, or the nodes of each step.
+fn change(text: &str, plan: &Plan) -> Result<Value, String> {
+    if CHANGES.contains(&text) {
+        return Ok(text.into());
     }
-    if is_role(text) {
-        return Ok((field, json!({"role": text})));
-    }
-    let of_nodes = plan.system.names();
-    let members = |word: &str| {
-        let roles = plan.system.setup(plan.nodes, &plan.options).map(|setup| setup.roles);
-        let nodes = roles.as_ref().map(|roles| roles.nodes(word).to_vec()).filter(|nodes| !nodes.is_empty());
-        // Only nodes and roles can be part of a list.
-        let alone = if word == text { &names[..] } else { &[] };
-        let known = alone
-            .iter()
-            .copied()
-            .chain(plan.system.roles.iter().map(|role| role.name.as_str()))
-            .chain(of_nodes.iter().map(|(_, name)| name));
-        nodes
-            .or_else(|| Some(vec![of_nodes.parse(word).ok()?]))
-            .ok_or_else(|| unknown("target", word, known.collect::<std::collections::BTreeSet<_>>()))
-    };
-    let group =
-        |group: &str| Ok(group.split_whitespace().map(members).collect::<Result<Vec<_>, String>>()?.concat());
-    let mut groups: Vec<Vec<NodeId>> = text.split('|').map(group).collect::<Result<_, String>>()?;
-    let value = match kind {
-        FaultKind::Partition => {
-            let listed = groups.concat();
-            let others: Vec<NodeId> =
-                NodeId::first(plan.nodes).into_iter().filter(|node| !listed.contains(node)).collect();
-            // Cutting two services off from each other leaves their other connections alone.
-            if groups.len() > 1 && text.replace('|', " ").split_whitespace().all(is_role) {
-                for group in &mut groups {
-                    group.extend(&others);
-                }
-            } else {
-                groups.push(others);
-            }
-            groups.retain(|group| !group.is_empty());
-            json!({"groups": groups})
-        }
-        FaultKind::Membership => json!({"members": groups}),
-        _ if groups.len() > 1 => return Err("only a partition has groups".to_owned()),
-        _ => json!({"nodes": groups[0]}),
-    };
-    Ok((field, value))
+    let names = plan.system.names();
+    let step = |text: &str| text.split_whitespace().map(|word| names.parse(word)).collect();
+    let steps: Result<Vec<Vec<_>>, _> = text.split('|').map(step).collect();
+    steps.map(|steps| json!({ "members": steps })).map_err(|error| error.to_string())
 }

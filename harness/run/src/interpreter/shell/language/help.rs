@@ -89,7 +89,8 @@ impl Language {
             .into_iter()
             .map(|node| self.names.of(node))
             .flat_map(|node| [format!("@{node}"), node]);
-        let names = faults::TARGETS.into_iter().chain(faults::shapes()).chain(["until"]).map(str::to_owned);
+        let names =
+            faults::keywords().into_iter().chain(faults::shapes()).chain(["until"]).map(str::to_owned);
         let requests = self.requests.iter().map(|syntax| syntax.name.clone());
         let roles = plan.system.roles.iter().map(|role| role.name.clone());
         let destinations = Destination::NAMED.map(|(name, _)| format!("@{name}"));
@@ -122,14 +123,17 @@ fn fault(kind: FaultKind, plan: &Plan, width: usize) -> String {
     }
     let roles: Vec<&str> = plan.system.roles.iter().map(|role| role.name.as_str()).collect();
     let roles = roles.join(", ");
-    let names = faults::TARGETS.join(", ");
+    let target = format!(
+        "nodes as in `n1 n2`, all nodes of a role ({roles}), `one of ROLE`, `2 of ROLE`, or one of {}",
+        faults::keywords().join(", ")
+    );
     let targets = match kind {
         FaultKind::Partition => format!(
-            "nodes that are cut off from the rest, groups as in `n1 n2 | n3`, a role ({roles}), or one of {}",
+            "{target}. They are cut off from the rest. Or sides as in `n1 n2 | n3`, or one of {}",
             faults::shapes().join(", ")
         ),
         FaultKind::Membership => format!("the nodes that stay, or one of {}", faults::CHANGES.join(", ")),
-        _ => format!("nodes as in `n1 n2`, a role ({roles}), or one of {names}"),
+        _ => target,
     };
     let mut text = format!("TARGET: {targets}. The default is {default}.");
     if plan.system.kind.is_program() && plan.nodes > 1 && rashomon_results::Tries::KINDS.contains(&kind) {
