@@ -104,7 +104,10 @@ impl Strategy for AdaptiveNemesis {
             }
             Observation::TimeLeft(time, is_last_run) => agenda.set_deadline(now + time, is_last_run),
             Observation::TrialsCancelled => self.is_done = true,
-            Observation::Probe(..) | Observation::Sync(..) | Observation::Backoff(..) => {}
+            Observation::Probe(..)
+            | Observation::Sync(..)
+            | Observation::Backoff(..)
+            | Observation::Postponed(_) => {}
         }
     }
 
@@ -130,6 +133,10 @@ impl Strategy for AdaptiveNemesis {
 
     fn breakpoints(&self) -> Vec<Breakpoint> {
         self.executor.crashes.attempt.iter().map(|attempt| attempt.breakpoint.clone()).collect()
+    }
+
+    fn awaits_new_leaders(&self) -> bool {
+        true
     }
 
     fn needs_many_writes(&self) -> bool {

@@ -40,7 +40,7 @@ use std::time::Duration;
 use random::RandomFaults;
 pub use random::{REACTION, up_to};
 use rashomon_core::{ActiveClock, Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
-use rashomon_plan::{MaxDown, Nemesis, Pacing};
+use rashomon_plan::{MaxDown, Nemesis, Pacing, PlannedTime};
 
 use adaptive::AdaptiveNemesis;
 pub use adaptive::{NewTrial, Timeouts};
@@ -58,6 +58,8 @@ pub use strategy::{Observation, Seen, TrialReport, TrialState};
 
 /// The longest time by which a run is extended while a scripted or recorded fault waits for its point.
 const POINT_WAIT: Duration = Duration::from_secs(10);
+/// Polling interval of a scripted or recorded fault that waits for a leader.
+const LEADER_POLL: Duration = Duration::from_millis(10);
 
 /// A command for the interpreter.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,7 +94,7 @@ pub struct FaultScheduler {
     strategy: Box<dyn Strategy>,
     /// How many nodes the faults may make unavailable at once.
     pub max_down: MaxDown,
-    /// The plan's times are active time, so a stall shortens neither a fault nor the wait after it.
+    /// The clock of the plan's times. By default, it is the wall clock.
     clock: ActiveClock,
     /// The time from which the plan's times count. It is not zero, since a program may need seconds to start.
     start: Time,
@@ -151,13 +153,17 @@ impl FaultScheduler {
         self.start = now;
     }
 
-    /// Shifts the rest of the plan, and extends the run by as much.
-    pub fn postpone(&mut self, time: Duration) {
+    /// If a command is overdue, shifts the rest of the plan so that it is due `now`, and extends the run by as
+    /// much.
+    pub fn postpone(&mut self, now: Time) {
+        let Some(due) = self.next_due() else { return };
+        let time = self.clock.active(due..now);
         self.start = self.clock.deadline(self.start, time).time();
         self.postponed += time;
+        self.observe(now, Observation::Postponed(time));
     }
 
-    /// The active time since the start of the plan.
+    /// The time since the start of the plan.
     fn elapsed(&self, now: Time) -> Time {
         self.clock.active(self.start..now).into()
     }
@@ -201,6 +207,21 @@ impl FaultScheduler {
     /// Describes the faults of the plan that were never injected.
     pub fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {
         self.strategy.unfired(seen)
+    }
+
+    /// The times that a script or a recording gives the faults which were injected so far.
+    pub fn planned_times(&self) -> &[(FaultId, PlannedTime)] {
+        self.strategy.planned_times()
+    }
+
+    /// Describes the recorded faults that could not treat the leader as they had in their own run.
+    pub fn deviations(&self) -> &[String] {
+        self.strategy.deviations()
+    }
+
+    /// Whether faults wait for the successor of a dead leader, and must not mistake an earlier leader for it.
+    pub fn awaits_new_leaders(&self) -> bool {
+        self.strategy.awaits_new_leaders()
     }
 
     /// Whether the nemesis groups its faults into trials.

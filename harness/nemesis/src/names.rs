@@ -10,7 +10,12 @@ use rashomon_core::{Cluster, Fault, NodeId};
 pub(super) struct Names(BTreeMap<NodeId, NodeId>);
 
 impl Names {
-    fn node(&self, name: NodeId) -> NodeId {
+    /// Whether no name has ever been swapped.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn node(&self, name: NodeId) -> NodeId {
         self.0.get(&name).copied().unwrap_or(name)
     }
 

@@ -6,13 +6,10 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Time,
 };
-use rashomon_plan::{ProbeMatch, Script, ScriptStep, is_first_start};
+use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 
 use super::names::Names;
-use super::{Attempt, FaultCommand, Observation, POINT_WAIT, Seen, Strategy, planned};
-
-/// Polling interval of a step that waits for a leader.
-const LEADER_POLL: Duration = Duration::from_millis(10);
+use super::{Attempt, FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, planned};
 
 #[derive(Debug)]
 pub(super) struct ScriptedFaults {
@@ -33,6 +30,11 @@ pub(super) struct ScriptedFaults {
     attempts: BTreeMap<usize, Attempt>,
     /// When each step first began to wait for its point, and when that wait ended.
     waits: BTreeMap<usize, (Time, Time)>,
+    /// The time by which the interpreter has postponed the script.
+    postponed: Duration,
+    /// When each step that was triggered should fire, on a clock that is not postponed.
+    planned_starts: BTreeMap<usize, Duration>,
+    planned: Vec<(FaultId, PlannedTime)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +65,9 @@ impl ScriptedFaults {
             next_id: script.steps.iter().filter_map(|step| step.id).max().map_or(0, |id| id + 1),
             attempts: BTreeMap::new(),
             waits: BTreeMap::new(),
+            postponed: Duration::ZERO,
+            planned_starts: BTreeMap::new(),
+            planned: Vec::new(),
         };
         for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
             // The interpreter injects crashes during the first start itself, before the clients begin.
@@ -78,12 +83,14 @@ impl ScriptedFaults {
 
     /// Triggers the steps that wait only for a time.
     fn arm(&mut self, now: Time) {
-        for (step, state) in &mut self.steps {
+        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
             let ready =
                 *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
             if ready && step.on.is_none() {
                 let trigger = step.at.map_or(now, |at| (Time::ZERO + at).max(now));
                 *state = State::Armed { at: trigger + step.after, source: None };
+                let planned = step.at.unwrap_or(now.since(Time::ZERO) + self.postponed);
+                self.planned_starts.insert(position, planned.saturating_add(step.after));
             }
         }
     }
@@ -94,11 +101,12 @@ impl ScriptedFaults {
             return;
         }
         let probe = &probe.record();
-        for (step, state) in &mut self.steps {
+        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
             let ready =
                 *state == State::Waiting && step.once_after.iter().all(|name| self.injected.contains(name));
             if ready && step.on.as_ref().is_some_and(|on| matches(on, node, probe)) {
                 *state = State::Armed { at: now + step.after, source: Some(node) };
+                self.planned_starts.insert(position, (now + step.after).since(Time::ZERO) + self.postponed);
             }
         }
     }
@@ -149,6 +157,8 @@ impl ScriptedFaults {
         assert!(matches!(self.steps[position].1, State::Armed { .. }), "a step fires before its trigger");
         let step = self.steps[position].0.clone();
         let reached = self.attempts.remove(&position);
+        // A step with a point waits for as long as that takes.
+        let start = self.planned_starts.remove(&position).filter(|_| step.point.is_none());
         let cluster = &Cluster { source, ..cluster.clone() };
         for (other, state) in &mut self.steps {
             if let (Some(name), State::Active { id, .. }) = (&other.name, *state)
@@ -156,6 +166,8 @@ impl ScriptedFaults {
             {
                 commands.push(FaultCommand::Heal { id });
                 *state = State::Done;
+                self.planned.retain(|(own, time)| *own != id || !matches!(time, PlannedTime::Length(_)));
+                self.planned.extend(start.map(|time| (id, PlannedTime::End(time))));
             }
         }
         if reached.is_none()
@@ -177,6 +189,8 @@ impl ScriptedFaults {
         let id = FaultId(step.id.unwrap_or(self.next_id));
         self.next_id += 1;
         if let Some(disruption) = fault.resolve(cluster, rng) {
+            let times = [start.map(PlannedTime::Start), step.lasts.map(PlannedTime::Length)];
+            self.planned.extend(times.into_iter().flatten().map(|time| (id, time)));
             self.disruptions.insert(position, disruption.clone());
             commands.push(FaultCommand::Inject { id, fault, disruption });
             State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
@@ -193,6 +207,7 @@ impl Strategy for ScriptedFaults {
         match observation {
             Observation::Probe(node, probe) => self.observe_probe(now, node, probe),
             Observation::Point(node, point) => self.observe_point(now, node, point),
+            Observation::Postponed(time) => self.postponed += time,
             _ => {}
         }
     }
@@ -263,6 +278,10 @@ impl Strategy for ScriptedFaults {
 
     fn waited(&self, now: Time) -> Duration {
         self.waits.values().map(|(since, until)| now.min(*until).since(*since)).sum()
+    }
+
+    fn planned_times(&self) -> &[(FaultId, PlannedTime)] {
+        &self.planned
     }
 
     fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {

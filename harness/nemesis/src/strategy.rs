@@ -7,7 +7,7 @@ use std::time::Duration;
 use rashomon_core::{
     AnyProbe, Breakpoint, Cluster, FaultId, FaultKind, NodeId, Point, Rng, SyncBegins, Time,
 };
-use rashomon_plan::{Learned, ProbeMatch};
+use rashomon_plan::{Learned, PlannedTime, ProbeMatch};
 
 use crate::{CrashSearch, FaultCommand, NewTrial, Reached, Write};
 
@@ -45,6 +45,8 @@ pub enum Observation<'a> {
     /// Too few operations succeed. Random faults on a timer heal these active faults, and pause for this
     /// long.
     Backoff(&'a [FaultId], Duration),
+    /// The rest of the plan has been shifted by this time, which later observations leave out.
+    Postponed(Duration),
     /// The run has no use or no time for further trials.
     TrialsCancelled,
 }
@@ -79,6 +81,8 @@ pub struct TrialReport {
 pub struct Seen<'a> {
     /// The time limit of the run.
     pub time_limit: Duration,
+    /// Whether the workload was complete before that limit.
+    pub is_complete: bool,
     /// Describes the events that did occur, as the end of a sentence.
     pub events: &'a dyn Fn(&ProbeMatch) -> String,
     /// Describes the points that nodes did reach, as the end of a sentence.
@@ -111,6 +115,21 @@ pub(super) trait Strategy: Debug {
     /// Describes the faults that the plan lists, and that were never injected.
     fn unfired(&self, _seen: &Seen<'_>) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The times that the plan gives the faults which were injected so far.
+    fn planned_times(&self) -> &[(FaultId, PlannedTime)] {
+        &[]
+    }
+
+    /// Describes the faults that had to hit other nodes than the plan meant.
+    fn deviations(&self) -> &[String] {
+        &[]
+    }
+
+    /// Whether faults wait for the successor of a dead leader, and must not mistake an earlier leader for it.
+    fn awaits_new_leaders(&self) -> bool {
+        false
     }
 
     /// Begins again after all faults were healed, with ids from `unused` on. Returns false if it cannot.

@@ -413,6 +413,7 @@ fn recorded_faults_target_the_same_nodes_at_the_same_times() {
         |node| (Fault::Kill { target: Target::Leader }, Disruption::Kill { nodes: vec![NodeId(node)] });
     let recorded = |at, until: Option<u64>, (fault, disruption)| rashomon_plan::RecordedFault {
         point: None,
+        leader: None,
         id: None,
         at: Duration::from_secs(at),
         until: until.map(Duration::from_secs),
@@ -430,6 +431,97 @@ fn recorded_faults_target_the_same_nodes_at_the_same_times() {
         })
         .collect();
     assert_eq!(done, [(secs(1), 1), (secs(2), 0), (secs(4), 0)]);
+}
+
+/// Replays faults of a run that n1 has led. Each has its start and end in seconds, and its disruption.
+/// `leader` gives the leader of the replay at each time. Returns the injections, and the deviations.
+fn replay(
+    faults: &[(u64, u64, &str)],
+    leader: impl Fn(Time) -> Option<u16>,
+) -> (Vec<(Time, Disruption)>, Vec<String>) {
+    let recorded = |(at, until, fault): &(u64, u64, &str)| {
+        let fault: Fault = serde_json::from_str(fault).unwrap();
+        let mut roles = cluster().roles.clone();
+        roles.allow_any_loss();
+        rashomon_plan::RecordedFault {
+            id: None,
+            at: Duration::from_secs(*at),
+            until: Some(Duration::from_secs(*until)),
+            point: None,
+            leader: Some(NodeId(1)),
+            disruption: fault.resolve(&Cluster { roles: &roles, ..cluster() }, &mut Seed(1).rng()).unwrap(),
+            fault,
+        }
+    };
+    let plan = Nemesis::Recorded(faults.iter().map(recorded).collect());
+    let mut scheduler = FaultScheduler::new(&plan, RUN, Seed(1).rng());
+    let mut injected = Vec::new();
+    while let Some(now) = scheduler.next_due() {
+        for command in scheduler.due(now, &Cluster { leader: leader(now).map(NodeId), ..cluster() }) {
+            if let FaultCommand::Inject { disruption, .. } = command {
+                injected.push((now, disruption));
+            }
+        }
+    }
+    (injected, scheduler.deviations().to_vec())
+}
+
+const KILL_LEADER: &str = r#"{"fault": "kill", "target": "n1"}"#;
+const KILL_FOLLOWER: &str = r#"{"fault": "kill", "target": "n4"}"#;
+
+#[test]
+fn a_replay_hits_the_same_roles_under_another_leader() {
+    let others = r#"{"fault": "pause", "target": "n3"}"#;
+    let side = r#"{"fault": "partition", "shape": "n1 n2"}"#;
+    let faults = [(1, 2, KILL_LEADER), (3, 4, KILL_FOLLOWER), (5, 6, others), (7, 8, side)];
+    let (injected, deviations) = replay(&faults, |_| Some(4));
+    let targets: Vec<_> = injected.iter().map(|(_, disruption)| hit(disruption, &cluster())).collect();
+    assert_eq!(format!("{targets:?}"), "[[n4], [n1], [n3], [n2, n4]]");
+    assert_eq!(deviations, [""; 0]);
+}
+
+#[test]
+fn a_replay_waits_for_a_leader_and_says_if_none_comes() {
+    let faults = [(1, 2, KILL_LEADER), (3, 4, KILL_LEADER)];
+    let (injected, deviations) = replay(&faults, |now| (now >= secs(2)).then_some(3));
+    assert_eq!(
+        format!("{injected:?}"),
+        format!("{:?}", [2, 4].map(|at| (secs(at), Disruption::Kill { nodes: vec![NodeId(3)] })))
+    );
+    assert_eq!(deviations, [""; 0]);
+    let (injected, deviations) = replay(&faults, |_| None);
+    assert_eq!([injected[0].0, injected[1].0], [secs(4), secs(6)], "it waits only once");
+    assert!(deviations.len() == 2 && deviations[0].contains("found none"), "{deviations:?}");
+}
+
+#[test]
+fn a_replay_takes_down_and_destroys_no_more_nodes_than_its_recording() {
+    let wipe = r#"{"fault": "wipe", "target": "n4"}"#;
+    let slow = r#"{"fault": "pause", "target": "n4"}"#;
+    for faults in [[(1, 2, wipe), (3, 4, wipe)], [(1, 9, slow), (3, 4, KILL_FOLLOWER)]] {
+        let (injected, deviations) = replay(&faults, |now| Some(if now < secs(2) { 1 } else { 4 }));
+        assert!(injected.iter().all(|(_, disruption)| disruption.nodes() == [NodeId(4)]), "{injected:?}");
+        assert!(deviations.len() == 1 && deviations[0].contains("had spared the leader"), "{deviations:?}");
+    }
+}
+
+#[test]
+fn a_recorded_fault_that_comes_late_keeps_its_length() {
+    let text = r#"[{"at": "1s", "until": "2s", "fault": {"fault": "kill"}, "disruption": {"do": "kill", "nodes": ["n1"]}}]"#;
+    let plan = Nemesis::Recorded(serde_json::from_str(text).unwrap());
+    let mut scheduler = FaultScheduler::new(&plan, RUN, Seed(1).rng());
+    assert!(matches!(scheduler.due(secs(5), &cluster())[..], [FaultCommand::Inject { .. }]));
+    assert_eq!(scheduler.next_due(), Some(secs(6)));
+}
+
+#[test]
+fn a_step_can_target_a_side_of_the_partition_before_it() {
+    let mut scheduler = script(
+        r#"[{"at": "1s", "do": {"fault": "partition", "shape": "leader n5"}},
+            {"at": "1s", "do": {"fault": "kill", "target": "smaller-side"}}]"#,
+    );
+    let (_, FaultCommand::Inject { disruption, .. }) = &commands(&mut scheduler, RUN)[1] else { panic!() };
+    assert_eq!(disruption.to_string(), "kill n2 n5");
 }
 
 #[test]

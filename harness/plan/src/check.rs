@@ -208,6 +208,7 @@ pub(crate) fn recorded(
     kind_fits(disruption.kind(), affects_clients(disruption), system, nodes, world)
         .map_err(|(_, reason)| reason)?;
     nodes_struck_exist(disruption, nodes)?;
+    recorded.leader.iter().try_for_each(|leader| exists(*leader, nodes))?;
     programs::supports_at(disruption.kind(), &[Target::Nodes(disruption.nodes().to_vec())], system, nodes)?;
     if recorded.until.is_some_and(|until| until < recorded.at) {
         return Err("it ends before it starts".to_owned());

@@ -2,7 +2,7 @@
 //! run.
 
 use rashomon_core::{Disruption, FabricKind, FaultKind, Value};
-use rashomon_system_file::{Launch, PlanDefault, ProgramError};
+use rashomon_system_file::{PlanDefault, ProgramError};
 use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
@@ -57,14 +57,6 @@ pub(super) fn complete(
             .is_none_or(|nemesis| matches!(nemesis, Nemesis::Random(random) if random.interval().is_none()))
     {
         faults.interval = faults.interval.or(interval);
-    }
-    if let Some(list) = &mut faults.kinds {
-        // The verdict names a fault that the cluster refuses as untested.
-        let is_refused = |kind: &&FaultKind| {
-            program.has_pods() && Launch::POD_FAULTS.contains(kind) && program.refusal(**kind).is_some()
-        };
-        list.implied.retain(|kind| !is_refused(&kind));
-        list.implied.extend(list.kinds.iter().filter(is_refused));
     }
     let has_clients = program.custom_workloads.iter().all(|workload| !workload.operations.is_empty());
     let has_scenarios = !asked.scenarios.is_empty() || [asked.liveness, asked.failover].contains(&Some(true));

@@ -65,6 +65,12 @@ pub struct PlanFile {
     )]
     #[cfg_attr(feature = "live", schemars(with = "Option<String>"))]
     pub time_limit: Option<Duration>,
+    /// Let the time limit and the faults last longer by the time that a busy machine takes away.
+    ///
+    /// This is for regression tests on shared machines. The variable `RASHOMON_STRETCH=1` sets it too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "live", arg(long, help_heading = "Faults"))]
+    pub stretch: bool,
     /// Operations per second over all clients; 0 is unlimited.
     ///
     /// Default: 500.
@@ -266,6 +272,9 @@ pub struct RecordedFault {
     /// The point that a node must reach, after `at`, before the fault is injected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<Point>,
+    /// The leader when the fault began. The leader of a replay takes the place of this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader: Option<NodeId>,
     /// The fault as the plan of the original run described it.
     pub fault: Fault,
     /// The nodes and links that the fault targeted.
@@ -323,6 +332,9 @@ struct NemesisFile {
     crash_points: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     only: Vec<String>,
+    /// The `kinds` that the user has not named.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    implied: Vec<FaultKind>,
     #[serde(skip_serializing_if = "Learned::is_empty")]
     learned: Learned,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -347,6 +359,7 @@ impl TryFrom<NemesisFile> for Nemesis {
             search: file.search,
             crash_points: file.crash_points,
             only: file.only,
+            named: Vec::new(),
         };
         if file.adaptive && timed != Timed::default() {
             return Err(
@@ -354,9 +367,14 @@ impl TryFrom<NemesisFile> for Nemesis {
                 `triggered`, `delayed-messages` or `retries`",
             );
         }
-        if !file.adaptive && adaptive != AdaptiveOptions::default() {
-            return Err("`at-least`, `search`, `crash-points` and `only` are for an `adaptive` nemesis");
+        if !file.adaptive && (adaptive != AdaptiveOptions::default() || !file.implied.is_empty()) {
+            return Err(
+                "`at-least`, `search`, `crash-points`, `only` and `implied` are for an `adaptive` nemesis",
+            );
         }
+        let named =
+            file.kinds.iter().flatten().copied().filter(|kind| !file.implied.contains(kind)).collect();
+        let adaptive = AdaptiveOptions { named, ..adaptive };
         let options = Random {
             pacing: if file.adaptive { Pacing::Adaptive(adaptive) } else { Pacing::Timed(timed) },
             clients: file.clients,
@@ -380,7 +398,9 @@ impl From<Nemesis> for NemesisFile {
     fn from(nemesis: Nemesis) -> NemesisFile {
         match nemesis {
             Nemesis::Random(random) => {
+                let named = random.named_kinds();
                 let common = NemesisFile {
+                    implied: random.kinds.iter().copied().filter(|kind| !named.contains(kind)).collect(),
                     kinds: Some(random.kinds),
                     clients: random.clients,
                     late: random.late,
@@ -392,7 +412,7 @@ impl From<Nemesis> for NemesisFile {
                     Pacing::Timed(Timed { interval, triggered, at_once, delayed_messages, retries }) => {
                         NemesisFile { interval, triggered, at_once, delayed_messages, retries, ..common }
                     }
-                    Pacing::Adaptive(AdaptiveOptions { at_least, search, crash_points, only }) => {
+                    Pacing::Adaptive(AdaptiveOptions { at_least, search, crash_points, only, .. }) => {
                         NemesisFile { adaptive: true, at_least, search, crash_points, only, ..common }
                     }
                 }

@@ -82,6 +82,11 @@ pub enum KindListError {
 }
 
 impl KindList {
+    /// The kinds that the list names, and does not only imply.
+    pub(super) fn named(&self) -> Vec<FaultKind> {
+        self.kinds.iter().copied().filter(|kind| !self.implied.contains(kind)).collect()
+    }
+
     /// Turns this list into the pool from which each seed of a search chooses its faults. In a search, `all`
     /// also includes the operational faults that a search uses by default.
     pub(super) fn make_pool(&mut self) {
@@ -98,10 +103,12 @@ impl KindList {
         }
     }
 
-    /// Reduces this pool to the kinds that `seed` chooses.
+    /// Reduces this pool to its named kinds, and those that `seed` chooses.
     pub(super) fn draw(&mut self, seed: Seed, system: &System, nodes: u16, world: &Capabilities) {
         self.restrict(system, nodes, world);
-        self.kinds = crate::draw::draw_kinds(seed, system, std::mem::take(&mut self.kinds));
+        let drawn = crate::draw::draw_kinds(seed, system, self.kinds.clone());
+        self.kinds.retain(|kind| drawn.contains(kind) || !self.implied.contains(kind));
+        self.kinds.sort_unstable();
     }
 
     /// Removes the implied kinds that this cluster or its world does not support.

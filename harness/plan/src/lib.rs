@@ -6,6 +6,7 @@
 
 mod capabilities;
 mod check;
+mod clocks;
 #[cfg(feature = "live")]
 mod defaults;
 #[cfg(feature = "live")]
@@ -58,6 +59,7 @@ pub(crate) use capabilities::Capabilities;
 pub use capabilities::Environment;
 pub(crate) use check::recorded as check_recorded;
 pub use check::{LEAST_LATE, exists};
+pub use clocks::{Clocks, PlannedTime, TIME_TOLERANCE};
 #[cfg(feature = "live")]
 pub use demands::Demands;
 pub use external::{CustomWorkloadInfo, ExternalProgram, ValueCodec};
@@ -110,6 +112,11 @@ impl Faults {
         time_limit: Option<Duration>,
         world: &Capabilities,
     ) -> Result<Nemesis, &'static str> {
+        let named = match (&self.kinds, base.as_ref().and_then(Nemesis::random)) {
+            (Some(list), _) => list.named(),
+            (None, Some(random)) => random.named_kinds(),
+            (None, None) => Vec::new(),
+        };
         let base = match self.kinds {
             Some(mut list) => {
                 list.restrict(system, nodes, world);
@@ -166,6 +173,9 @@ impl Faults {
             }
             Pacing::Adaptive(_) => {}
         }
+        if let Pacing::Adaptive(options) = &mut random.pacing {
+            options.named = named;
+        }
         let late = random
             .late
             .or_else(|| system.longest_timeout(options).map(|timeout| (timeout * 3).max(LEAST_LATE)));
@@ -208,6 +218,8 @@ pub struct Plan {
     pub isolation: Option<Level>,
     /// How long clients run.
     pub time_limit: Duration,
+    /// Which times run on the wall clock.
+    pub clocks: Clocks,
     /// Operations per second on average; 0 means as many as the clients can do.
     pub rate: u32,
     /// The number of concurrent clients.
@@ -448,6 +460,7 @@ impl Plan {
         {
             asked = defaults::complete(asked, &system, &mut faults)?;
         }
+        let clocks = Clocks::of(&asked, &faults);
         if asked.input.is_some() && asked.workload.is_none() {
             asked.workload = input::workload_of(&system);
         }
@@ -502,6 +515,7 @@ impl Plan {
             input: input.map_err(|reason| wrong("\"input\"", reason))?,
             isolation,
             time_limit,
+            clocks,
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
             both_sides: asked.both_sides.unwrap_or(nemesis.adaptive().is_some()),
@@ -580,6 +594,7 @@ impl Plan {
             input: self.input.as_ref().map(|input| input.file.clone()),
             isolation: self.isolation.map(|level| level.to_string()),
             time_limit: Some(self.time_limit),
+            stretch: self.clocks.stretch,
             rate: Some(self.rate),
             concurrency: Some(self.concurrency),
             both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.adaptive().is_some()),

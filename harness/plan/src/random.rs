@@ -81,6 +81,9 @@ pub struct AdaptiveOptions {
     pub crash_points: bool,
     /// The names of the only trials to run. Empty means all.
     pub only: Vec<String>,
+    /// The kinds that the user has named. Each gets a trial before any kind gets its second, and a test that
+    /// has no time for one is not valid.
+    pub named: Vec<FaultKind>,
 }
 
 /// How many nodes random faults may make unavailable at once.
@@ -109,6 +112,15 @@ impl Random {
     /// The options of the adaptive nemesis, if there is one.
     pub fn adaptive(&self) -> Option<&AdaptiveOptions> {
         if let Pacing::Adaptive(options) = &self.pacing { Some(options) } else { None }
+    }
+
+    /// The kinds that must be injected. With faults on a timer, these are all kinds.
+    pub fn named_kinds(&self) -> Vec<FaultKind> {
+        // A custom fault may have replaced the built-in one of its name.
+        let is_named = |kind: &FaultKind| {
+            self.adaptive().is_none_or(|options| options.named.iter().any(|own| own.name() == kind.name()))
+        };
+        self.kinds.iter().copied().filter(is_named).collect()
     }
 
     /// See [`Timed::interval`]. The adaptive nemesis has none.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rashomon_core::{FaultId, Stalls, Time, Value};
 use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
-use crate::{Nemesis, PlanError, PlanFile, RecordedFault, is_first_start};
+use crate::{Nemesis, PlanError, PlanFile, RecordedFault, TIME_TOLERANCE, is_first_start};
 
 /// The plan of a run, with the faults that were injected instead of those that were planned.
 ///
@@ -30,14 +30,17 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     // took to start.
     let (totals, stalls) =
         folder.verdict().ok().flatten().map(|verdict| (verdict.totals, verdict.stalls)).unzip();
-    let stalls = stalls.unwrap_or_default();
+    let stalls = stalls.filter(|_| file.stretch).unwrap_or_default();
     remove_stalls(&mut schedule.entries, &stalls);
-    if let (Some(totals), Some(_)) = (totals, file.nemesis.as_ref().and_then(Nemesis::adaptive)) {
-        // The adaptive nemesis usually ends long before its time limit, so replay only as long as the run
-        // took.
-        let tested = stalls.active(totals.tested_span()).saturating_sub(waited(&schedule.entries, Time::MAX))
-            + Duration::from_secs(1);
-        file.time_limit = file.time_limit.min(Some(tested));
+    let tested = totals.map(|totals| {
+        stalls.active(totals.tested_span()).saturating_sub(waited(&schedule.entries, Time::MAX))
+    });
+    // The adaptive nemesis usually ends long before its time limit, and stalls may have stretched a run.
+    let has_trials = file.nemesis.as_ref().and_then(Nemesis::adaptive).is_some();
+    if let Some(tested) = tested
+        && (has_trials || file.time_limit.is_some_and(|limit| tested > limit + TIME_TOLERANCE))
+    {
+        file.time_limit = Some(tested + Duration::from_secs(1));
     }
     let start = totals
         .map(|totals| stalls.active(Time::ZERO..totals.start))
@@ -47,7 +50,7 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
     let mut faults = recorded_since(&schedule.entries, start);
     // Only scenarios inject faults after the time limit, and the plan repeats them by itself.
     if !file.scenarios.is_empty() {
-        faults.retain(|fault| file.time_limit.is_none_or(|limit| fault.at <= limit));
+        faults.retain(|fault| tested.is_none_or(|tested| fault.at <= tested));
     }
     Ok(PlanFile { nemesis: Some(Nemesis::Recorded(faults)), ..file })
 }
@@ -60,7 +63,7 @@ fn first_event(history: &Path) -> Option<Duration> {
         .map(Duration::from_nanos)
 }
 
-/// Converts the wall times of a schedule into active time, in which plans count.
+/// Converts the wall times of a schedule into active time, for a plan that stretches its faults.
 pub fn remove_stalls(entries: &mut [ScheduleEntry], stalls: &Stalls) {
     for ScheduleEntry { time, waited, .. } in entries {
         *waited = waited.map(|waited| stalls.active(*time - waited.since(Time::ZERO)..*time).into());
@@ -99,6 +102,7 @@ pub fn recorded(entries: &[ScheduleEntry]) -> Vec<RecordedFault> {
                     at,
                     until: None,
                     point: entry.point.clone(),
+                    leader: entry.leader,
                     fault,
                     disruption,
                 });

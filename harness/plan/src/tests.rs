@@ -177,7 +177,7 @@ fn a_fault_that_the_world_cannot_inject_is_refused_with_the_reason() {
 #[test]
 fn clients_are_no_node() {
     for (fault, reason) in [
-        (r#"{"fault":"kill","target":"clients"}"#, "kill targets nodes, and `clients` are none"),
+        (r#"{"fault":"kill","target":"clients"}"#, "only for faults of the network, and not for kill"),
         (r#"{"fault":"clock","target":"n1 clients"}"#, "and not for clock"),
         (r#"{"fault":"membership","change":{"members":[["clients"]]}}"#, "`clients` is no node"),
         (r#"{"fault":"bandwidth","bytes-per-second":0}"#, "a bandwidth of 0"),

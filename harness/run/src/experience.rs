@@ -1,10 +1,10 @@
 //! The state that the runs of a search of real processes share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::Time;
+use rashomon_core::{FaultKind, Time};
 use rashomon_plan::{Learned, Nemesis, Plan};
 use rashomon_results::measurement::Recovery;
 use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
@@ -28,6 +28,8 @@ struct State {
     overrun: Option<Note>,
     /// Whether a trial of any run has had an effect.
     has_effect: bool,
+    /// The kinds of fault that any run has injected.
+    injected: BTreeSet<FaultKind>,
 }
 
 #[derive(Debug, Default)]
@@ -125,6 +127,13 @@ impl SearchRun {
         let mut state = self.search.state();
         state.has_effect |= has_effect;
         state.has_effect
+    }
+
+    /// Publishes the kinds of fault that this run has injected, and returns those of all runs.
+    pub(crate) fn share_injections(&self, own: BTreeSet<FaultKind>) -> BTreeSet<FaultKind> {
+        let mut state = self.search.state();
+        state.injected.extend(own);
+        state.injected.clone()
     }
 
     /// Records that the run has ended, with its result if it has one.

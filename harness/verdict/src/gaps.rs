@@ -29,8 +29,9 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
         mark_idle_faults(record);
     }
     // If the budget or `--only` has left out trials, some kinds of fault may have had no effect. That does
-    // not make the run vacuous; the verdict lists those kinds as untested. But stalls must not have used up
-    // the budget, since a calm machine might have found a violation in that time.
+    // not make the run vacuous, unless the user has named one that was never injected; the verdict lists
+    // those kinds as untested. But stalls must not have used up the budget, since a calm machine might have
+    // found a violation in that time.
     let is_starved = record.stalls.is_starved(Time::ZERO..record.totals.duration);
     let is_out_of_time = record.ended == Ended::Budget && !is_starved;
     for fault in record.coverage.values_mut().filter(|fault| fault.took_effect == 0) {
@@ -40,6 +41,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
             continue;
         }
         fault.idle |= is_out_of_time || guarantees.is_selection && fault.injected > 0;
+        fault.idle &= !record.missing_kinds.iter().any(|name| name == fault.kind.name());
     }
     let faults = || record.coverage.values();
     let all_idle = !guarantees.may_avoid_faults

@@ -18,7 +18,7 @@ use crate::figures::with_figures;
 use crate::{
     CONTROL_RUN, CheckResult, CheckedRun, DeadlineKind, Facts, Guarantees, Late, MAX_KEPT, MAX_MATCHED,
     Observation, Record, Rules, Symptom, check, gaps, provisional, recovery, rows, services, starvation,
-    tolerance, tolerate, trials,
+    timing, tolerance, tolerate, trials,
 };
 
 const REMOTE_NODES: &str = "stalls were measured only for the harness, and not on the machines of the nodes";
@@ -49,7 +49,9 @@ pub fn judge(run: &CheckedRun, control_run: Option<&RunVerdict>) -> RunVerdict {
     }
     verdict.notes.splice(..0, info.expectation(verdict.status));
     verdict.untested_faults = untested::of_run(&verdict, &record.untested);
-    verdict.info.run = Some(folder.path().display().to_string());
+    let path = folder.path().display().to_string();
+    verdict.info.retry = run.facts.retry_command(&path).filter(|_| verdict.status == Status::Invalid);
+    verdict.info.run = Some(path);
     with_figures(verdict, run).with_names(rules.names.clone())
 }
 
@@ -138,6 +140,7 @@ pub(crate) fn decide(
     record.notes.extend(allowed_exits(&tolerated_failures));
     problems.extend(gaps::report(&mut record, rules));
     record.notes.extend(stall_note(rules, &record));
+    record.notes.extend(timing::notes(rules, &record));
     checkers.extend(rows::of_checks(record.checks, if rules.is_program { MAX_MATCHED } else { MAX_KEPT }));
     if checkers.iter().any(|row| row.valid == Validity::Invalid) {
         record.notes.retain(|note| note.kind != NoteKind::LittleTested);

@@ -24,6 +24,7 @@ pub mod recovery;
 mod rows;
 mod tolerance;
 mod starvation;
+mod timing;
 mod figures;
 mod gaps;
 #[cfg(feature = "live")]
@@ -46,7 +47,7 @@ pub use failure::{Failure, RECOVERY_CHECK};
 pub use incident::Incident;
 pub use judge::{judge, judge_history, without_facts};
 pub use observation::{DeadlineKind, InjectedFault, Late, Observation, OtherCause, Symptom, Work};
-pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, Record};
+pub use record::{BrokenInvariant, Check, CheckResult, Facts, MAX_KEPT, MAX_TRIES, Record, Retry};
 pub use rows::INVARIANTS;
 pub use rules::{Guarantees, Rules};
 pub use threads::Threads;

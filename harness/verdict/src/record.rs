@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::recovery::Tally;
 use rashomon_core::{
-    Anomaly, Assertion, Class, FaultKind, Kind, Link, NodeId, Op, Process, Stalls, Time, Verdict,
+    Anomaly, Assertion, Class, FaultId, FaultKind, Kind, Link, NodeId, Op, Process, Stalls, Time, Verdict,
 };
-use rashomon_plan::Learned;
+use rashomon_plan::{Learned, PlannedTime};
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
 use rashomon_results::{
@@ -20,6 +20,9 @@ use crate::{Incident, InjectedFault, Late, MAX_MATCHED, Observation, Rules, Work
 
 /// Maximum number of violations kept per check.
 pub const MAX_KEPT: usize = 20;
+/// Maximum number of runs of a command that repeats a failure. A failure that shows in every third run is then
+/// missed less than 2% of the time.
+pub const MAX_TRIES: u32 = 10;
 
 /// Everything that the verdict on a run depends on, apart from the history, the samples of recoveries and the
 /// logs of the nodes.
@@ -45,9 +48,34 @@ pub struct Facts {
     pub clusters: Vec<Option<String>>,
     /// The command that repeats each trial that can run alone.
     pub trial_commands: BTreeMap<String, String>,
+    /// How to repeat a violation that may depend on chance. `None` if the run's own command is enough.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Retry>,
+}
+
+/// The way to repeat a run with real processes that is most likely to fail again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Retry {
+    /// The plan says which faults come when, so the same command has the same faults.
+    SameCommand,
+    /// The run has chosen its faults, so only a replay has the same.
+    Replay,
 }
 
 impl Facts {
+    /// The command that tries several times to repeat a violation of the run in `folder`.
+    pub(crate) fn retry_command(&self, folder: &str) -> Option<String> {
+        let command = self.info.command.as_deref()?;
+        let once = match self.retry? {
+            Retry::SameCommand => command.to_owned(),
+            Retry::Replay => {
+                format!("{} test --replay {}", command.split(' ').next()?, shlex::try_quote(folder).ok()?)
+            }
+        };
+        Some(format!("{once} --times {MAX_TRIES} --until-failure"))
+    }
+
     /// Corrects facts from a file. It has only the names of faults, so a custom `kill` was read as the
     /// built-in kind, which has other rules.
     pub fn with_custom_faults(mut self) -> Facts {
@@ -127,6 +155,13 @@ pub struct Record {
     pub has_failed: bool,
     /// The faults, in the order of their injection.
     pub faults: Vec<InjectedFault>,
+    /// The times that a script or a recording has planned for those faults.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub planned_times: Vec<(FaultId, PlannedTime)>,
+    /// The names of the kinds that the user has asked for, and that neither this run nor another run of its
+    /// search has injected.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_kinds: Vec<String>,
     /// When the adaptive nemesis found the system healthy between two trials.
     pub recovery_checks: Vec<Time>,
     /// The times in which a program served no read, or no write.

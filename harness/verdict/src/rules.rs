@@ -37,6 +37,12 @@ pub struct Rules {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) skipped_invariants: Vec<String>,
     pub(crate) settle: Duration,
+    /// The time limit, if the user has set it and the clients should stop there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) time_limit: Option<Duration>,
+    /// Whether the times that the user has set count active time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) stretch: bool,
     pub(crate) is_program: bool,
     pub(crate) is_durable: bool,
     /// Whether a fault or a scenario may end a process.
@@ -93,6 +99,9 @@ impl Rules {
                 .map(|one| one.name.to_owned())
                 .collect(),
             settle: system.settle,
+            // The clients of a measured run go on until the system has recovered.
+            time_limit: (plan.clocks.is_time_limit_set && plan.measure.is_none()).then_some(plan.time_limit),
+            stretch: plan.clocks.stretch,
             is_program: system.kind.is_program(),
             is_durable: system.durable,
             may_restart: !plan.scenarios.is_empty()

@@ -161,7 +161,7 @@ fn properties(info: &RunInfo) -> Properties {
 }
 
 fn of_suite(result: &Case) -> TestCase {
-    let command = result.info.command.as_ref().map(|command| format!("repeat it with: {command}\n"));
+    let command = result.info.again().map(|command| format!("repeat it with: {command}\n"));
     let text = format!("{}\n{}", result.summary, command.as_deref().unwrap_or_default());
     let outcome = match result.status {
         Status::Valid => Outcome::Success,

@@ -70,7 +70,7 @@ pub fn render(suite: &Suite) -> String {
                 text(&describe::shortened(&case.summary, 200))
             },
             describe::span(Duration::from_secs_f64(case.info.seconds)),
-            case.info.command.as_deref().map(code).unwrap_or_default()
+            case.info.again().map(code).unwrap_or_default()
         );
     }
     if suite.cases.len() > CASES {

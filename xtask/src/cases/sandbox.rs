@@ -70,6 +70,8 @@ impl Sandbox {
         variables.insert("attempt".to_owned(), retry::attempt().to_string());
         let mut env = expand(&fixture.env, &variables)?;
         env.insert("NO_COLOR".to_owned(), "1".to_owned());
+        // Other cases run beside this one.
+        env.entry("RASHOMON_STRETCH".to_owned()).or_insert("1".to_owned());
         if !test.tags.contains(&Tag::Compiles) {
             // A compiler would starve the cases that run beside this one.
             env.insert("RUSTC".to_owned(), "false".to_owned());

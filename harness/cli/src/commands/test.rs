@@ -193,6 +193,7 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
         let mut plan = select_trials(scheduled(&schedule), &arguments.only)?;
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
+        plan.clocks.stretch = flags.fields.stretch || plan::stretches_by_default();
         let command = plan::command_as_given("test", &plan, flags) + full_length;
         return Ok(repeated(arguments, plan, &command));
     }

@@ -48,6 +48,7 @@ impl PlanRequest {
             }
         }
         let mut flags = arguments.fields.clone();
+        flags.stretch |= environment == Environment::Processes && stretches_by_default();
         let system = flags.system.as_deref().or_else(|| file.as_ref()?.0.system.as_deref());
         let is_program = system.is_some_and(registry::is_program);
         if let Some(name) = system.filter(|_| is_program && environment == Environment::Simulation) {
@@ -194,7 +195,7 @@ fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc
 
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
 ///
-/// Flags may name its system and a fabric. The schedule defines everything else, including the seed.
+/// Flags may name its system, a fabric and `--stretch`. The schedule defines everything else, including the seed.
 pub(crate) fn read_schedule(
     arguments: &PlanArguments,
     has_many_seeds: bool,
@@ -209,10 +210,16 @@ pub(crate) fn read_schedule(
     }
     let mut others = PlanArguments { plan: None, ..arguments.clone() };
     others.fields.fabric = None;
+    others.fields.stretch = false;
     match others.words().first().map(String::as_str).or(has_many_seeds.then_some("--seeds")) {
         Some(flag) => Err(PlanError::of_flags(format!("{flag} cannot be used with the schedule {file}"))),
         None => Ok(Some(schedule)),
     }
+}
+
+/// Whether the environment asks for `--stretch`, as that of a shared machine may.
+pub(crate) fn stretches_by_default() -> bool {
+    std::env::var_os("RASHOMON_STRETCH").is_some_and(|value| !value.is_empty() && value != "0")
 }
 
 /// A seed for a run that is given none: the only random choice that is not derived from a seed.

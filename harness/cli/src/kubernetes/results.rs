@@ -40,11 +40,13 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
     }
     let is_single = results.suites.is_empty() && results.cases.len() == 1 && results.errors.is_empty();
     let mut suite = results.merge(task);
-    for run in suite.cases.iter_mut().filter_map(|case| case.info.run.as_mut()) {
-        *run = copy_run(Path::new(run), out).map_err(Error::msg)?.display().to_string();
-    }
-    for command in suite.cases.iter_mut().filter_map(|case| case.info.command.as_mut()) {
-        *command = task.with_local_paths(command);
+    for info in suite.cases.iter_mut().map(|case| &mut case.info) {
+        if let Some(run) = &mut info.run {
+            *run = copy_run(Path::new(run), out).map_err(Error::msg)?.display().to_string();
+        }
+        info.command = info.command.as_deref().map(|command| task.with_local_paths(command));
+        // That command names the folder in the pod.
+        info.retry = None;
     }
     // One shard may have found the seeded bug that another has missed.
     suite.notes.retain(|note| note.kind != NoteKind::Expectation);

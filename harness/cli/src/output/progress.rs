@@ -109,7 +109,9 @@ impl Status {
                 Kind::Ok => self.ok += 1,
                 Kind::Fail => self.fail += 1,
                 Kind::Info if op.process != rashomon_core::Process::Nemesis => self.info += 1,
-                Kind::Info | Kind::Invoke => {}
+                // The last tick may have come before the fault.
+                Kind::Info => self.now = op.time,
+                Kind::Invoke => {}
             },
             Event::Injected(id, kind, target) => drop(self.faults.insert(*id, format!("{kind} {target}"))),
             Event::Healed(id) => drop(self.faults.remove(id)),

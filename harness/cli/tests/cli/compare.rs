@@ -172,7 +172,7 @@ fn damage_beyond_the_promises_is_a_figure_and_no_bug() {
     assert_within(&runs[1], "lost_blocks", 0.0, 0.0);
     assert_eq!([&runs[0]["damaged"], &runs[1]["damaged"]], [true, false]);
     // Ceph promises to survive the wipe of one OSD, so its verdict counts.
-    for (target, is_beyond) in [("osd", false), ("all", true)] {
+    for (target, is_beyond) in [("osd-1", false), ("osd", true)] {
         let (_, runs, stderr) =
             compare(&format!("ceph --nemesis wipe --target {target} --rate 20 --fault-time 1s"));
         assert_eq!(runs[0]["beyond_promises"].is_string(), is_beyond, "{stderr}");

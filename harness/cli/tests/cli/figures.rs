@@ -132,7 +132,7 @@ fn figures_are_the_same_in_memory_in_a_folder_and_when_checked_again() {
 #[test]
 fn a_role_is_its_first_node_whatever_each_system_calls_it() {
     let folder = tempfile::tempdir().unwrap();
-    let runs = compare(folder.path(), "gfs hdfs --nemesis kill --target chunkserver,datanode -t 3s");
+    let runs = compare(folder.path(), "gfs hdfs --nemesis kill --target chunkserver-1,datanode-1 -t 3s");
     assert_eq!(runs.len(), 2);
     for (run, workload) in runs.iter().zip(["files", "append-only"]) {
         assert!(run["workload"] == workload && run["fault"] == "kill chunkserver/datanode", "{run}");

@@ -36,6 +36,7 @@ pub(crate) fn command_of(program: &Path, folder: &Path, arguments: &str) -> Comm
         command.arg("-n10").arg(program);
     }
     command.args(words).current_dir(folder).env("RUST_BACKTRACE", "0");
+    command.env("RASHOMON_STRETCH", "1");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }

@@ -93,7 +93,7 @@ impl Agenda {
         let mut agenda = Agenda {
             kinds: plan.kinds.clone(),
             max_down: plan.max_down,
-            options: options.clone(),
+            options: AdaptiveOptions { named: plan.named_kinds(), ..options.clone() },
             time_limit,
             budget_end: Time::MAX,
             is_last_run: false,
@@ -266,6 +266,11 @@ impl Agenda {
             self.queue.retain(|trial| *trial != LAST);
             return Some(LAST);
         }
+        if self.last.is_some()
+            && let Some(position) = self.queue.iter().position(|trial| self.is_first_of_named(trial))
+        {
+            return Some(self.queue.remove(position));
+        }
         let nodes = cluster.nodes.len();
         if !is_over
             && !spare.is_zero()
@@ -408,7 +413,10 @@ impl Agenda {
         let is_due = [FaultKind::Kill, FaultKind::Reset].iter().all(|kind| self.kinds.contains(kind))
             && self.options.only.is_empty()
             && self.last != Some(LAST)
-            && !self.queue.iter().any(|trial| matches!(trial, Trial::Round(_)))
+            && !self
+                .queue
+                .iter()
+                .any(|trial| matches!(trial, Trial::Round(_)) || self.is_first_of_named(trial))
             && self.left(now) > self.reserve() * (self.owed().len() as u32 + 1)
             && self.count(&Trial::ResetInRecovery)
                 < resets.saturating_mul(rounds::restarts(crashes, roles, self.is_long()));
@@ -435,6 +443,11 @@ impl Agenda {
         }
     }
 
+    /// Whether the user has named the kind of this trial, and that kind has had no trial in this run.
+    fn is_first_of_named(&self, trial: &Trial) -> bool {
+        trial.kind().is_some_and(|kind| self.options.named.contains(&kind) && self.pending.contains(&kind))
+    }
+
     /// Whether a trial of this kind is in the queue.
     fn plans(&self, kind: FaultKind) -> bool {
         self.queue.iter().any(|trial| trial.kind() == Some(kind))
@@ -451,7 +464,9 @@ impl Agenda {
     fn owed(&self) -> Vec<FaultKind> {
         let mut kinds = self.pending.clone();
         if self.is_end_of_search() {
-            kinds.retain(|kind| DEFAULT_KINDS.contains(kind) || kind.is_connection());
+            kinds.retain(|kind| {
+                DEFAULT_KINDS.contains(kind) || kind.is_connection() || self.options.named.contains(kind)
+            });
         }
         kinds
     }

@@ -50,8 +50,10 @@ impl Silence {
 impl Agenda {
     /// Takes the trials of silent nodes out of the queue, and returns those whose nodes have begun to talk.
     pub(super) fn postpone_silent(&mut self, roles: &Roles) {
-        // If partitions are all that was asked for, no other trial could use their time.
-        if self.kinds == [FaultKind::Partition] || !self.options.only.is_empty() {
+        // A partition that the user has named gets its first trial in any case. If partitions are all that
+        // was asked for, no other trial could use their time.
+        let is_owed = self.is_first_of_named(&Trial::Alone(FaultKind::Partition, None));
+        if is_owed || self.kinds == [FaultKind::Partition] || !self.options.only.is_empty() {
             self.silence.nodes.clear();
         }
         if !self.options.only.is_empty() {

@@ -72,8 +72,10 @@ impl Schedule {
             .collect();
         let end = history.ops().iter().map(|op| op.time).max().unwrap_or(Time::ZERO);
         let time_limit = end.since(Time::ZERO).max(plan.time_limit) + MARGIN;
+        // A schedule repeats its run exactly, so its faults keep their nodes.
+        let faults = recorded(entries).into_iter().map(|fault| RecordedFault { leader: None, ..fault });
         let plan = Plan {
-            nemesis: Nemesis::Recorded(recorded(entries)),
+            nemesis: Nemesis::Recorded(faults.collect()),
             time_limit,
             scenarios: Vec::new(),
             ..plan.clone()

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Fault, Target, Time, ToleranceRule};
-use rashomon_plan::{Nemesis, Plan};
+use rashomon_core::{Disruption, Fault, Stalls, Target, Time, ToleranceRule};
+use rashomon_plan::{Clocks, Nemesis, Plan};
 use rashomon_results::{Note, NoteKind, RunFolder, RunVerdict, ScheduleEntry, Status, StoreError};
 use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
@@ -33,13 +33,14 @@ pub(super) fn plan(
     let causes = || verdict.tolerated_failures.iter().filter(|used| !used.tolerance.spec().allows);
     let Some(earliest) = causes().map(|used| used.from).min() else { return Ok(None) };
     let Some(mut schedule) = folder.schedule()? else { return Ok(None) };
+    let stalls = if original.stretches_faults() { &verdict.stalls } else { &Stalls::NONE };
     let mut span = verdict.totals.tested_span();
     if let Some(first) = trials.iter().rfind(|trial| trial.from <= earliest && !trial.is_quiet) {
         schedule.entries.retain(|entry| entry.time >= first.from);
-        span.start = span.start.max(verdict.stalls.to_wall(verdict.stalls.to_active(first.from) - LEAD_TIME));
+        span.start = span.start.max(stalls.to_wall(stalls.to_active(first.from) - LEAD_TIME));
     }
-    rashomon_plan::replay::remove_stalls(&mut schedule.entries, &verdict.stalls);
-    let span = verdict.stalls.to_active(span.start)..verdict.stalls.to_active(span.end);
+    rashomon_plan::replay::remove_stalls(&mut schedule.entries, stalls);
+    let span = stalls.to_active(span.start)..stalls.to_active(span.end);
     let suspects: Vec<ToleranceRule> = causes().map(|used| used.tolerance).collect();
     Ok(Some(without(&suspects, original, span, &schedule.entries)))
 }
@@ -107,6 +108,7 @@ fn without(
     // This may exceed the original limit, if faults have waited for a recovery.
     plan.time_limit = tested + Duration::from_secs(1);
     plan.nemesis = Nemesis::Recorded(faults);
+    plan.clocks = Clocks { stretch: original.stretches_faults(), is_time_limit_set: true, ..plan.clocks };
     plan
 }
 

@@ -31,7 +31,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Connections, History, Invariant, NodeId, NodeNames, Roles, Time, Value, WorldError,
+    AnyProbe, Connections, History, Invariant, NodeId, NodeNames, Roles, Stalls, Time, Value, WorldError,
 };
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, secrets};
@@ -421,7 +421,8 @@ fn perform(
     let trials: BTreeSet<&String> = record.trials.iter().map(|trial| &trial.name).collect();
     let with_command = |name: &String| Some((name.clone(), settings.trial_command(&plan, folder, name)?));
     let trial_commands = trials.into_iter().filter_map(with_command).collect();
-    let facts = Facts { info, rules, record, trial_commands, ..Facts::default() };
+    let facts =
+        Facts { info, rules, record, trial_commands, retry: settings.retry(&plan), ..Facts::default() };
     Ok(Performed { plan, stored_plan, facts, failure, trace })
 }
 
@@ -459,7 +460,7 @@ fn execute(
     let verdict = RunVerdict { info: verdict.info.timed(begun.elapsed()), ..verdict };
     let (mut facts, history) = run.into_parts();
     trace.finish(&verdict, &history, &facts.record.faults);
-    facts.info = RunInfo { run: None, ..verdict.info.clone() };
+    facts.info = RunInfo { run: None, retry: None, ..verdict.info.clone() };
     // The observer has already seen the trials that passed.
     for (span, trial) in facts.record.trials.iter().zip(&verdict.trials) {
         if !span.has_passed || matches!(trial.status, TrialStatus::Failed | TrialStatus::Known) {
@@ -506,7 +507,8 @@ fn write_plan(plan: &Plan, command: &str, folder: &RunFolder) -> Result<Value, S
 
 /// The plan that injects the faults of a finished run at their times, and lasts as long.
 fn with_injected_faults(plan: Plan, record: &Record, folder: &RunFolder) -> Result<Plan, StoreError> {
-    let Record { stalls, totals, .. } = record;
+    let totals = &record.totals;
+    let stalls = if plan.clocks.stretch { &record.stalls } else { &Stalls::NONE };
     let mut entries = folder.schedule()?.map(|schedule| schedule.entries).unwrap_or_default();
     rashomon_plan::replay::remove_stalls(&mut entries, stalls);
     let faults = rashomon_plan::replay::recorded_since(&entries, stalls.active(Time::ZERO..totals.start));

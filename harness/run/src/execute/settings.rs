@@ -8,12 +8,9 @@ use rashomon_results::RunFolder;
 #[cfg(feature = "live")]
 use rashomon_system_file::KnownEntry;
 use rashomon_verdict::check::Limits;
+use rashomon_verdict::{MAX_TRIES, Retry};
 
 use crate::{Host, SearchRun, TimeBudget};
-
-/// Maximum number of runs of the command that repeats a failed trial. A failure that shows in every third run
-/// is then missed less than 2% of the time.
-const MAX_TRIES: u32 = 10;
 
 /// The settings of a run that are not stored in its plan.
 #[derive(Clone, Debug, Default)]
@@ -78,6 +75,16 @@ impl Settings {
             shlex::try_join([program, "test", "--plan", file.to_str()?, "--only", trial]).ok()
         })?;
         Some(format!("{once} --seeds {MAX_TRIES} --until-failure"))
+    }
+
+    /// How to repeat a violation of a test or a search. Other commands offer only themselves.
+    pub(super) fn retry(&self, plan: &Plan) -> Option<Retry> {
+        let has_random_faults = plan.nemesis.random().is_some() && !plan.kinds().is_empty();
+        if self.search.is_some() || self.selects_trials && has_random_faults {
+            Some(Retry::Replay)
+        } else {
+            self.selects_trials.then_some(Retry::SameCommand)
+        }
     }
 
     /// The `[[known]]` entries that apply to a run.

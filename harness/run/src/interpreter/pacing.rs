@@ -3,9 +3,10 @@
 //! The checks after the last trial are never cut short. So the run measures how long they will take, and
 //! reserves that time before each trial.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_core::Time;
+use rashomon_core::{FaultKind, Time};
 use rashomon_plan::Learned;
 use rashomon_verdict::Record;
 
@@ -94,6 +95,15 @@ impl Pacing {
         self.search.as_ref()?.exchange(own(), self.overhead)
     }
 
+    /// Passes the kinds of fault that this run has injected to the search. Returns those of all its runs.
+    pub(super) fn share_injections(&self, record: &Record) -> BTreeSet<FaultKind> {
+        let own = record.faults.iter().map(|fault| fault.kind).collect();
+        match &self.search {
+            Some(search) => search.share_injections(own),
+            None => own,
+        }
+    }
+
     /// Counts a request that was answered without a fault.
     pub(super) fn observe_answer(&mut self, completed: &Completed) {
         self.requests.add(completed);
@@ -178,6 +188,7 @@ impl Pacing {
         work: &FinalWork,
     ) -> Option<Pace> {
         let left = self.budget.for_estimates().left()?;
+        self.share_injections(record);
         let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
         let reserve = self.reserve(elapsed, work);
         self.reserved = reserve.after(elapsed);

@@ -123,17 +123,17 @@ fn faults_of_a_minority_never_take_a_quorum_away() {
 }
 
 #[test]
-fn a_list_is_the_pool_of_a_search() {
+fn each_run_of_a_search_has_the_named_faults_and_chooses_among_the_others() {
     crate::register_systems();
     let drawn = |list, seed| {
         let faults = Faults { kinds: rashomon_plan::parse_kinds(list, &[]).ok(), ..Faults::default() };
         let plan = |base| Plan::assemble(file(r#""nodes": 3"#), None, base, faults.clone(), seed).unwrap();
         plan(Some(draw_for(&plan(None), Environment::Simulation, None)))
     };
-    let sets: std::collections::BTreeSet<_> = (0..30).map(|seed| drawn("loss,kill", seed).kinds()).collect();
-    let kill = FaultKind::Kill;
+    let runs_with = |list, kind| (0..30).filter(|seed| drawn(list, *seed).kinds().contains(&kind)).count();
     let power_off = FaultKind::PowerOff;
-    assert_eq!(sets, [[kill].into(), [kill, FaultKind::Loss].into()].into());
+    assert_eq!([runs_with("loss,kill", FaultKind::Loss), runs_with("all,loss", FaultKind::Loss)], [30, 30]);
+    assert!((1..30).contains(&runs_with("all", FaultKind::Loss)));
     assert!((0..30).all(|seed| !drawn("all,-clock", seed).kinds().contains(&FaultKind::Clock)));
     assert!((0..30).all(|seed| drawn("all", seed).kinds().contains(&FaultKind::Membership)));
     let injected: Vec<_> = check(&drawn("power-off", 1)).coverage.iter().map(|fault| fault.kind).collect();

@@ -54,6 +54,16 @@ pub(crate) fn disturbed_scenario(flaw: Option<Flaw>) -> impl Strategy<Value = Sc
         .prop_map(|(scenario, disturbance)| Scenario { disturbance: Some(disturbance), ..scenario })
 }
 
+/// A machine that is busy or frozen at some time of a short run, or slow to carry out faults.
+pub(crate) fn stalls() -> impl Strategy<Value = Disturbance> {
+    let span = || ((0..40_000_u64).prop_map(millis), (1500..60_000_u64).prop_map(millis));
+    prop_oneof![
+        span().prop_map(|(at, length)| Disturbance::Freeze { at, length }),
+        (span(), 2..12_u32).prop_map(|((at, length), factor)| Disturbance::Busy { at, length, factor }),
+        (50..3000_u64).prop_map(|delay| Disturbance::SlowFaults(millis(delay))),
+    ]
+}
+
 /// The layouts and workloads in which a flaw can happen.
 fn designs(flaw: Option<Flaw>) -> Vec<(Layout, Workload)> {
     use Layout::{Balanced, Queue, Replicas, Single, Tiers};

@@ -27,6 +27,7 @@ mod health;
 mod backlog;
 mod trials;
 mod time;
+mod schedule;
 mod regressions;
 
 #[path = "../../../../checkers/tests/checkers/cases.rs"]

@@ -39,7 +39,7 @@ fn card(group: &FindingGroup<'_>) -> Markup {
                 dd {
                     (link(simplest))
                     @if let Some(workload) = &simplest.info.workload { ", " (clean(workload, 60)) }
-                    @if let Some(command) = &simplest.info.command { br; code { (clean(command, 1000)) } }
+                    @if let Some(command) = simplest.info.again() { br; code { (clean(command, 1000)) } }
                 }
                 @if !others.is_empty() {
                     dt { "other runs" }

@@ -258,7 +258,7 @@ fn verdict(parts: &Parts<'_>, operations: &Operations) -> Markup {
                 (findings(verdict))
                 // If the page begins with a finding, the table of checkers would only repeat it.
                 @if verdict.story().is_none() { (checkers(verdict, checks(&verdict.checkers))) }
-                @if let Some(command) = verdict.trial_command().or(verdict.info.command.as_deref()) {
+                @if let Some(command) = verdict.again() {
                     div.command { code { (describe::clean(command, 4096)) } button type="button" data-copy { "Copy" } }
                 }
             } @else {

@@ -86,6 +86,9 @@ pub struct MeasuredRun {
     /// Path of the report, relative to the folder of the comparison.
     pub(crate) report: Option<String>,
     pub(crate) starved: bool,
+    /// The times of the plan that the run has not kept, each as a sentence.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) deviations: Vec<String>,
     /// The metrics and the figures, by their keys.
     #[serde(rename = "measurement")]
     pub(crate) readings: BTreeMap<String, Reading>,
@@ -102,6 +105,7 @@ impl MeasuredRun {
             verdict.coverage.is_empty() || verdict.coverage.iter().any(|fault| fault.injected > 0);
         let measurement = *verdict.measurement.clone().unwrap_or_default();
         let beyond_promises = damage::note(&verdict);
+        let deviations = verdict.notes.iter().filter(|note| note.kind == crate::NoteKind::Deviation);
         let complete = had_fault && !verdict.ended.is_aborted();
         MeasuredRun {
             promises: Vec::new(),
@@ -121,6 +125,7 @@ impl MeasuredRun {
             complete,
             report: folder.map(|folder| format!("{}/report.html", folder.display())),
             starved: measurement.starved,
+            deviations: deviations.map(|note| note.text.clone()).collect(),
             readings: measurement.all().map(|measured| (measured.quantity.key, measured.reading)).collect(),
             labels: measurement.labels.clone(),
             measurement,

@@ -20,6 +20,7 @@ impl Comparison {
             self.runs.iter().filter_map(|run| run.beyond_promises.as_ref()).collect();
         remarks.extend(beyond.into_iter().map(|reason| format!("Beyond the promises: {reason}.")));
         remarks.extend(self.weak_numbers());
+        remarks.extend(self.deviations());
         remarks.extend(self.growing_queues());
         remarks.extend(self.failures());
         remarks
@@ -148,6 +149,23 @@ impl Comparison {
             );
         }
         remarks
+    }
+
+    /// Says for each column in how many runs a fault has not kept its times, with an example.
+    fn deviations(&self) -> Vec<String> {
+        let remark = |runs: Vec<&MeasuredRun>| {
+            let deviating: Vec<_> = runs.iter().filter(|run| !run.deviations.is_empty()).collect();
+            let first = deviating.first()?;
+            Some(format!(
+                "{} did not keep the planned times in {} of {} runs, which affects its numbers. With seed {}, {}.",
+                self.subject(&first.condition),
+                deviating.len(),
+                runs.len(),
+                first.seed,
+                describe::clean(&first.deviations.join(", and "), 300)
+            ))
+        };
+        self.columns().into_iter().filter_map(remark).collect()
     }
 
     fn growing_queues(&self) -> Vec<String> {

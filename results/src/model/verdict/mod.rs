@@ -173,6 +173,10 @@ pub struct RunInfo {
     pub run: Option<String>,
     /// The command that repeats the run.
     pub command: Option<String>,
+    /// For a violation with real processes, which may depend on chance: a command that tries several times
+    /// with the same faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<String>,
     /// The start time in UTC, in RFC 3339 format.
     pub started: Option<String>,
     /// The total duration in seconds of real time.
@@ -180,6 +184,11 @@ pub struct RunInfo {
 }
 
 impl RunInfo {
+    /// The command that is most likely to give the same result.
+    pub(crate) fn again(&self) -> Option<&str> {
+        self.retry.as_deref().or(self.command.as_deref())
+    }
+
     /// The version of a system that does not come with Rashomon.
     pub(crate) fn own_version(&self) -> Option<&str> {
         self.system_version.as_deref().filter(|version| *version != env!("CARGO_PKG_VERSION"))
@@ -366,8 +375,13 @@ impl RunVerdict {
         self.findings.first().filter(|finding| finding.status() == Status::Invalid)
     }
 
+    /// The command that is most likely to give the same result.
+    pub(crate) fn again(&self) -> Option<&str> {
+        self.trial_command().or(self.info.again())
+    }
+
     /// The command that runs only the trial with all suspects of the headline, if that trial can run alone.
-    pub(crate) fn trial_command(&self) -> Option<&str> {
+    fn trial_command(&self) -> Option<&str> {
         let suspects = &self.story()?.blame.as_ref().filter(|blame| !blame.suspects.is_empty())?.suspects;
         let mut own = self.trials.iter().filter(|trial| trial.run.is_none() || trial.run == self.info.run);
         let failed = own.find(|trial| trial.status == TrialStatus::Failed && trial.has_all(suspects))?;

@@ -112,6 +112,8 @@ pub enum NoteKind {
     Repeated,
     /// How much time the machine has taken from the system, and what was measured.
     Stalls,
+    /// A time of the plan was not kept, or a replay could not hit the same role.
+    Deviation,
     /// A search took longer than its budget.
     Budget,
     /// Other clusters of the search were running on the machine at the same time as the one with a violation.
@@ -142,6 +144,7 @@ impl NoteKind {
             | NoteKind::Expectation
             | NoteKind::BeyondPromises
             | NoteKind::ProgressNotPromised
+            | NoteKind::Deviation
             | NoteKind::Budget => true,
             // What a verdict without a violation does not cover.
             NoteKind::Scope

@@ -40,7 +40,7 @@ impl<'a> Shown<'a> {
 
     /// The command that repeats the failed trial, or else the whole run.
     pub(super) fn command(&self) -> Option<String> {
-        let command = self.verdict.trial_command().or(self.verdict.info.command.as_deref());
+        let command = self.verdict.again();
         // A recorded history has no run to repeat.
         let plan = PlanView::new(self.plan?);
         command.map(str::to_owned).or_else(|| plan.command())

@@ -87,7 +87,7 @@ impl Page {
             self.bullet(&label, &format!("{text} ({})", occurrences(cases[0], group)));
             self.place("reason", finding.known.as_ref().map(EntryInfo::reason_line));
             if finding.known.is_none() && !is_example(cases[0]) {
-                self.place("again", cases[0].info.command.as_ref());
+                self.place("again", cases[0].info.again());
             }
         }
         // List the runs that tested too little only if they may be the reason for the unknown verdict.
@@ -99,7 +99,7 @@ impl Page {
         others.sort_by_key(|case| (case.vacuous, Reverse(case.valid)));
         for case in others.iter().take(limit) {
             self.bullet("", &format!("{}: {}", case.name, case.summary));
-            self.place("again", case.info.command.as_ref());
+            self.place("again", case.info.again());
         }
         match groups.len().saturating_sub(limit) + others.len().saturating_sub(limit) {
             0 => {}

@@ -101,6 +101,11 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         has_drawn_faults: false,
         workload: known.name.to_owned(),
         time_limit: arguments.time_limit,
+        clocks: rashomon_plan::Clocks {
+            stretch: crate::input::plan::stretches_by_default(),
+            is_time_limit_set: true,
+            is_interval_set: true,
+        },
         rate: arguments.rate,
         concurrency: arguments.concurrency.clients(nodes.len()),
         isolation: arguments.consistency_models,

@@ -8,8 +8,8 @@ use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::{Judgement, Timeline};
 use rashomon_core::rpc::Body;
 use rashomon_core::{
-    AnyProbe, Call, Cluster, Deadline, Disruption, Event, Fallback, Fault, FaultId, Inspection, NodeId,
-    Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
+    ActiveClock, AnyProbe, Call, Cluster, Deadline, Disruption, Event, Fallback, Fault, FaultId, Inspection,
+    NodeId, Outcome, Reason, ReasonKind, Roles, Stalls, Time, Violation, World, WorldError,
 };
 use rashomon_nemesis::{Attempt, FaultCommand, FaultScheduler, planned};
 use rashomon_plan::Plan;
@@ -225,11 +225,16 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    // Wait. `run_clients` is the main loop. All durations are active time.
+    // Wait. `run_clients` is the main loop. Durations are active time, except in `scheduled`.
 
     /// The deadline after `length` of active time from `start`.
     pub(crate) fn deadline(&self, start: Time, length: Duration) -> Deadline {
         self.reporter.clock.deadline(start, length)
+    }
+
+    /// The deadline for a time that the user has set. It is on the wall clock, unless the plan `stretches` it.
+    pub(crate) fn scheduled(&self, start: Time, length: Duration, stretches: bool) -> Deadline {
+        if stretches { self.deadline(start, length) } else { ActiveClock::default().deadline(start, length) }
     }
 
     /// The active time since `start`.

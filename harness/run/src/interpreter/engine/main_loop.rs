@@ -32,7 +32,18 @@ impl Interpreter<'_> {
     /// Runs the workload and the nemesis for this much active time, or until the watcher is done. A
     /// recovery check follows each trial, and may take longer.
     pub(crate) fn run_clients(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
-        let end = self.deadline(self.now(), duration);
+        self.run_clients_until(&self.deadline(self.now(), duration), watcher)
+    }
+
+    /// Like [`Self::run_clients`], for a part of the time limit. It counts on the clock of that limit.
+    pub(super) fn run_clients_as_planned(&mut self, duration: Duration, watcher: &mut dyn Watcher) -> Step {
+        self.run_clients_until(
+            &self.scheduled(self.now(), duration, self.plan.stretches_time_limit()),
+            watcher,
+        )
+    }
+
+    pub(super) fn run_clients_until(&mut self, end: &Deadline, watcher: &mut dyn Watcher) -> Step {
         loop {
             if self.faults.scheduler.is(TrialState::AtRecoveryCheck) && !self.faults.is_stopped() {
                 self.check_can_continue()?;
@@ -41,7 +52,7 @@ impl Interpreter<'_> {
                 self.check_can_continue()?;
                 self.check_between_timed_faults()?;
             }
-            if self.step(&end, watcher)?.is_break() {
+            if self.step(end, watcher)?.is_break() {
                 return Ok(());
             }
         }

@@ -53,7 +53,7 @@ impl Interpreter<'_> {
         let is_all_steady = steady.is_some() && self.plan.kinds().is_empty();
         let result = match steady {
             Some(_) if is_all_steady => self
-                .run_clients(self.plan.time_limit, &mut ())
+                .run_clients_as_planned(self.plan.time_limit, &mut ())
                 .and_then(|()| self.await_calm(start, &self.deadline(self.now(), CALM), false)),
             Some(steady) => self.run_with_steady_state(start, steady, before),
             None => self.run_and_recover(),
@@ -80,8 +80,8 @@ impl Interpreter<'_> {
     /// Runs a measurement for `compare`: a steady state without faults, then the faults, then the recovery,
     /// all within the time limit.
     fn run_with_steady_state(&mut self, start: Time, steady: Duration, before: Usage) -> Step {
-        let end = self.deadline(start, self.plan.time_limit);
-        self.run_clients(steady.min(self.plan.time_limit), &mut ())?;
+        let end = self.scheduled(start, self.plan.time_limit, self.plan.stretches_time_limit());
+        self.run_clients_as_planned(steady.min(self.plan.time_limit), &mut ())?;
         // A system that falls behind without a fault will never catch up.
         let keeps_up = self.overdue() < steady / 4;
         let now = self.world.now();
@@ -91,13 +91,13 @@ impl Interpreter<'_> {
         }
         let is_over =
             |run: &Interpreter<'_>| run.faults.next_due().is_none() && run.faults.active().is_empty();
-        self.run_clients(end.left(self.now()), &mut until(is_over))?;
+        self.run_clients_until(&end, &mut until(is_over))?;
         self.run_until_recovered(&end, keeps_up)
     }
 
     /// Runs clients and faults until the time limit, heals the active faults, and waits for the recovery.
     fn run_and_recover(&mut self) -> Step {
-        self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
+        self.run_clients_as_planned(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
         self.faults.stop();
         for id in self.faults.active() {
             self.carry_out_beside(&FaultCommand::Heal { id }, Some(&mut ()))?;
@@ -115,8 +115,8 @@ impl Interpreter<'_> {
     }
 
     fn run_until_recovered(&mut self, end: &Deadline, must_catch_up: bool) -> Step {
-        self.run_clients(
-            end.left(self.now()),
+        self.run_clients_until(
+            end,
             &mut until(|run| !run.recovery.is_recovering(run.now(), Duration::ZERO)),
         )?;
         let reconnect =
@@ -131,7 +131,7 @@ impl Interpreter<'_> {
                 && run.measurement.meter.as_ref().is_some_and(|meter| meter.is_serving(run.now()))
                 && (!must_catch_up || run.overdue() < TICK)
         });
-        self.run_clients(end.left(self.now()), is_calm)
+        self.run_clients_until(end, is_calm)
     }
 
     /// For how long the next request has been due.

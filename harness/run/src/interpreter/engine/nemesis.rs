@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use rashomon_core::{Disruption, Time};
+use rashomon_core::{Disruption, Fault, Time};
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_plan::Nemesis;
 use rashomon_results::measurement::Recovery;
+use rashomon_verdict::Incident;
 use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
@@ -43,11 +44,8 @@ impl Interpreter<'_> {
             }
             let has_target = matches!(command, FaultCommand::Inject { .. });
             if let Some(command) = self.faults.admit(command, self.world) {
-                if has_target
-                    && let FaultCommand::Skip { .. } = command
-                    && let Some(trial) = self.reporter.record.trials.last_mut()
-                {
-                    trial.refused += 1;
+                if has_target && let FaultCommand::Skip { fault, .. } = &command {
+                    self.record_refusal(fault);
                 }
                 self.faults.release_disks_for(&command, self.world)?;
                 self.carry_out_beside(&command, clients.as_deref_mut())?;
@@ -59,6 +57,20 @@ impl Interpreter<'_> {
         self.record_new_trial(now);
         self.faults.membership.act(self.world);
         self.faults.breakpoints.replace(self.faults.scheduler.breakpoints(), self.world)
+    }
+
+    /// Records a fault that had a target, and was skipped nevertheless.
+    fn record_refusal(&mut self, fault: &Fault) {
+        if let Some(trial) = self.reporter.record.trials.last_mut() {
+            trial.refused += 1;
+        } else if self.plan.nemesis.random().is_none() {
+            let step = format!(
+                "a {} of the plan never fired: its nodes already had that fault, or the system does not \
+                 promise to survive it",
+                fault.kind()
+            );
+            self.incident(Incident::NeverFired { step });
+        }
     }
 
     /// Passes the calls between roles to the adaptive nemesis.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rashomon_core::recovery::Signal;
 use rashomon_core::{FaultKind, NodeId, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
+use rashomon_plan::Random;
 use rashomon_plan::scenarios::{Stage, stage};
 use rashomon_results::{Ended, Note, NoteKind};
 use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
@@ -50,6 +51,10 @@ impl Interpreter<'_> {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
         record.remaining_trials = trials.remaining;
+        let injected = self.pacing.share_injections(record);
+        let named = self.plan.nemesis.random().map(Random::named_kinds).unwrap_or_default();
+        record.missing_kinds =
+            named.iter().filter(|kind| !injected.contains(kind)).map(ToString::to_string).collect();
         record.silent = silent_connections(self.world);
         record.note_hung_calls(self.world.now(), self.baseline.recovery_timeout);
         record.totals.leader_changes = self.faults.leader_changes();
@@ -142,6 +147,7 @@ impl Interpreter<'_> {
             (None, None) => self.run_to_time_limit(),
         };
         self.reporter.record.totals.tested = self.world.now().since(start).into();
+        self.faults.report_plan(&mut self.reporter.record);
         let served = self.reporter.record.totals.served;
         let result = result.and_then(|()| self.check_after_last_fault());
         self.reporter.record.totals.served = served;
@@ -149,6 +155,7 @@ impl Interpreter<'_> {
         if matches!(result, Ok(()) | Err(Halt::Ended(Ended::Complete))) {
             let seen = Seen {
                 time_limit: self.plan.time_limit,
+                is_complete: result.is_err(),
                 events: &|on| self.observation.events.describe(on),
                 points: &|point: &Point| seen_instead_of(&self.reporter.record, point),
             };
@@ -162,14 +169,14 @@ impl Interpreter<'_> {
     /// Runs the workload until the time limit. The time that the plan's faults have waited does not count.
     fn run_to_time_limit(&mut self) -> Step {
         let mut added = Duration::ZERO;
-        self.run_clients(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
+        self.run_clients_as_planned(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
         loop {
             let more = self.faults.scheduler.waited(self.world.now()).saturating_sub(added);
             if more.is_zero() {
                 return Ok(());
             }
             added += more;
-            self.run_clients(more, &mut ())?;
+            self.run_clients_as_planned(more, &mut ())?;
         }
     }
 

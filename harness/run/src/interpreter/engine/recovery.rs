@@ -70,7 +70,7 @@ impl Interpreter<'_> {
         let verify = if self.faults.active_mild_fault().is_some() { Verify::Skip } else { Verify::Due };
         self.check_recovery(verify)?;
         self.resume_work()?;
-        self.faults.go_on(self.world.now(), &self.stalls());
+        self.faults.go_on(self.world.now());
         Ok(())
     }
 

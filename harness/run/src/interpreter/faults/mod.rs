@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use rashomon_core::{
     AnyProbe, Cluster, Disruption, Downtime, Family, Fault, FaultId, FaultKind, Link, NodeId, Outcome, Point,
-    Roles, Skew, Stalls, Target, Time, World,
+    Roles, Skew, Target, Time, World,
 };
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
-use rashomon_results::{ScheduleEntry, Tries, UntestedFault, disruption};
-use rashomon_verdict::{InjectedFault, Record};
+use rashomon_results::{Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disruption};
+use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
 
 use breakpoints::Breakpoints;
 use membership::Membership;
@@ -283,12 +283,17 @@ impl Faults {
 
     /// Lets the nemesis go on after [`Self::stop`]. If a command has become due meanwhile, the rest of the
     /// plan is postponed by as much.
-    pub(super) fn go_on(&mut self, now: Time, stalls: &Stalls) {
+    pub(super) fn go_on(&mut self, now: Time) {
         assert!(self.stopped, "the nemesis goes on while it is running");
         self.stopped = false;
-        if let Some(due) = self.scheduler.next_due() {
-            self.scheduler.postpone(stalls.active(due..now));
-        }
+        self.scheduler.postpone(now);
+    }
+
+    /// Records what a script or a recording has planned, and where the faults had to hit other nodes.
+    pub(super) fn report_plan(&self, record: &mut Record) {
+        record.planned_times = self.scheduler.planned_times().to_vec();
+        let deviations = self.scheduler.deviations().iter().take(MAX_KEPT);
+        record.notes.extend(deviations.map(|text| Note::new(NoteKind::Deviation, text.clone())));
     }
 
     /// Lets random faults begin again, after all were healed. Returns false if the plan has none.
@@ -332,9 +337,7 @@ impl Faults {
     /// The nemesis's commands for now.
     pub(super) fn due(&mut self, now: Time, world: &mut dyn World) -> Vec<FaultCommand> {
         let running = world.running();
-        // The adaptive nemesis waits for the successor of a dead leader, and must not mistake an earlier
-        // leader for the successor.
-        let leader = self.leader(if self.scheduler.has_trials() { &self.nodes } else { &running });
+        let leader = self.leader(if self.scheduler.awaits_new_leaders() { &self.nodes } else { &running });
         let stand_in = || self.has_stand_in_leader.then(|| self.roles.fault_targets().first().copied())?;
         let leader = leader.or_else(stand_in);
         let is_settled = self.ending.is_empty() && self.membership.is_settled();

@@ -214,7 +214,8 @@ impl Shell {
                 self.print(&text.unwrap_or_default());
             }
             Command::Sleep(time) => {
-                self.wait(run, time, |_| false)?;
+                let end = run.scheduled(run.now(), time, run.plan().clocks.stretch);
+                self.wait(run, Duration::MAX, |run| end.has_passed(run.now()))?;
             }
             Command::Client(thread) => self.client = thread,
             Command::Wait => {

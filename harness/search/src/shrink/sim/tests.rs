@@ -114,6 +114,7 @@ fn a_fault_that_does_not_matter_is_left_out() {
     let target = Target::Nodes(vec![NodeId(2)]);
     let added = RecordedFault {
         point: None,
+        leader: None,
         id: Some(9_999),
         at: current.plan.time_limit / 2,
         until: Some(current.plan.time_limit / 2),

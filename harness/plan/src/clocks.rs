@@ -1,0 +1,67 @@
+//! Which times of a plan run on the wall clock, and which count active time.
+//!
+//! The timers of a program run on the wall clock, so a partition of 2 s that lasts 8 s is another experiment.
+//! What the user schedules therefore runs on the wall clock too. Lengths that Rashomon chooses *stretch*: they
+//! count active time, so that a busy machine tests as much as a calm one.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Faults, Nemesis, Plan, PlanFile};
+
+/// A scheduled time counts as kept if the real one differs by at most this.
+pub const TIME_TOLERANCE: Duration = Duration::from_millis(100);
+
+/// What decides the clock of each time in a plan.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clocks {
+    /// Whether all times count active time, also those that the user has set.
+    pub stretch: bool,
+    /// Whether the user has set the time limit.
+    pub is_time_limit_set: bool,
+    /// Whether the user has set the interval of random faults.
+    pub is_interval_set: bool,
+}
+
+impl Clocks {
+    /// `asked` and `faults` hold only what the user has set.
+    pub(crate) fn of(asked: &PlanFile, faults: &Faults) -> Clocks {
+        let of_file = asked.nemesis.as_ref().and_then(|nemesis| nemesis.random()?.interval());
+        Clocks {
+            stretch: asked.stretch,
+            is_time_limit_set: asked.time_limit.is_some(),
+            is_interval_set: faults.interval.is_some() || of_file.is_some() && faults.kinds.is_none(),
+        }
+    }
+}
+
+/// A time that a script or a recording gives one of its faults. Moments count from the start of the clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PlannedTime {
+    /// When the fault should begin.
+    Start(#[serde(with = "humantime_serde")] Duration),
+    /// How long the fault should last.
+    Length(#[serde(with = "humantime_serde")] Duration),
+    /// When the fault should be healed.
+    End(#[serde(with = "humantime_serde")] Duration),
+}
+
+impl Plan {
+    /// Whether the time limit counts active time.
+    pub fn stretches_time_limit(&self) -> bool {
+        self.clocks.stretch || !self.clocks.is_time_limit_set
+    }
+
+    /// Whether the times of faults count active time.
+    pub fn stretches_faults(&self) -> bool {
+        match &self.nemesis {
+            Nemesis::Script(_) | Nemesis::Recorded(_) => self.clocks.stretch,
+            Nemesis::Random(random) if random.adaptive().is_some() => true,
+            Nemesis::Random(_) if self.clocks.is_interval_set => self.clocks.stretch,
+            // The default interval lets each kind of fault fit into the time limit, so it needs the same clock.
+            Nemesis::Random(_) => self.stretches_time_limit(),
+        }
+    }
+}
