@@ -39,7 +39,7 @@ pub use reply::beginning;
 pub use requests::ANY_FIELD;
 pub use server::{Endpoint, NewSocket, PendingAttempt};
 pub use shared_state::SharedState;
-pub use template::{Template, plain, split_command};
+pub use template::{Template, join_command, plain, quoted, split_command};
 pub use timeout::{TimeLeft, within};
 pub use tls::Tls;
 pub use value_size::{DamagedValue, ValueSize};

@@ -157,6 +157,27 @@ pub fn split_command(text: &str) -> Result<Vec<String>, TemplateError> {
     if words.is_empty() { Err(TemplateError("it is empty".to_owned())) } else { Ok(words) }
 }
 
+/// The reverse of [`split_command`]: a command that a shell splits into exactly these words.
+pub fn join_command<T: AsRef<str>>(words: impl IntoIterator<Item = T>) -> String {
+    words.into_iter().map(|word| quoted(word.as_ref())).collect::<Vec<_>>().join(" ")
+}
+
+/// Quotes a word for the shell, if necessary.
+pub fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "+-./:@_,=%".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", within_quotes(word))
+    }
+}
+
+/// A text as it appears in a [`quoted`] word. It does not depend on the rest of the word, so that a secret
+/// can still be found there.
+pub(crate) fn within_quotes(text: &str) -> String {
+    text.replace('\'', r"'\''")
+}
+
 /// The name in a placeholder such as `{value:text}`.
 fn without_format(placeholder: &str) -> &str {
     placeholder.strip_suffix(":text").unwrap_or(placeholder)
@@ -213,6 +234,27 @@ mod tests {
         assert_eq!(json("{value:text}"), json!("3"));
         assert_eq!(json("v{value}"), json!("v3"));
         assert_eq!(json(""), json!(""));
+    }
+
+    #[test]
+    fn only_words_that_a_shell_would_change_are_quoted() {
+        assert_eq!(
+            join_command(["a=1,2", "my run", "it's", "$HOME", ""]),
+            r"a=1,2 'my run' 'it'\''s' '$HOME' ''"
+        );
+    }
+
+    #[test]
+    fn a_quoted_secret_is_still_redacted() {
+        crate::secrets::hide("QUOTED", "it's $ecret");
+        assert_eq!(crate::secrets::redact(&quoted("--key=it's $ecret")), "'--key={env.QUOTED}'");
+    }
+
+    proptest! {
+        #[test]
+        fn a_joined_command_splits_into_its_words(words in prop::collection::vec("[ -~\n]{0,6}", 1..4)) {
+            prop_assert_eq!(split_command(&join_command(&words)).unwrap(), words);
+        }
     }
 
     #[test]

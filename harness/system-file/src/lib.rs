@@ -48,7 +48,7 @@ pub use image::{ExportImage, HealthCheck, Image, ImageConfig, check_engine};
 pub use installation::local_command;
 pub use localhost::{SharedPorts, shared_ports};
 pub use rashomon_adapters::fields::ProgramError;
-pub use rashomon_adapters::{ClientProtocol, ValueSize, plain, secrets};
+pub use rashomon_adapters::{ClientProtocol, ValueSize, join_command, plain, quoted, secrets};
 pub use sources::{Sources, relative};
 pub use templates::{FileTemplate, RenderedFile, example_addresses};
 pub use user::User;

@@ -18,7 +18,7 @@ use percent_encoding::percent_decode_str;
 use rashomon_core::Value;
 
 use crate::error::MissingSecret;
-use crate::template::escaped;
+use crate::template::{escaped, within_quotes};
 pub use detection::{credentials, generated_keys, is_flag, is_ordinary, is_secret_name, may_be_secret};
 
 /// Minimum length of a secret. Redacting shorter values would garble every log.
@@ -140,7 +140,9 @@ fn insert(placeholder: &str, value: &str) -> Vec<String> {
     let (json, url, mut new) = (json_forms(value), url_forms(value), Vec::new());
     let public = PUBLIC.read().unwrap_or_else(PoisonError::into_inner);
     let mut secrets = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
-    for form in [value].into_iter().chain(url.iter().chain(&json).map(String::as_str)).chain(value.lines()) {
+    let in_command = within_quotes(value);
+    let encoded = url.iter().chain(&json).chain([&in_command]).map(String::as_str);
+    for form in [value].into_iter().chain(encoded).chain(value.lines()).chain(in_command.lines()) {
         if form.len() >= MIN_LENGTH
             && secrets.iter().all(|(known, _)| known != form)
             && !public.iter().any(|text| text.contains(form))

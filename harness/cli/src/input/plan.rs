@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_plan::{Demands, Environment, Plan, PlanError, PlanFile, Schedule, System, registry, schedule};
+pub(crate) use rashomon_system_file::quoted;
 
 use super::flags::PlanArguments;
 
@@ -249,16 +250,7 @@ pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArgument
     let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
     let mut words = vec![program(), verb.to_owned(), plan.system.argument().to_owned()];
     words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
-    words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
-}
-
-/// Quotes a word for the shell, if necessary.
-pub(crate) fn quoted(word: &str) -> String {
-    let quoter = shlex::Quoter::new().allow_nul(true);
-    let quote = |word: &str| quoter.quote(word).expect("only NUL can be refused").into_owned();
-    // `shlex` also quotes these characters. They are safe in an argument, and common: `--nemesis kill,pause`.
-    let rest = word.replace([',', '=', '%'], "_");
-    if quote(&rest) == rest { word.to_owned() } else { quote(word) }
+    rashomon_system_file::join_command(words)
 }
 
 /// Resolves symbolic links, since `runs/latest` will later point to another run.
@@ -282,10 +274,5 @@ mod tests {
         std::os::unix::fs::symlink("raft-1", folder.path().join("latest")).unwrap();
         let file = resolved(&folder.path().join("latest/plan.json"));
         assert!(file.ends_with("raft-1/plan.json"), "{}", file.display());
-    }
-
-    #[test]
-    fn words_are_quoted_for_the_shell() {
-        assert_eq!([quoted("a=1"), quoted("my run"), quoted("it's")], ["a=1", "'my run'", "\"it's\""]);
     }
 }

@@ -111,3 +111,13 @@ fn the_harness_log_has_no_secrets() {
     let log = read_to_string(folder.path().join("runs/latest/harness.log")).unwrap();
     assert!(log.contains("phase: {env.TOKEN}"), "{log}");
 }
+
+#[test]
+fn a_failed_start_shows_the_quotes_of_its_command_and_explains_them() {
+    let folder =
+        system("count = 1\ncommand = 'test {words} = b'\nready = { log = '^up' }\n[settings]\nwords = 'a b'");
+    run(&folder, &format!("{TEST} --nemesis none"))
+        .exits(254)
+        .logs("incarnation 1: test 'a b' = b")
+        .logs("the value of `{words}` has spaces, but is one argument");
+}

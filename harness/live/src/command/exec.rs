@@ -76,7 +76,7 @@ pub fn run(node: &Path, words: &[String]) -> io::Result<ExitStatus> {
     if !others.is_empty() {
         move_into_thread_name_spaces(std::os::fd::AsFd::as_fd(&process), others)?;
     }
-    line.command()
-        .status()
-        .map_err(|error| io::Error::other(format!("`{}` cannot be run: {error}", line.words.join(" "))))
+    line.command().status().map_err(|error| {
+        io::Error::other(format!("`{}` cannot be run: {error}", rashomon_adapters::join_command(&line.words)))
+    })
 }

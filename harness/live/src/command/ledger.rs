@@ -65,7 +65,7 @@ pub fn heal(path: &Path, executable: &Path) -> Result<String, TaskError> {
     if entry.version != VERSION {
         return Err(wrong(&format!("version {} is unknown; this is {VERSION}", entry.version)));
     }
-    let shown = entry.heal.words.join(" ");
+    let shown = rashomon_adapters::join_command(&entry.heal.words);
     for text in strings(&mut entry.heal) {
         *text = secrets::reveal(text).map_err(|reason| wrong(&reason))?;
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_adapters::{ClientProtocol, secrets};
+use rashomon_adapters::{ClientProtocol, quoted, secrets};
 use rashomon_core::NodeId;
 use rashomon_core::TestCommand::{Load, Verify};
 use rashomon_system_file::{FileTemplate, IgnoredFiles, NodeContext, Program, example_addresses};
@@ -22,13 +22,13 @@ pub struct Recipe {
 }
 
 impl Recipe {
-    /// The recipe for this many nodes, in a run whose folder is `run`. `quote` quotes a word for the shell.
-    pub fn new(program: &Program, nodes: u16, run: &Path, quote: fn(&str) -> String) -> Recipe {
+    /// The recipe for this many nodes, in a run whose folder is `run`.
+    pub fn new(program: &Program, nodes: u16, run: &Path) -> Recipe {
         let addresses = example_addresses(nodes);
         let context = |node| NodeContext { program, addresses: &addresses, run, node };
         let contexts: Vec<_> = NodeId::first(nodes).into_iter().map(context).collect();
         let shell = |(when, line): (String, CommandLine)| {
-            let word = |word: &String| quote(&secrets::redact(word));
+            let word = |word: &String| quoted(&secrets::redact(word));
             let env = line.env.iter().map(|(name, value)| format!("{name}={}", word(value)));
             format!("# {when}\n{}\n", env.chain(line.words.iter().map(word)).collect::<Vec<_>>().join(" "))
         };

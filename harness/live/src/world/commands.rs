@@ -217,7 +217,7 @@ impl LiveWorld {
                     (Ok(_), Some(entry)) => std::fs::remove_file(entry).or_log(entry.display()),
                     (Err(reason), Some(_)) => self.commands.failures.push(format!(
                         "{node}: {reason}\n`rashomon heal {}` tries again",
-                        self.config.dir.display()
+                        rashomon_adapters::quoted(&self.config.dir.to_string_lossy())
                     )),
                     (Err(reason), None) if has_started => {
                         self.commands.failures.push(format!("{node}: {reason}"));

@@ -10,7 +10,7 @@ use rashomon_core::{
     ProcessExit, Time, TraceEvent, WorldError,
 };
 use rashomon_disk::Control;
-use rashomon_system_file::{NodeContext, Restart, describe, fatal_signal};
+use rashomon_system_file::{CommandTemplate, NodeContext, Restart, describe, fatal_signal};
 
 use super::node::NodeState;
 use super::{LiveWorld, doing};
@@ -36,7 +36,13 @@ impl LiveWorld {
         self.check_jobs()?;
         for state in self.states.values() {
             if let ProcessState::Crashed(reason) = state.lifecycle.state() {
-                return Err(self.with_advice(state.node, reason.clone()));
+                let process = self.context(state.node).and_then(NodeContext::process);
+                let commands = process.into_iter().flat_map(|process| {
+                    process.init.iter().chain(&process.first_command).chain([&process.command])
+                });
+                let advice = commands.filter_map(CommandTemplate::quoting_advice);
+                let lines: Vec<String> = [reason.clone()].into_iter().chain(advice).collect();
+                return Err(self.with_advice(state.node, lines.join("\n")));
             }
         }
         if let Some(Event::InvalidOutput { node, line }) =

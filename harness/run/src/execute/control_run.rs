@@ -60,7 +60,7 @@ pub(super) fn run(
     if !settings.budget.with_tolerance().fits(needed) {
         let text = format!(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
-            folder.path().display()
+            rashomon_system_file::quoted(&folder.path().to_string_lossy())
         );
         original.record.notes.push(Note::new(NoteKind::ControlRun, text));
         return None;

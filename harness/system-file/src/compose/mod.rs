@@ -85,7 +85,7 @@ impl Project {
         if Project::find(Path::new(".")) == Some(Path::new(".").join(&list)) {
             return "rashomon new test.toml".to_owned();
         }
-        format!("rashomon new test.toml --compose {}", shlex::try_quote(&list).unwrap_or_default())
+        format!("rashomon new test.toml --compose {}", crate::quoted(&list))
     }
 
     /// Reads a project, and registers the secrets among its variables. Values that occur in `public` are not

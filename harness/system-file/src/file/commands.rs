@@ -20,6 +20,8 @@ pub struct CommandTemplate {
     pub place: String,
     /// The error to report if the command's program is not installed.
     pub(super) missing: Option<ProgramError>,
+    /// A placeholder without quotes that is a whole word, and whose value has spaces.
+    spaced_placeholder: Option<String>,
 }
 
 impl CommandTemplate {
@@ -46,12 +48,38 @@ impl CommandTemplate {
             words: words.iter().map(|word| Template::literal(word)).collect(),
             place: place.to_owned(),
             missing: None,
+            spaced_placeholder: None,
         }
     }
 
     pub(crate) fn new(field: &Field, words: Vec<Template>) -> CommandTemplate {
-        CommandTemplate { missing: field.check_executable(&words[0]).err(), words, place: field.place() }
+        CommandTemplate {
+            missing: field.check_executable(&words[0]).err(),
+            words,
+            place: field.place(),
+            spaced_placeholder: spaced_placeholder(field),
+        }
     }
+
+    /// Explains a failure of the command if its author may have expected a value to become several words.
+    pub fn quoting_advice(&self) -> Option<String> {
+        let placeholder = self.spaced_placeholder.as_ref()?;
+        Some(format!(
+            "{}: the value of `{placeholder}` has spaces, but is one argument, so the log shows it in quotes. \
+             For several arguments, use a setting for each, or `sh -c 'exec PROGRAM {placeholder}'`",
+            self.place
+        ))
+    }
+}
+
+fn spaced_placeholder(field: &Field) -> Option<String> {
+    let text = field.raw().ok()?;
+    let is_unquoted = |word: &str| text.split_whitespace().any(|other| other == word);
+    let has_spaces = |word: &str| {
+        field.parse_template(word, &[]).is_ok_and(|value| value.expand(|_| "").contains(char::is_whitespace))
+    };
+    let mut words = rashomon_adapters::split_command(text).ok()?.into_iter();
+    words.find(|word| word.starts_with('{') && word.ends_with('}') && is_unquoted(word) && has_spaces(word))
 }
 
 /// A regular expression with placeholders, whose values match literally.

@@ -117,7 +117,7 @@ impl Description {
 /// Runs a command and returns its standard output. If the command fails, the error quotes its last lines.
 pub(crate) fn output(command: &mut Command) -> io::Result<String> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    let shown = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    let shown = crate::join_command(words.map(|word| word.to_string_lossy()));
     let output = command.output().map_err(doing(format!("`{shown}` cannot be run")))?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     if output.status.success() {

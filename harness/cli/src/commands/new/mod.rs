@@ -97,7 +97,7 @@ fn name(path: &Path) -> &str {
 fn text(path: &Path) -> String {
     TEMPLATE
         .replace("NAME", name(path))
-        .replace("rashomon test FILE", &format!("rashomon test {}", path.display()))
+        .replace("rashomon test FILE", &format!("rashomon test {}", quoted(&path.to_string_lossy())))
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use rashomon_results::report::BugReport;
 use rashomon_search::shrink::live::{history, sentence};
 
 use super::{Summary, repeat_command};
-use crate::input::plan::quoted;
 
 /// Replaces the path of the run's folder in a bug report, since the real path means nothing to its readers.
 const RUN: &str = "/tmp/run";
@@ -28,8 +27,7 @@ pub(super) fn write(summary: &Summary, plan: &Plan, original: &Path) -> anyhow::
         |row: &&rashomon_core::Verdict| row.checker == finding.checker && !row.anomalies.is_empty();
     let class = checkers.iter().find(is_source).map(|row| row.class).unwrap_or_default();
     let program = plan.system.kind.program();
-    let recipe =
-        program.map(|program| Recipe::new(program, plan.nodes, RUN.as_ref(), quoted)).unwrap_or_default();
+    let recipe = program.map(|program| Recipe::new(program, plan.nodes, RUN.as_ref())).unwrap_or_default();
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let is_custom =
         program.is_some_and(|program| program.custom_workloads.iter().any(|own| own.name == plan.workload));
