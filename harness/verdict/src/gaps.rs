@@ -114,7 +114,7 @@ fn unobserved_faults(record: &Record, rules: &Rules) -> Option<String> {
 
 /// Whether the test would have noticed this fault if it depended on the service. A service that has
 /// connections may well hide a rolling restart, a custom fault such as a compaction, or the loss of some of
-/// its replicas.
+/// its replicas. Any service may hide a partition between its own nodes.
 fn should_be_noticed(fault: &InjectedFault, record: &Record, rules: &Rules) -> bool {
     let services = rules.program_roles();
     let replicas: &[NodeId] = match (&services, &fault.services[..]) {
@@ -129,7 +129,7 @@ fn should_be_noticed(fault: &InjectedFault, record: &Record, rules: &Rules) -> b
         links.filter(|link| replicas.contains(&link.from) != replicas.contains(&link.to))
     };
     let may_hide = serving.any(|node| outside().any(|link| link.to == *node || is_maintenance));
-    (fault.kind.is_outage() || fault.kind.is_rolling()) && !may_hide
+    (fault.kind.is_outage() || fault.kind.is_rolling()) && !may_hide && !fault.is_internal
 }
 
 fn too_little_work(record: &Record) -> Option<String> {

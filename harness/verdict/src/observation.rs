@@ -140,6 +140,9 @@ pub struct InjectedFault {
     /// The roles that the fault affected without affecting others. A partition between two roles counts for
     /// both.
     pub services: Vec<String>,
+    /// Whether it has divided a service, whose nodes could all still reach another service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_internal: bool,
     /// Whether the fault affected anything. That is measured when it is healed, and assumed until then.
     pub took_effect: bool,
     /// Whether it is a custom fault that could not be healed.
@@ -169,6 +172,7 @@ impl InjectedFault {
             sets_back: Duration::ZERO,
             text: kind.to_string(),
             services: Vec::new(),
+            is_internal: false,
             took_effect: true,
             has_failed_heal: false,
             ready: None,

@@ -403,6 +403,17 @@ fn some_fault_must_hit_a_service_that_is_observed() {
 }
 
 #[test]
+fn any_service_may_hide_a_partition_between_its_own_nodes() {
+    for (is_internal, valid) in [(false, Unknown), (true, Valid)] {
+        let mut run = record(&[FaultKind::Partition], None);
+        run.observed = [("cache".into(), Observed::No)].into();
+        run.faults[0].services = vec!["cache".into()];
+        run.faults[0].is_internal = is_internal;
+        assert_eq!(verdict(run, None).valid, valid);
+    }
+}
+
+#[test]
 fn only_a_service_that_others_connect_to_may_hide_a_fault() {
     let rules = Rules {
         guarantees: PROGRAM,

@@ -82,3 +82,13 @@ fn a_fresh_cluster_runs_the_remaining_trials_after_a_known_failure() {
     assert!(outcome.clusters > 1);
     assert!(outcome.verdict().trials.iter().all(|trial| trial.status != TrialStatus::NotRun));
 }
+
+#[test]
+fn a_partition_within_a_service_is_in_its_row() {
+    let plan = "nemesis.script = [
+        { at = '2s', for = '2s', do = { fault = 'partition', shape.links = [{ from = 'n2', to = 'n3' }] } },
+    ]";
+    let outcome = Scenario::new(Program { layout: Layout::Replicas, ..Program::default() }, plan).run();
+    let services: Vec<_> = outcome.verdict().services.cells.iter().map(|cell| &cell.service).collect();
+    assert_eq!(services, ["api"], "{outcome}");
+}

@@ -154,19 +154,16 @@ impl Faults {
     }
 
     /// The roles that this fault affects without affecting any other role, or [`ALL`] if it targets every
-    /// node.
+    /// node. A fault of links must cut a node off from all other roles, or divide its role.
     fn services(&self, disruption: &Disruption) -> Vec<String> {
         if disruption.kind().is_connection() {
             return Vec::new();
         }
         let is_hit = |own: &[NodeId]| match disruption {
             Disruption::Links { links, .. } => {
-                let others = || self.nodes.iter().filter(|other| !own.contains(other));
-                let is_cut = |from, to| {
-                    links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from })
-                };
+                let is_within = |link: &Link| own.contains(&link.from) && own.contains(&link.to);
                 links.iter().all(|link| own.contains(&link.from) || own.contains(&link.to))
-                    && own.iter().any(|node| others().all(|other| is_cut(*node, *other)))
+                    && (self.isolates_one(own, links) || links.iter().any(is_within))
             }
             _ => !disruption.nodes().is_empty() && disruption.nodes().iter().all(|node| own.contains(node)),
         };
@@ -176,6 +173,14 @@ impl Faults {
             services.push(ALL.to_owned());
         }
         services
+    }
+
+    /// Whether these links cut a node of a role off from all other roles.
+    fn isolates_one(&self, role: &[NodeId], links: &[Link]) -> bool {
+        let others = || self.nodes.iter().filter(|other| !role.contains(other));
+        let is_cut =
+            |from, to| links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from });
+        role.iter().any(|node| others().all(|other| is_cut(*node, *other)))
     }
 
     /// An active [mild](is_mild) fault, if any. Recovery is still tracked under such a fault.
@@ -230,6 +235,10 @@ impl Faults {
         match disruption {
             Disruption::Clock { skew: Skew::Ahead(by) | Skew::Strobe { by, .. }, .. } => {
                 fault.sets_back = *by;
+            }
+            Disruption::Links { links, .. } => {
+                fault.is_internal =
+                    fault.services.iter().any(|role| !self.isolates_one(self.roles.nodes(role), links));
             }
             Disruption::Membership { steps } => {
                 fault.nodes.extend(
