@@ -138,6 +138,7 @@ impl Interpreter<'_> {
         self.baseline.writes.observe(completed);
         let wait = self.clients.backlog().and_then(Backlog::take_wait);
         self.services.observe_completion(completed, wait, &self.reporter.record.faults);
+        self.faults.failed_requests.observe(completed, &self.reporter.record.faults);
         if answered.is_some() && self.faults.active.is_empty() && open.invoked >= self.faults.changed {
             self.pacing.observe_answer(completed);
         }

@@ -147,6 +147,7 @@ impl Faults {
         // `verify` tests the restart, even if no request arrived while the node was down.
         impact.took_effect |=
             disruption.kind().is_crash() && plan.test_command(TestCommand::Verify).is_some();
+        impact.took_effect |= self.failed_requests.cause == Some(id);
         // A loss of 0% does all that an experiment asks of it.
         impact.took_effect |= plan.is_experiment()
             && matches!(disruption, Disruption::Links { rule, .. } if *rule == LinkRule::default());

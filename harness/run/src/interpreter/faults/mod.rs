@@ -2,6 +2,7 @@
 
 pub(super) mod breakpoints;
 mod change;
+mod effect;
 pub(super) mod first_start;
 mod membership;
 
@@ -20,6 +21,7 @@ use rashomon_results::{Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disr
 use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
 
 use breakpoints::Breakpoints;
+use effect::FailedRequests;
 use membership::Membership;
 
 /// Polling interval while a fault is still ending.
@@ -54,6 +56,7 @@ pub(crate) struct Faults {
     /// Every term that had a leader.
     terms: BTreeSet<u64>,
     pub(super) active: BTreeMap<FaultId, Disruption>,
+    pub(super) failed_requests: FailedRequests,
     /// The highest fault id so far.
     last_id: Option<FaultId>,
     pub(super) membership: Membership,
@@ -100,6 +103,7 @@ impl Faults {
             leaders: BTreeMap::new(),
             terms: BTreeSet::new(),
             active: BTreeMap::new(),
+            failed_requests: FailedRequests::default(),
             last_id: None,
             late_until: None,
             last_arrival: Time::ZERO,
