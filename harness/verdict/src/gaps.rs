@@ -47,7 +47,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     let all_idle = !guarantees.may_avoid_faults
         && !guarantees.is_control_run
         && faults().any(|fault| fault.idle)
-        && faults().all(|fault| fault.took_effect == 0);
+        && faults().all(|fault| fault.took_effect == 0 && fault.unfinished == 0);
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
     let has_untested = faults().any(|fault| fault.took_effect == 0 && !fault.idle);
     let stalled = (record.ended == Ended::Budget && is_starved && has_untested)
@@ -147,7 +147,8 @@ fn too_little_work(record: &Record) -> Option<String> {
 
 /// Marks the faults that were active while a program gave them nothing to affect.
 fn mark_idle_faults(record: &mut Record) {
-    for fault in record.coverage.values_mut().filter(|fault| fault.injected > 0 && fault.took_effect == 0) {
+    let was_healed = |fault: &Coverage| fault.injected > 0 && fault.unfinished == 0;
+    for fault in record.coverage.values_mut().filter(|fault| was_healed(fault) && fault.took_effect == 0) {
         let silence = (fault.kind.is_link() && record.messages == Some(0))
             .then_some("the nodes never sent each other a message");
         let Some(reason) = silence.or(fault.kind.spec().idle_reason) else { continue };

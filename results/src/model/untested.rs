@@ -16,7 +16,7 @@ pub struct UntestedFault {
     /// Whether the fault can be injected on this machine, with this user's permissions and this kind of
     /// network.
     pub possible: bool,
-    /// Whether the fault was injected, but could not affect all data.
+    /// Whether the fault was injected, but could not affect all data, or was not healed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
     /// Why the fault was not tested, and how to enable it.
@@ -64,6 +64,11 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
     let is_missing = |fault: &&Coverage| fault.took_effect == 0 && verdict.status != Status::Invalid;
     let missing = verdict.coverage.iter().filter(is_missing).map(|fault| {
         let reason = match (fault.injected, fault.idle) {
+            _ if fault.unfinished > 0 => {
+                let reason = Coverage::UNFINISHED.to_owned();
+                return UntestedFault { partial: true, ..UntestedFault::new(fault.kind, reason) };
+            }
+            (0, _) if verdict.ended.is_aborted() => "the run ended before its turn",
             _ if verdict.ended == Ended::Shell => "no request or message met it",
             (0, _) if verdict.ended == Ended::Budget => return UntestedFault::without_time(fault.kind),
             (0, _) => "never injected; try a longer --time-limit",

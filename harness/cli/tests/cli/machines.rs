@@ -121,3 +121,23 @@ fn a_failed_start_shows_the_quotes_of_its_command_and_explains_them() {
         .logs("incarnation 1: test 'a b' = b")
         .logs("the value of `{words}` has spaces, but is one argument");
 }
+
+#[test]
+fn a_failed_start_on_a_host_is_quoted_and_its_kill_is_counted() {
+    let mut node = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
+    let folder = system(&format!(
+        "hosts = ['127.0.0.1']\nready = {{ command = 'true' }}\nagent = '{}'\nfind = 'echo {}'\nstart = 'echo no such unit >&2; exit 5'",
+        env!("CARGO_BIN_EXE_rashomon"),
+        node.id()
+    ));
+    let plan = "version = 1\nnemesis.script = [{ at = '0s', for = '100ms', do = { fault = 'kill', target = 'all' } }]";
+    write(folder.path().join("plan.toml"), plan).unwrap();
+    let ended = run(&folder, &format!("{TEST} --plan plan.toml"));
+    node.kill().unwrap();
+    node.wait().unwrap();
+    let screen = ended.exits(255).screen();
+    for text in ["still down", "`start` exited with status 5", "no such unit", "kill had begun"] {
+        assert!(screen.contains(text), "{text}: {screen}");
+    }
+    assert!(!screen.contains("never") && !screen.contains("effect"), "{screen}");
+}

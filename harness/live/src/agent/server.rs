@@ -1,15 +1,17 @@
 //! The process of an agent.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::iter;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Receiver, channel};
 use std::thread::{Builder, sleep};
 use std::time::{Duration, Instant, SystemTime};
 
 use procfs_core::FromRead;
 use procfs_core::process::Status;
+use rashomon_core::excerpt;
 use rashomon_linux::nftables::Firewall;
 use rashomon_linux::{doing, tree};
 use rashomon_system_file::describe;
@@ -19,6 +21,10 @@ use super::protocol::{LEASE, Order, Reply, Target, VERSION};
 
 /// How long after `start` the script `find` must find a process.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// How much of the standard error of a failed `start` is quoted, and how long each line may take.
+const MAX_ERROR_BYTES: u64 = 2000;
+const MAX_ERROR_LINES: usize = 8;
+const ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
 
 /// Carries out orders until the input or the lease ends.
@@ -109,16 +115,45 @@ impl Faults {
         if !target.roots()?.is_empty() {
             return Ok(());
         }
-        // The node outlives the connection, so it must not inherit its pipes.
-        let mut child = shell(start).process_group(0).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let (errors, first_lines) = pipe_for_errors()?;
+        let mut child = shell(start).process_group(0).stdout(Stdio::null()).stderr(errors).spawn()?;
+        let is_down = |reason: &str| {
+            let lines = iter::from_fn(|| first_lines.recv_timeout(ERROR_TIMEOUT).ok());
+            let errors = excerpt("its standard error", &lines.collect::<Vec<_>>());
+            format!("it was killed and is still down, since {reason}{errors}")
+        };
         while target.roots()?.is_empty() {
             if let Some(status) = child.try_wait()?.filter(|status| !status.success()) {
-                return Err(io::Error::other(format!("`start` {}", describe(status))));
+                return Err(io::Error::other(is_down(&format!("`start` {}", describe(status)))));
             }
-            wait("`find` prints no process after `start`")?;
+            wait("`find` prints no process after `start`")
+                .map_err(|error| io::Error::other(is_down(&error.to_string())))?;
         }
         Builder::new().spawn(move || child.wait()).map(drop)
     }
+}
+
+/// A standard error for `start`, and the first lines that are written to it.
+///
+/// The node may inherit it and outlive the agent, so it must not be a pipe to the agent. A shell in between
+/// discards what the agent does not read, and ends when the node closes its standard error.
+fn pipe_for_errors() -> io::Result<(Stdio, Receiver<String>)> {
+    let (output, errors) = io::pipe()?;
+    let (copy, relayed) = io::pipe()?;
+    let mut relay = shell("cat; exec cat >/dev/null")
+        .process_group(0)
+        .stdin(output)
+        .stdout(relayed)
+        .stderr(Stdio::null())
+        .spawn()?;
+    let (sender, first_lines) = channel();
+    Builder::new().spawn(move || {
+        let lines = BufReader::new(copy.take(MAX_ERROR_BYTES)).lines().map_while(Result::ok);
+        // If the start has succeeded, the lines have no receiver.
+        lines.take(MAX_ERROR_LINES).for_each(|line| drop(sender.send(line)));
+        relay.wait()
+    })?;
+    Ok((errors.into(), first_lines))
 }
 
 impl Target {

@@ -14,6 +14,9 @@ pub struct Coverage {
     pub injected: u64,
     /// Number of injections that took effect.
     pub took_effect: u64,
+    /// Number of injections that had begun, and were not healed, when an error ended the run.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unfinished: u64,
     /// Whether the fault was active, but the program did nothing that it could affect. Unless this is the
     /// reason, a fault without effect means that the run tested too little to be valid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -24,9 +27,12 @@ pub struct Coverage {
 }
 
 impl Coverage {
+    /// Why the effect of an unfinished fault is not known.
+    pub(crate) const UNFINISHED: &str = "an error ended the run before it was healed";
+
     /// A kind that was requested and not injected yet.
     pub fn new(kind: FaultKind) -> Coverage {
-        Coverage { kind, injected: 0, took_effect: 0, idle: false, counts: Counts::default() }
+        Coverage { kind, injected: 0, took_effect: 0, unfinished: 0, idle: false, counts: Counts::default() }
     }
 
     /// Adds the impact of one injection.
@@ -39,6 +45,7 @@ impl Coverage {
     /// The problem of a run in which this kind never took effect.
     pub fn no_effect(&self) -> Problem {
         let text = match self.injected {
+            _ if self.unfinished > 0 => format!("had begun, but {}", Coverage::UNFINISHED),
             0 => "was requested and never injected".to_owned(),
             1 => "was injected once and never took effect".to_owned(),
             count => format!("was injected {count} times and never took effect"),
@@ -50,8 +57,15 @@ impl Coverage {
     pub(crate) fn effect(&self) -> String {
         if self.injected == 0 {
             "not injected".to_owned()
+        } else if self.unfinished > 0 && self.took_effect == 0 {
+            Coverage::UNFINISHED.to_owned()
         } else {
             describe::effect(&self.counts, self.took_effect > 0)
         }
     }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

@@ -44,6 +44,7 @@ impl Interpreter<'_> {
         if let Some(error) = &failure {
             record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
             record.ended = Ended::Failed;
+            self.faults.report_unhealed(record);
         }
         let trials = self.faults.scheduler.trial_report();
         record.is_out_of_time |= trials.has_dropped_kinds;

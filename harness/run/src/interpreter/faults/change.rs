@@ -114,8 +114,9 @@ impl Faults {
     ) -> Fallible {
         let &Change { id, ref disruption, ref description, is_healing, .. } = change;
         if is_healing {
+            let impact = result?;
             self.active.remove(&id);
-            return self.record_healing(change, result?, now, sink, reporter);
+            return self.record_healing(change, impact, now, sink, reporter);
         }
         if let Err(error) = result {
             let mut entry = ScheduleEntry::new(now, id, ScheduleEvent::Failed);

@@ -17,7 +17,7 @@ use rashomon_core::{
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Observation, TrialState, leaves_majority};
 use rashomon_plan::{ExternalProgram, MaxDown, Plan, is_first_start};
 use rashomon_results::services::ALL;
-use rashomon_results::{Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disruption};
+use rashomon_results::{Coverage, Note, NoteKind, ScheduleEntry, Tries, UntestedFault, disruption};
 use rashomon_verdict::{InjectedFault, MAX_KEPT, Record};
 
 use breakpoints::Breakpoints;
@@ -252,6 +252,16 @@ impl Faults {
             _ => {}
         }
         record.faults.push(fault);
+    }
+
+    /// Counts the faults that are still active because an error has ended the run. Only a healing shows
+    /// whether a fault took effect.
+    pub(super) fn report_unhealed(&self, record: &mut Record) {
+        for kind in self.active.values().map(Disruption::kind) {
+            let coverage = record.coverage.entry(kind).or_insert_with(|| Coverage::new(kind));
+            coverage.injected += 1;
+            coverage.unfinished += 1;
+        }
     }
 
     /// Treats the cluster as if it had never had a fault.
