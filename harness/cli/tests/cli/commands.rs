@@ -400,6 +400,27 @@ fn a_sweep_starts_no_seed_after_its_budget() {
 }
 
 #[test]
+fn only_a_sweep_varies_a_plan_file_and_its_commands_repeat_their_cases() {
+    let folder = folder();
+    written(&folder, "short.toml", "version = 1\nsystem = 'raft'\ntime-limit = '2s'\nrate = 20");
+    let ended = run(&folder, "sim --plan short.toml --seed 4");
+    ended.logs("5 nodes, 20/s from 10 clients");
+    let stored = std::fs::read(folder.path().join("runs/latest/plan.json")).unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&stored).unwrap()["options"], Value::Null);
+
+    let without_times = |mut case: Value| {
+        case.as_object_mut().unwrap().retain(|name, _| !["started", "seconds"].contains(&name.as_str()));
+        case
+    };
+    let suite: Value = run(&folder, "sim --plan short.toml --seeds 3 --json").json();
+    for case in suite["cases"].as_array().unwrap() {
+        let (_, command) = case["command"].as_str().unwrap().split_once(' ').unwrap();
+        let again: Value = run(&folder, &format!("{command} --json")).json();
+        assert_eq!(without_times(again["cases"][0].clone()), without_times(case.clone()));
+    }
+}
+
+#[test]
 fn a_failing_seed_is_not_shrunk_with_no_shrink() {
     let folder = folder();
     let swept = run(&folder, &format!("{FAILING} --no-shrink --json"));

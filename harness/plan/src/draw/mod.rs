@@ -179,6 +179,11 @@ fn value((lowest, highest): (u64, u64), rng: &mut Rng) -> Option<u64> {
 
 /// Describes the random plan of a seed in one line.
 pub fn describe(plan: &Plan) -> String {
+    format!("{}; profile {}", describe_fields(plan), Profile::of(plan.seed.0).name)
+}
+
+/// Describes the fields of a plan that a seed could choose, in one line.
+pub fn describe_fields(plan: &Plan) -> String {
     let Plan { nodes, rate, concurrency, workload, .. } = plan;
     let mut text = rashomon_results::counted((*nodes).into(), "node", "nodes");
     if plan.system.has_workload() {
@@ -233,7 +238,7 @@ pub fn describe(plan: &Plan) -> String {
     for (name, value) in &plan.options {
         let _ = write!(text, "; {name}={value}");
     }
-    format!("{text}; profile {}", Profile::of(plan.seed.0).name)
+    text
 }
 
 /// The plan of a seed. Fields that the flags leave unset are chosen randomly.

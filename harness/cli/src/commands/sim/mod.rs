@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_core::Validity;
-use rashomon_plan::draw::describe;
+use rashomon_plan::draw::{describe, describe_fields};
 use rashomon_plan::{Environment, Plan};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings};
@@ -25,9 +25,10 @@ use crate::output::results::{conclude, conclude_suite, print};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
-/// Each seed randomly chooses its own faults, rates, sizes and latencies, except for the values that you set
-/// with flags. The first invalid run is shrunk to the fewest faults, operations and lost messages that fail
-/// in the same way. Its report shows them in a diagram.
+/// Each seed randomly chooses its own faults, rates, sizes and latencies, except for the values that you set.
+/// A single run with --plan varies nothing, and has the defaults of `test`. The first invalid run is shrunk
+/// to the fewest faults, operations and lost messages that fail in the same way. Its report shows them in a
+/// diagram.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -81,15 +82,24 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     let request = PlanRequest::read(&arguments.plan, None, Environment::Simulation)?;
     let first =
         request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
+    let is_sweep = arguments.seeds.is_some();
+    let is_drawn = is_sweep || arguments.plan.plan.is_none();
     // An error in this plan is an error for every seed.
-    let plan = request.drawn(first)?;
+    let plan = if is_drawn { request.drawn(first)? } else { request.plan(None, first)? };
     let driver = start_driver(arguments, &plan)?;
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(&plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
-    Ok(match arguments.seeds.filter(|_| starts()) {
-        None => one(arguments, &plan, &driver),
-        Some(count) => many(arguments, &request, &plan, count, &driver),
-    })
+    if let Some(count) = arguments.seeds.filter(|_| starts()) {
+        return Ok(many(arguments, &request, &plan, count, &driver));
+    }
+    errln!("seed {first}: {}", if is_drawn { describe(&plan) } else { describe_fields(&plan) });
+    Ok(one(arguments, &plan, &driver))
+}
+
+/// The command that repeats one seed of a sweep. With a plan file, only another sweep draws the same values.
+fn seed_command(arguments: &SimArguments, plan: &Plan) -> String {
+    let sweep = if arguments.plan.plan.is_some() { " --seeds 1" } else { "" };
+    plan::command("sim", plan, &arguments.plan) + sweep
 }
 
 fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, CommandError> {
@@ -101,7 +111,6 @@ fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, Command
 
 /// Runs a single seed, and writes the complete folder of the run.
 fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
-    errln!("seed {}: {}", plan.seed.0, describe(plan));
     let command = plan::command("sim", plan, &arguments.plan);
     let outcome = driver.run(plan, &command, &mut NoObserver);
     let mut text = String::new();
@@ -138,7 +147,7 @@ fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64
     let first_of_shard = seeds.peek().copied();
     let execute = |seed| {
         let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-        let settings = driver.settings(&plan, &plan::command("sim", &plan, &arguments.plan));
+        let settings = driver.settings(&plan, &seed_command(arguments, &plan));
         SeedRun::new(plan, settings, Some(seed) == first_of_shard)
     };
     let mut results = SeedResults::default();
