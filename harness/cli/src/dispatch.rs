@@ -61,7 +61,7 @@ pub(crate) fn with_builtin(extensions: Extensions) -> Extensions {
 fn is_cpu_bound(command: &Command) -> bool {
     const LARGE_FILE_BYTES: u64 = 1 << 20;
     match command {
-        Command::Sim(arguments) => arguments.seeds.is_some(),
+        Command::Sim(arguments) => arguments.seeds.is_some() || arguments.budget.is_set(),
         Command::Zoo(_) | Command::Compare(_) => true,
         Command::Check(arguments) => commands::check::input_bytes(arguments) >= LARGE_FILE_BYTES,
         _ => false,

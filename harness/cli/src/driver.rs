@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use rashomon_core::FabricKind;
 use rashomon_plan::{Environment, Plan};
-use rashomon_results::RunInfo;
+use rashomon_results::{Note, NoteKind, RunInfo, Status, Suite};
 use rashomon_run::progress::{NoObserver, Observer};
-use rashomon_run::{FinishedRun, RunError, Settings};
+use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::side_by_side;
+use rashomon_search::sweep::Sweep;
 
 use crate::exit::CommandError;
 use crate::kubernetes::REPEAT_WITH;
@@ -110,7 +111,10 @@ impl Driver {
 
     /// The settings for one run of `plan`. `command` is recorded as the command that repeats the run.
     pub(crate) fn settings(&self, plan: &Plan, command: &str) -> Settings {
+        // A simulation must not depend on the wall clock.
+        let is_simulated = self.environment == Environment::Simulation;
         Settings {
+            budget: if is_simulated { TimeBudget::default() } else { self.shared.budget.clone() },
             command: self.repeating(plan, command),
             system_version: self.version(plan),
             ..self.shared.clone()
@@ -153,6 +157,35 @@ impl Driver {
         collect: impl FnMut(R) -> ControlFlow<()> + Send,
     ) {
         side_by_side(items, self.jobs, &self.interrupted, work, collect);
+    }
+
+    /// Returns how many cases a sweep needs if the user has `asked` for that many. With a budget, it needs
+    /// only one, but must not be interrupted.
+    pub(crate) fn required_cases(&self, sweep: &mut Sweep, asked: Option<u64>) -> u64 {
+        let asked = asked.unwrap_or(u64::MAX);
+        if self.shared.budget.left().is_none() {
+            return asked;
+        }
+        if self.is_interrupted() && !sweep.is_over {
+            sweep.errors.push("interrupted before the end of the budget".to_owned());
+        }
+        asked.min(1)
+    }
+
+    /// Says if the budget had no time for all the runs that the user has `asked` for, and if the command has
+    /// exceeded it for a reason that no run has noted.
+    pub(crate) fn add_budget_notes(&self, suite: &mut Suite, asked: Option<u64>) {
+        let ran = suite.cases.len() as u64;
+        if let Some(asked) = asked.filter(|asked| ran < *asked && suite.status <= Status::Known) {
+            let text = format!("the --budget had time for {ran} of {asked} runs");
+            suite.notes.push(Note::new(NoteKind::Scope, text));
+        }
+        if let Some(seconds) = self.shared.budget.seconds_over()
+            && suite.notes.iter().all(|note| note.kind != NoteKind::Budget)
+        {
+            let text = format!("{seconds} s over the --budget, to finish the last run and its report");
+            suite.notes.push(Note::new(NoteKind::Budget, text));
+        }
     }
 
     /// Describes all runs so far. `command` repeats them.

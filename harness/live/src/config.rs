@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
@@ -44,6 +44,8 @@ pub struct Config {
     pub lease: Option<Arc<crate::PodLease>>,
     /// For how long faults are injected. No pod is replaced after that.
     pub time_limit: Duration,
+    /// When the budget of the command ends the first start of a program.
+    pub start_by: Option<Instant>,
     /// How many nodes; at most 100.
     pub nodes: u16,
     /// The seed for all random choices of the world.
@@ -100,6 +102,7 @@ impl Config {
             kinds: Vec::new(),
             lease: None,
             time_limit: Duration::MAX,
+            start_by: None,
             nodes,
             seed,
             run,

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_core::{FaultKind, Time};
+use rashomon_core::FaultKind;
 use rashomon_plan::{Learned, Nemesis, Plan};
-use rashomon_results::measurement::Recovery;
-use rashomon_results::{Ended, Note, NoteKind, RunVerdict};
 
 use crate::{FinishedRun, TimeBudget};
 
@@ -24,10 +22,6 @@ struct State {
     running: BTreeMap<u64, Running>,
     /// The time that the latest finished run needed for its start and its final checks.
     overhead: Duration,
-    /// Why the latest run ended long after the deadline, if it did.
-    overrun: Option<Note>,
-    /// Whether a trial of any run has had an effect.
-    has_effect: bool,
     /// The kinds of fault that any run has injected.
     injected: BTreeSet<FaultKind>,
 }
@@ -59,12 +53,7 @@ impl Experience {
     pub fn fits(&self, plan: &Plan, budget: &TimeBudget) -> bool {
         let state = self.state();
         let overhead = state.running.values().map(|run| run.overhead).fold(state.overhead, Duration::max);
-        match plan.nemesis.adaptive() {
-            Some(_) => budget.fits_run(overhead),
-            // With faults on a timer, a run cannot be shortened by leaving out trials, so its whole time
-            // limit must fit.
-            None => budget.fits(overhead + plan.time_limit),
-        }
+        budget.fits_run(plan, overhead)
     }
 
     /// Adds what was learned to a plan whose run is about to begin.
@@ -90,11 +79,6 @@ impl Experience {
     /// The number of runs under way that have begun their trials.
     pub fn testing(&self) -> usize {
         self.state().running.values().filter(|run| run.learned.is_some()).count()
-    }
-
-    /// Says by how much and why the search has exceeded its budget, if it has.
-    pub fn overrun(&self) -> Option<Note> {
-        self.state().overrun.clone()
     }
 }
 
@@ -122,13 +106,6 @@ impl SearchRun {
         run.has_overlapped.then(|| state.total())
     }
 
-    /// Publishes whether a trial of this run has had an effect. Returns whether that is true of any run.
-    pub(crate) fn share_effect(&self, has_effect: bool) -> bool {
-        let mut state = self.search.state();
-        state.has_effect |= has_effect;
-        state.has_effect
-    }
-
     /// Publishes the kinds of fault that this run has injected, and returns those of all runs.
     pub(crate) fn share_injections(&self, own: BTreeSet<FaultKind>) -> BTreeSet<FaultKind> {
         let mut state = self.search.state();
@@ -137,40 +114,13 @@ impl SearchRun {
     }
 
     /// Records that the run has ended, with its result if it has one.
-    pub fn end(self, run: Option<&FinishedRun>, budget: &TimeBudget) {
+    pub fn end(self, run: Option<&FinishedRun>) {
         let mut state = self.search.state();
         let estimate = state.running.remove(&self.seed).unwrap_or_default().overhead;
         let Some(run) = run else { return };
-        let verdict = &run.verdict;
         state.learned.add(&run.facts.record.learned);
-        let recovery = verdict.recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
         // A run without trials has made no estimate.
-        state.overhead = estimate.max(run.start_time() + recovery + verdict.totals.settle.since(Time::ZERO));
-        state.overrun = budget.excess().map(|excess| {
-            let text = format!("{:.0} s over the budget: {}", excess.as_secs_f64().ceil(), explain(verdict));
-            Note::new(NoteKind::Budget, text)
-        });
-    }
-}
-
-/// The reason why a run has ended long after the deadline.
-fn explain(verdict: &RunVerdict) -> String {
-    let start = verdict.totals.start.as_secs_f64();
-    let end = verdict.info.seconds - start - verdict.totals.tested.as_secs_f64();
-    match &verdict.recoveries[..] {
-        _ if verdict.ended == Ended::TimeLimit && verdict.trials.is_empty() => {
-            "a plan with timed faults runs to its time limit".to_owned()
-        }
-        [.., last] if last.recovered.is_none() => "a failing recovery check was under way".to_owned(),
-        _ if verdict.trials.len() == 1 || verdict.recoveries.len() <= 1 => {
-            format!(
-                "not even one trial fits between the start ({start:.0} s) and the final checks ({end:.0} s)"
-            )
-        }
-        [.., last] if last.until.since(last.healed).as_secs_f64() > end => {
-            "the last recovery check took longer than the earlier ones".to_owned()
-        }
-        _ => format!("the final checks took {end:.0} s, and are never cut short"),
+        state.overhead = estimate.max(run.overhead());
     }
 }
 
@@ -197,9 +147,6 @@ mod tests {
         plan.seed.0 += 1;
         let second = experience.begin(&mut plan);
         assert_eq!(second.exchange(Learned::default(), overhead).as_ref(), Some(&learned));
-        assert!(!second.share_effect(false));
-        assert!(first.share_effect(true));
-        assert!(second.share_effect(false));
         let stored = assemble(&serde_json::to_string(&plan.to_file()).unwrap());
         assert_eq!(stored.nemesis.random().unwrap().learned, learned);
     }

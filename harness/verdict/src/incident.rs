@@ -64,6 +64,8 @@ pub enum Incident {
     LoadUnanswered,
     /// A fault of the plan was never injected.
     NeverFired { step: String },
+    /// The start and the warm-up left too little of the budget for a fault.
+    NoTimeForFaults { seconds: u64 },
     /// The workload ended before a scenario did.
     ScenarioCutShort { name: String },
     /// No operation began during a scenario.
@@ -103,6 +105,7 @@ impl Incident {
             | Incident::LoadUnanswered
             | Incident::NeverFired { .. }
             | Incident::MissedPoints { .. }
+            | Incident::NoTimeForFaults { .. }
             | Incident::ScenarioCutShort { .. }
             | Incident::ScenarioWithoutOperations
             | Incident::FailoverWithoutReads
@@ -196,6 +199,12 @@ impl fmt::Display for Incident {
             }
             Incident::LoadUnanswered => write!(f, "vacuous: `load` got no reply from any node; see load.log"),
             Incident::NeverFired { step } => write!(f, "vacuous: {step}"),
+            Incident::NoTimeForFaults { seconds } => {
+                write!(
+                    f,
+                    "vacuous: the --budget had no time for a fault; the run took {seconds} s without one"
+                )
+            }
             Incident::ScenarioCutShort { name } => {
                 write!(f, "vacuous: the workload ended before the scenario {name} did")
             }

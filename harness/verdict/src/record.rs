@@ -214,7 +214,7 @@ pub struct Record {
     pub trials: Vec<TrialSpan>,
     /// The names of the trials that were still planned at the end.
     pub remaining_trials: Vec<String>,
-    /// Whether the budget has ended the trials.
+    /// Whether the budget has ended the faults.
     #[serde(skip)]
     pub is_out_of_time: bool,
     /// For each service, what would show that it is down. Empty unless a program has several services.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
@@ -10,12 +9,12 @@ use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Plan};
 use rashomon_results::{SearchSpace, Shard, counted};
-use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings};
 use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Sweep, seed_name, workload_order};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
-use crate::input::flags::PlanArguments;
+use crate::input::flags::{BudgetArguments, PlanArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
@@ -28,6 +27,7 @@ use crate::output::results::{Highlights, conclude_suite, print, print_paragraph}
 /// `[defaults]` of a system file. Faults target the leader, and last until the system has reacted. If a run
 /// fails, `rashomon shrink RUN` reduces it to a small plan.
 #[derive(Debug, Args)]
+#[command(mut_arg("budget", |flag| flag.default_value("10m")))]
 #[command(after_help = "\
 Examples:
   rashomon explore kv.toml --budget 10m
@@ -38,9 +38,8 @@ Examples:
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// How long the command may take. To end in time, it skips trials, but never checks.
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = humantime::parse_duration)]
-    pub(crate) budget: Duration,
+    #[command(flatten)]
+    pub(crate) budget: BudgetArguments,
     /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
@@ -66,7 +65,6 @@ struct Explore<'a> {
     arguments: &'a ExploreArguments,
     driver: Driver,
     bar: ProgressBar,
-    experience: Experience,
 }
 
 #[derive(Default)]
@@ -81,11 +79,12 @@ struct Results {
 }
 
 pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
-    let time = TimeBudget::start(arguments.budget);
+    let time = arguments.budget.start();
     let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
     let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
     let asked = request.plan(None, start)?;
     let first = request.drawn_with_workload(start, &asked.workload)?;
+    time.check_run(&first).map_err(|reason| CommandError::usage(&reason))?;
     let workloads = workload_order(&asked.system.workloads, asked.seed);
     let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
     let is_adaptive = arguments.jobs.is_none() && !is_limited && can_overlap(&first);
@@ -93,19 +92,19 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let mut driver = Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(jobs);
     driver.shared.use_known = !arguments.no_known;
     driver.shared.budget = time;
-    let budget = humantime::format_duration(arguments.budget).to_string().replace(' ', "");
+    let budget = arguments.budget.text().unwrap_or_default();
     let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
     errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
     progress::list_roles(&first);
     let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
-    let command = Explore { arguments, driver, bar, experience: Experience::default() };
+    let command = Explore { arguments, driver, bar };
     let search = Exploration {
         runner: &command,
         budget: command.driver.shared.budget.clone(),
         jobs: command.driver.jobs(),
         capacity: is_adaptive.then(Mutex::default),
         keep_going: arguments.keep_going,
-        experience: command.experience.clone(),
+        experience: Experience::default(),
         interrupted: &command.driver.interrupted,
     };
     let plans = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(|position| {
@@ -127,7 +126,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     });
     results.error = error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
     command.bar.finish_and_clear();
-    Ok(command.conclude(sweep, results, space(&request, &first), &first, &budget))
+    Ok(command.conclude(sweep, results, space(&request, &first), &first))
 }
 
 /// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if
@@ -169,37 +168,29 @@ impl PlanRunner for Explore<'_> {
 }
 
 impl Explore<'_> {
-    fn conclude(
-        &self,
-        mut sweep: Sweep,
-        results: Results,
-        space: SearchSpace,
-        first: &Plan,
-        budget: &str,
-    ) -> Exit {
+    fn conclude(&self, mut sweep: Sweep, results: Results, space: SearchSpace, first: &Plan) -> Exit {
         let Results { error, failovers, restarts, highlights } = results;
-        let ExploreArguments { output, plan: flags, seeds, shard, .. } = self.arguments;
+        let ExploreArguments { output, plan: flags, budget, seeds, shard, .. } = self.arguments;
         let failed = error.as_ref().map_or(Exit::Valid, |(exit, text)| fail(*exit, text));
         if sweep.cases.is_empty() && error.is_some() {
             return failed;
         }
         sweep.errors.extend(error.map(|(_, text)| text));
-        if self.driver.is_interrupted() && !sweep.is_over {
-            sweep.errors.push("interrupted before the end of the budget".to_owned());
-        }
+        let asked = seeds.map(|seeds| shard.count(seeds));
+        let required = self.driver.required_cases(&mut sweep, asked).max(1);
         if let Some(run) = &highlights.example
             && let Err(error) = run.folder.make_latest()
         {
             sweep.errors.push(error.to_string());
         }
-        let seeds = seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
         // Shards are merged by their command, and each may have chosen another first seed.
         let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
-        let command = format!("{} --budget {budget}{seeds}", command("explore", first, flags));
+        let command = command("explore", first, flags) + &budget.flags_with(*seeds);
         let mut info = self.driver.suite_info(first, &command);
         info.workload.clone_from(&flags.fields.workload);
-        let mut suite = sweep.into_suite("explore", info, *shard, 1).with_spaces(vec![space]);
-        suite.notes = self.experience.overrun().into_iter().chain(highlights.notes).collect();
+        let mut suite = sweep.into_suite("explore", info, *shard, required).with_spaces(vec![space]);
+        suite.notes = highlights.notes;
+        self.driver.add_budget_notes(&mut suite, asked);
         let exit = conclude_suite(&suite, highlights.example.as_ref(), output);
         if output.json {
             return exit.max(failed);

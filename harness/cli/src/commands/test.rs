@@ -1,6 +1,8 @@
 //! `rashomon test`: runs a plan against real processes.
 
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
@@ -13,7 +15,7 @@ use rashomon_search::sweep::{Sweep, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit};
-use crate::input::flags::{PlanArguments, ShardArguments};
+use crate::input::flags::{BudgetArguments, PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
@@ -34,6 +36,7 @@ Examples:
   rashomon test raft --bug local-read
   rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7
   rashomon test raft --fabric tun
+  rashomon test raft --budget 5m
   rashomon test raft --seeds 20 --jobs 2
   rashomon test raft --seeds 20 --shard 1/4 --junit junit.xml
   rashomon test --plan runs/latest/plan.json
@@ -68,9 +71,11 @@ pub(crate) struct TestArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// Run the same seed this many times.
-    #[arg(long, value_name = "N", default_value_t = 1, conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) times: u64,
-    /// With --seeds or --times, begin no further run after a violation.
+    #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "shard"], value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) times: Option<u64>,
+    #[command(flatten)]
+    pub(crate) budget: BudgetArguments,
+    /// With --seeds, --times or --budget, begin no further run after a violation.
     #[arg(long)]
     pub(crate) until_failure: bool,
     /// Continue each run until its time limit, also after a violation.
@@ -91,9 +96,11 @@ pub(crate) struct TestArguments {
 }
 
 /// The runs that the arguments request.
-struct Work {
+struct Work<'a> {
     /// The runs of this shard.
-    runs: Vec<Run>,
+    runs: Box<dyn Iterator<Item = Result<Run, PlanError>> + Send + 'a>,
+    /// Their number. `None` if only the budget ends them.
+    count: Option<u64>,
     /// The plan of the first seed.
     plan: Plan,
     /// The command for the runs of all shards.
@@ -108,7 +115,9 @@ struct Run {
 }
 
 pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
-    let work = planned(arguments)?;
+    let budget = arguments.budget.start();
+    let mut work = planned(arguments)?;
+    budget.check_run(&work.plan).map_err(|reason| CommandError::usage(&reason))?;
     if arguments.pcap && work.plan.fabric != FabricKind::Tun {
         return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
     }
@@ -126,19 +135,33 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.use_known = !arguments.no_known;
     driver.shared.keep_going = arguments.keep_going;
     driver.shared.selects_trials = true;
-    if let ([run], None) = (&work.runs[..], arguments.seeds) {
+    driver.shared.budget = budget;
+    if work.count == Some(1)
+        && arguments.seeds.is_none()
+        && !arguments.budget.is_set()
+        && let Some(run) = work.runs.next()
+    {
+        let run = run?;
         let outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
         return Ok(conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output));
     }
+    many(arguments, work, &driver)
+}
 
+/// Executes the runs that fit into the budget, and gives one verdict on all of them.
+fn many(arguments: &TestArguments, work: Work<'_>, driver: &Driver) -> Result<Exit, CommandError> {
     // With one job, each run shows its own progress line.
-    let bar = match driver.jobs() {
-        1 => ProgressBar::hidden(),
-        _ => progress::counter(work.runs.len() as u64, "{spinner} {pos}/{len} runs  {elapsed}"),
+    let bar = match (driver.jobs(), work.count) {
+        (1, _) => ProgressBar::hidden(),
+        (_, Some(count)) => progress::counter(count, "{spinner} {pos}/{len} runs  {elapsed}"),
+        (_, None) => progress::spinner("{spinner} {pos} runs  {elapsed}"),
     };
     let mut usage = None;
     let mut highlights = Highlights::default();
-    let execute = |run: &Run| {
+    let mut wrong_plan = None;
+    let latest_overhead = Mutex::new(Duration::ZERO);
+    let overhead = || latest_overhead.lock().unwrap_or_else(PoisonError::into_inner);
+    let execute = |run: Run| {
         let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
             progress::observer(&run.plan)
         } else {
@@ -146,39 +169,48 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
         };
         (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
     };
-    let runs = work.runs.iter();
-    let sweep = Sweep::run(runs, driver.jobs(), &driver.interrupted, execute, |sweep, (name, outcome)| {
-        match outcome {
-            Ok(outcome) => {
-                sweep.errors.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
-                if arguments.output.prints_each_run() {
-                    print(&outcome);
-                } else {
-                    bar.suspend(|| {
-                        errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display());
-                    });
-                }
-                sweep.cases.push(Case::new(&name, &outcome.verdict));
-                sweep.is_over |= arguments.until_failure && outcome.verdict.status == Status::Invalid;
-                highlights.add(outcome);
-            }
-            // An error in the system file affects every seed.
-            Err(error) if error.is_usage() && sweep.cases.is_empty() => {
-                usage = Some(error);
-                sweep.is_over = true;
-            }
-            Err(error) => sweep.errors.push(format!("{name}: {error}")),
-        }
-        bar.inc(1);
+    let runs = work.runs.enumerate().map_while(|(count, run)| {
+        let run = run.map_err(|error| wrong_plan = Some(error)).ok()?;
+        (count == 0 || driver.shared.budget.fits_run(&run.plan, *overhead())).then_some(run)
     });
+    let runs = runs.fuse();
+    let mut sweep =
+        Sweep::run(runs, driver.jobs(), &driver.interrupted, execute, |sweep, (name, outcome)| {
+            match outcome {
+                Ok(outcome) => {
+                    sweep.errors.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
+                    if arguments.output.prints_each_run() {
+                        print(&outcome);
+                    } else {
+                        bar.suspend(|| {
+                            errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display());
+                        });
+                    }
+                    sweep.cases.push(Case::new(&name, &outcome.verdict));
+                    sweep.is_over |= arguments.until_failure && outcome.verdict.status == Status::Invalid;
+                    *overhead() = outcome.overhead();
+                    highlights.add(outcome);
+                }
+                // An error in the system file affects every seed.
+                Err(error) if error.is_usage() && sweep.cases.is_empty() => {
+                    usage = Some(error);
+                    sweep.is_over = true;
+                }
+                Err(error) => sweep.errors.push(format!("{name}: {error}")),
+            }
+            bar.inc(1);
+        });
     bar.finish_and_clear();
     if let Some(error) = usage {
         return Err(CommandError::usage(&error));
     }
+    sweep.errors.extend(wrong_plan.map(|error| error.to_string()));
     let failed = if sweep.errors.is_empty() { Exit::Valid } else { Exit::Harness };
     let info = driver.suite_info(&work.plan, &work.command);
-    let mut suite = sweep.into_suite("test", info, arguments.shard.shard, work.runs.len() as u64);
+    let required = driver.required_cases(&mut sweep, work.count);
+    let mut suite = sweep.into_suite("test", info, arguments.shard.shard, required);
     suite.notes = highlights.notes;
+    driver.add_budget_notes(&mut suite, work.count);
     if arguments.until_failure && suite.status == Status::Valid {
         let tries = counted(suite.cases.len() as u64, "time", "times");
         let text = format!("tried {tries} without a violation; a rare failure may need more tries");
@@ -187,7 +219,7 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     Ok(conclude_suite(&suite, highlights.example.as_ref(), &arguments.output).max(failed))
 }
 
-fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
+fn planned(arguments: &TestArguments) -> Result<Work<'_>, PlanError> {
     let flags = &arguments.plan;
     let full_length = if arguments.full_length { " --full-length" } else { "" };
     if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
@@ -201,22 +233,27 @@ fn planned(arguments: &TestArguments) -> Result<Work, PlanError> {
     let request = PlanRequest::read(flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
-    let plan_of = |seed| select_trials(request.plan(None, seed)?, &arguments.only);
-    let command = |plan: &Plan| {
+    let first_seed = request.seed();
+    let plan_of = move |seed| select_trials(request.plan(None, seed)?, &arguments.only);
+    let command = move |plan: &Plan| {
         plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
     };
-    let Some(seeds) = arguments.seeds else {
-        let plan = plan_of(request.seed().unwrap_or_else(plan::fresh_seed))?;
+    let has_many_seeds = arguments.seeds.is_some() || arguments.budget.is_set() && arguments.times.is_none();
+    if !has_many_seeds {
+        let plan = plan_of(first_seed.unwrap_or_else(plan::fresh_seed))?;
         let command = command(&plan);
         return Ok(repeated(arguments, plan, &command));
-    };
-    let plan = plan_of(request.seed().unwrap_or(0))?;
-    let run = |position| {
-        let plan = plan_of(plan.seed.0.saturating_add(position))?;
+    }
+    let first = first_seed.unwrap_or(0);
+    let plan = plan_of(first)?;
+    let all = command(&plan) + &trial_flags(arguments) + &arguments.budget.flags_with(arguments.seeds);
+    let run = move |position| {
+        let plan = plan_of(first.saturating_add(position))?;
         Ok(Run { name: seed_name(plan.seed.0), command: command(&plan), plan })
     };
-    let runs = arguments.shard.shard.positions(seeds).map(run).collect::<Result<_, PlanError>>()?;
-    Ok(Work { runs, command: format!("{}{} --seeds {seeds}", command(&plan), trial_flags(arguments)), plan })
+    let shard = arguments.shard.shard;
+    let runs = Box::new(shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(run));
+    Ok(Work { runs, count: arguments.seeds.map(|seeds| shard.count(seeds)), command: all, plan })
 }
 
 /// Formats the flags that select trials and runs, for the command of all runs. The command of a single run
@@ -228,16 +265,19 @@ fn trial_flags(arguments: &TestArguments) -> String {
         .collect()
 }
 
-/// Plans `--times` runs of the same plan and seed.
-fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work {
-    let times = arguments.times;
-    let run = |number| Run {
-        name: format!("{}, run {number} of {times}", seed_name(plan.seed.0)),
-        plan: plan.clone(),
-        command: command.to_owned(),
+/// Plans runs of the same plan and seed: `--times` many, or else as many as fit into `--budget`, or one.
+fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work<'static> {
+    let count = arguments.times.or((!arguments.budget.is_set()).then_some(1));
+    let times = count.map(|times| format!(" --times {times}")).unwrap_or_default();
+    let all = format!("{command}{}{times}{}", trial_flags(arguments), arguments.budget.flags_with(None));
+    let total = count.map(|times| format!(" of {times}")).unwrap_or_default();
+    let first = plan.clone();
+    let command = command.to_owned();
+    let run = move |number| {
+        let name = format!("{}, run {number}{total}", seed_name(plan.seed.0));
+        Ok(Run { name, plan: plan.clone(), command: command.clone() })
     };
-    let all = format!("{command}{} --times {times}", trial_flags(arguments));
-    Work { runs: (1..=times).map(run).collect(), command: all, plan }
+    Work { runs: Box::new((1..=count.unwrap_or(u64::MAX)).map(run)), count, command: all, plan: first }
 }
 
 /// Converts a shrunk simulation into a plan for real processes, which injects the same faults at the recorded

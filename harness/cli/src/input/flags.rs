@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use clap::{Arg, Args, Command};
+use clap::{Arg, ArgGroup, Args, Command};
 use rashomon_plan::PlanFile;
 use rashomon_results::Shard;
+use rashomon_run::TimeBudget;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ pub(crate) struct PlanArguments {
     /// See `rashomon list systems NAME`, or the `[settings]` of a system file. May be given more than once.
     #[arg(long, value_name = "NAME=VALUE", help_heading = "System")]
     pub(crate) set: Vec<String>,
-    /// The faults, such as partition,kill or all,-clock; see `rashomon list faults`.
+    /// Faults, such as kill,pause or all,-clock; see `rashomon list faults`.
     ///
     /// Also `none`, `default`, `packet` (all faults of single messages) and `all`. Default: as many of
     /// partition,kill,pause,power-off as fit into the time limit. A test is valid only if it has injected each
@@ -44,10 +45,44 @@ pub(crate) struct PlanArguments {
 
 /// Which of the seeds to run.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("sweep").args(["seeds", "budget"]).multiple(true)))]
 pub(crate) struct ShardArguments {
     /// Run one of N equal parts of the seeds, such as 2/4.
-    #[arg(long, value_name = "I/N", requires = "seeds", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    #[arg(long, value_name = "I/N", requires = "sweep", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
+}
+
+/// How long `test`, `sim` and `explore` take.
+#[derive(Debug, Args)]
+pub(crate) struct BudgetArguments {
+    /// Run one seed after another for this long, and end within it.
+    ///
+    /// This includes the clean-up and the report. To end in time, the command leaves out seeds and faults.
+    /// Only a recovery check that has begun may take longer. With --seeds, the command may end sooner.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub(crate) budget: Option<Duration>,
+}
+
+impl BudgetArguments {
+    /// The budget, which begins now.
+    pub(crate) fn start(&self) -> TimeBudget {
+        self.budget.map(TimeBudget::start).unwrap_or_default()
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.budget.is_some()
+    }
+
+    /// The length as the flag takes it.
+    pub(crate) fn text(&self) -> Option<String> {
+        Some(humantime::format_duration(self.budget?).to_string().replace(' ', ""))
+    }
+
+    /// This flag and `--seeds`, for the command that repeats all runs.
+    pub(crate) fn flags_with(&self, seeds: Option<u64>) -> String {
+        let budget = self.text().map(|budget| format!(" --budget {budget}"));
+        budget.into_iter().chain(seeds.map(|seeds| format!(" --seeds {seeds}"))).collect()
+    }
 }
 
 impl PlanArguments {

@@ -79,11 +79,11 @@ pub(crate) struct Task<'a> {
 impl Task<'_> {
     /// The task of a command; `None` if it runs on this machine.
     pub(crate) fn of(command: &Command) -> Result<Option<Task<'_>>, CommandError> {
-        let (flags, plan, output, seeds) = match command {
-            Command::Test(test) => (&test.kubernetes, &test.plan, &test.output, test.seeds),
-            Command::Sim(sim) => (&sim.kubernetes, &sim.plan, &sim.output, sim.seeds),
+        let (flags, plan, output, seeds, budget) = match command {
+            Command::Test(test) => (&test.kubernetes, &test.plan, &test.output, test.seeds, &test.budget),
+            Command::Sim(sim) => (&sim.kubernetes, &sim.plan, &sim.output, sim.seeds, &sim.budget),
             Command::Explore(search) => {
-                (&search.kubernetes, &search.plan, &search.output, search.seeds.or(Some(u64::MAX)))
+                (&search.kubernetes, &search.plan, &search.output, search.seeds, &search.budget)
             }
             _ => return Ok(None),
         };
@@ -99,6 +99,7 @@ impl Task<'_> {
             None => Some(PlanRequest::read(plan, replay, environment)?),
         };
         let program = request.as_ref().and_then(PlanRequest::program);
+        let seeds = seeds.or(budget.is_set().then_some(u64::MAX));
         check(program, flags.shards, seeds).map_err(|reason| CommandError::usage(&reason))?;
         let demands = match &request {
             Some(request) => request.demands()?,

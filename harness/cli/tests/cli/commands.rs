@@ -394,9 +394,31 @@ fn a_failing_seed_is_shrunk_and_its_schedule_repeats_the_run() {
 }
 
 #[test]
-fn a_sweep_starts_no_seed_after_its_budget() {
-    let suite: Value = run(folder(), "sim echo --seeds 50 --budget 0s --jobs 1 --json").json();
-    assert_eq!(suite["cases"].as_array().unwrap().len(), 1);
+fn a_budget_runs_seeds_until_it_ends() {
+    let suite: Value = run(folder(), "sim echo --time-limit 1s --rate 20 --budget 3s --jobs 1 --json").json();
+    assert!(suite["cases"].as_array().unwrap().len() > 1);
+    let ended = run(folder(), "test echo --nemesis none --time-limit 1s --budget 10m --seeds 2");
+    ended.prints("2 cases");
+}
+
+#[test]
+fn a_budget_does_not_change_a_simulation() {
+    let ended = run(folder(), &format!("{FAILING} --budget 3s --no-shrink"));
+    assert!(!ended.stdout.contains("not deterministic"), "{}", ended.stdout);
+}
+
+#[test]
+fn a_budget_that_is_too_short_is_refused_with_the_time_that_is_needed() {
+    for (command, needed) in [
+        ("sim raft --budget 1s", "a sweep with its report needs at least 2s"),
+        ("test raft --budget 5s", "one fault, with its start and its checks, needs at least 8s"),
+        ("test raft --budget 10s -t 10s", "of 10s, with its start and its checks, needs at least 15s"),
+        ("explore raft --black-box --budget 10s", "needs at least 16s"),
+        ("explore raft --budget 10s", "needs at least 16s"),
+        ("explore raft -t 20m", "--time-limit of 1200s"),
+    ] {
+        run(folder(), command).exits(254).logs(needed);
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Trials as tests: their lines, their cases in `JUnit`, `--only`, `--keep-going` and the budget.
+//! Trials as tests: their lines, their cases in `JUnit`, `--only` and `--keep-going`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -119,17 +119,4 @@ fn a_green_test_counts_only_the_services_that_a_request_needs() {
     let outcome = store::run(&mut command(&folder, "test store.toml --only stop"));
     outcome.ended.exits(0).prints("2 of 3 services checked");
     assert_eq!(latest_trials(&folder), ["stop app: passed", "stop db: passed", "stop mail: unobserved"]);
-}
-
-#[test]
-fn a_search_without_time_has_one_trial_and_names_the_other_faults() {
-    let folder = store::folder(FILE, "");
-    let outcome = store::run(&mut command(&folder, "explore store.toml --budget 1s"));
-    assert_eq!(results(&outcome).len(), 1);
-    let has_stalled = outcome.ended.screen().contains("stalls of the machine used up");
-    outcome
-        .ended
-        .exits(if has_stalled { 2 } else { 0 })
-        .prints("not even one trial fits")
-        .prints("no time for: ");
 }

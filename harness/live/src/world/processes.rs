@@ -3,7 +3,7 @@
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rashomon_core::{
     AnyProbe, Diagnostics, EndCause, Event, JobsDone, NodeId, Outcome, Point, ProbeKind, ProbeRecord,
@@ -32,6 +32,15 @@ impl LiveWorld {
     pub(super) fn check_start(&mut self, interrupted: &AtomicBool) -> Result<(), WorldError> {
         if interrupted.load(Ordering::Relaxed) && self.config.program.is_some() {
             return Err(doing("starting the nodes")(std::io::ErrorKind::Interrupted.into()));
+        }
+        if self.config.program.is_some()
+            && !self.has_started
+            && self.config.start_by.is_some_and(|end| Instant::now() >= end)
+        {
+            let starting = self.states.values().find(|state| state.is_starting());
+            let node = starting.map_or(NodeId::CLIENTS, |state| state.node);
+            let reason = "the start has used up the --budget; raise it".to_owned();
+            return Err(WorldError::Node { node, reason });
         }
         self.check_jobs()?;
         for state in self.states.values() {

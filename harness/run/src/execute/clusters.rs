@@ -17,6 +17,7 @@ use rashomon_results::{Note, NoteKind, RunVerdict, Status};
 use rashomon_verdict::{InjectedFault, MAX_CONTROL_RUNS, clusters};
 
 use super::{FinishedRun, RunError, Settings};
+use crate::budget::final_waits;
 use crate::progress::{Event, Logged, Observer};
 
 /// Maximum number of fresh clusters for a plan with random faults, which may hit the same known failure
@@ -63,7 +64,7 @@ pub fn live(
         let last = runs.last().expect("a run was just added");
         if interrupted.load(Ordering::Relaxed)
             || last.failure.is_some()
-            || !settings.budget.fits_run(last.start_time())
+            || !settings.budget.fits_cluster(last.start_time() + final_waits(plan))
         {
             break;
         }

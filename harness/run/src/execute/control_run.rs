@@ -12,6 +12,7 @@ use rashomon_verdict::trials::TrialSpan;
 use rashomon_verdict::{CONTROL_RUN, Facts};
 
 use super::Settings;
+use crate::budget::{final_waits, wrap_up};
 use crate::progress::{Event, NoObserver, Observer, Phase};
 
 /// The time without a fault before the first trial that is repeated.
@@ -56,8 +57,9 @@ pub(super) fn run(
     observer: &mut dyn Observer,
     interrupted: &AtomicBool,
 ) -> Option<RunVerdict> {
-    let needed = original.record.totals.start.since(Time::ZERO) + plan.time_limit + plan.system.settle;
-    if !settings.budget.with_tolerance().fits(needed) {
+    // The last recovery may take as long as the start.
+    let length = original.record.totals.start.since(Time::ZERO) * 2 + plan.time_limit + final_waits(plan);
+    if !settings.budget.fits(length + wrap_up(length)) {
         let text = format!(
             "the budget had no time for a control run; `rashomon test --replay {}` has one",
             rashomon_system_file::quoted(&folder.path().to_string_lossy())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use rashomon_core::client::Policy;
 use rashomon_core::erased::ProbeParser;
@@ -16,6 +16,7 @@ use rashomon_results::RunFolder;
 
 use super::{FinishedRun, RunError, Settings, Source, Subject, execute};
 use crate::Host;
+use crate::budget::SHUTDOWN;
 use crate::custom::CustomTest;
 use crate::execute::follow::Follower;
 use crate::interpreter::Shell;
@@ -111,6 +112,10 @@ pub(super) fn run(
                 kinds: kinds.iter().copied().collect(),
                 lease: lease.clone(),
                 time_limit: if is_shell { Duration::MAX } else { plan.time_limit },
+                start_by: settings
+                    .budget
+                    .left()
+                    .and_then(|left| Instant::now().checked_add(left.saturating_sub(SHUTDOWN))),
                 copies_data: plan.measure.is_none(),
                 policy,
                 ready_timeout,

@@ -35,6 +35,7 @@ use rashomon_core::{
 };
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, secrets};
+use rashomon_results::measurement::Recovery;
 use rashomon_results::terminal::Shown;
 use rashomon_results::trials::TrialStatus;
 use rashomon_results::{Note, RunFolder, RunInfo, RunVerdict, StoreError, UntestedFault, index};
@@ -42,6 +43,7 @@ use rashomon_verdict::{CheckedRun, Commands, Facts, Incident, Record, Rules, jud
 use rashomon_workloads::Workload;
 use thiserror::Error;
 
+use crate::budget::{LAST_REQUESTS, wrap_up};
 #[cfg(feature = "live")]
 use crate::custom::CustomTest;
 use crate::interpreter::shell::language::SCRIPT_FILE;
@@ -122,6 +124,14 @@ impl FinishedRun {
     /// The time that the system needed to start and warm up, before the first trial.
     pub(crate) fn start_time(&self) -> Duration {
         self.verdict.totals.start.since(Time::ZERO)
+    }
+
+    /// The time that another run like this one needs apart from its faults.
+    pub fn overhead(&self) -> Duration {
+        let RunVerdict { totals, recoveries, .. } = &self.verdict;
+        let recovery = recoveries.iter().filter_map(Recovery::length).max().unwrap_or_default();
+        let length = totals.duration.since(Time::ZERO);
+        self.start_time() + recovery + LAST_REQUESTS + totals.settle.since(Time::ZERO) + wrap_up(length)
     }
 }
 

@@ -1,7 +1,7 @@
-//! Ends the trials early enough for the run to keep its budget.
+//! Ends the faults early enough for the run to keep its budget.
 //!
-//! The checks after the last trial are never cut short. So the run measures how long they will take, and
-//! reserves that time before each trial.
+//! The checks after the last fault must not be cut short. So the run measures how long they will take, and
+//! reserves that time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,17 +12,13 @@ use rashomon_verdict::Record;
 
 use super::Completed;
 use crate::SearchRun;
-use crate::budget::{SHORTEST_TRIAL, TimeBudget};
+use crate::budget::{CHECKING, SHORTEST_TRIAL, SHUTDOWN, TimeBudget, wrap_up};
 
 /// The remaining budget is divided by this number to limit each step before the first trial, such as the
 /// baseline and the crashes during the first start.
 const PREPARATION: u32 = 6;
-/// The time to stop the nodes.
-const SHUTDOWN: Duration = Duration::from_secs(1);
-/// The time for the checkers and the report, as a share of the run.
-const CHECKING: f64 = 0.03;
-/// Without a budget, stalls may make a run this much longer.
-const MAX_STALLS: Duration = Duration::from_mins(30);
+/// How often a run without trials estimates the time for its final checks.
+const ESTIMATE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
@@ -35,6 +31,8 @@ pub(super) struct Pacing {
     checks: Vec<Duration>,
     /// The latest estimate of the time that the run needs after its last trial.
     reserved: Duration,
+    /// When a run without trials next makes that estimate.
+    next_estimate: Time,
     /// The time from the start of the main phase to the first trial.
     baseline: Option<Duration>,
     /// The time that another run would need apart from its faults.
@@ -75,13 +73,14 @@ impl Pacing {
         self.budget.left().is_some()
     }
 
-    pub(super) fn is_over_budget(&self) -> bool {
-        !self.budget.for_estimates().fits(Duration::ZERO)
+    /// Whether the rest of the budget is needed to stop the nodes, and to check and report the run.
+    pub(super) fn is_over_budget(&self, now: Time) -> bool {
+        !self.budget.fits(wrap_up(now.since(Time::ZERO)))
     }
 
-    /// By how much stalls may lengthen a run with this time limit, before it ends without a verdict.
-    pub(super) fn time_for_stalls(&self, time_limit: Duration) -> Duration {
-        self.budget.length().unwrap_or(MAX_STALLS).max(time_limit)
+    /// See [`TimeBudget::seconds_over`].
+    pub(super) fn seconds_over(&self) -> Option<u64> {
+        self.budget.seconds_over()
     }
 
     /// Whether the final checks still fit into the budget.
@@ -155,7 +154,7 @@ pub(super) struct FinalWork {
     pub(super) has_restarted: bool,
     /// The number of final reads if the run ended now.
     pub(super) reads: usize,
-    /// The time for `settle` and `verify`.
+    /// The time for the last requests, `settle`, `verify` and the scenarios.
     pub(super) waits: Duration,
 }
 
@@ -176,18 +175,24 @@ impl Pacing {
         self.checks.sort();
     }
 
+    /// Whether a run without trials must call [`Pacing::has_time_for_faults`] again.
+    pub(super) fn is_estimate_due(&self, now: Time) -> bool {
+        now >= self.next_estimate && self.has_deadline()
+    }
+
+    /// Whether a run without trials may go on with its faults.
+    pub(super) fn has_time_for_faults(&mut self, now: Time, record: &Record, work: &FinalWork) -> bool {
+        let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
+        let reserve = self.reserve(elapsed, work);
+        self.reserved = reserve.after(elapsed);
+        let time = reserve.time_for_trials(elapsed, self.budget.left().unwrap_or(Duration::MAX));
+        self.next_estimate = now + time.min(ESTIMATE_INTERVAL);
+        !time.is_zero()
+    }
+
     /// Decides whether another trial fits into the budget. `None` without a deadline.
-    ///
-    /// Even without time, trials continue until a fault has taken effect, since the search would prove
-    /// nothing otherwise. That is limited to one trial for each of the `nodes`.
-    pub(super) fn pace(
-        &mut self,
-        now: Time,
-        record: &Record,
-        nodes: usize,
-        work: &FinalWork,
-    ) -> Option<Pace> {
-        let left = self.budget.for_estimates().left()?;
+    pub(super) fn pace(&mut self, now: Time, record: &Record, work: &FinalWork) -> Option<Pace> {
+        let left = self.budget.left()?;
         self.share_injections(record);
         let elapsed = now.since(record.totals.first_ok.unwrap_or_default());
         let reserve = self.reserve(elapsed, work);
@@ -199,16 +204,12 @@ impl Pacing {
         // Until a recovery check has been measured, assume that it takes as long as the baseline.
         let requests = if trials == 0 { baseline * 2 } else { baseline };
         self.overhead = self.first_start + requests + reserve.after(requests + SHORTEST_TRIAL);
-        let mut has_effect = record.faults.iter().any(|fault| fault.took_effect && fault.from >= start);
-        if let Some(search) = &self.search {
-            has_effect = search.share_effect(has_effect);
-        }
-        if time < SHORTEST_TRIAL && (has_effect && trials > 0 || trials >= nodes) {
+        if time < SHORTEST_TRIAL {
             return Some(Pace::EndTrials);
         }
         // Another run could begin only after the final checks of this one.
-        let is_last_run = !self.budget.fits_run(self.reserved + self.overhead);
-        Some(Pace::Continue { time: time.max(SHORTEST_TRIAL), is_last_run })
+        let is_last_run = !self.budget.fits_cluster(self.reserved + self.overhead);
+        Some(Pace::Continue { time, is_last_run })
     }
 
     fn reserve(&self, elapsed: Duration, work: &FinalWork) -> Reserve {

@@ -98,6 +98,16 @@ pub(super) fn run(plan: &Plan, is_traced: bool) -> Result<SimulatedRun, WorldErr
     simulate(Source::Plan(plan), Limits::default(), is_traced, &mut NoObserver, &AtomicBool::new(false))
 }
 
+/// Like [`run`], but returns `None` if `stop` is set before the run has ended or shown a violation.
+pub(super) fn run_unless(stop: &AtomicBool, plan: &Plan) -> Option<Result<SimulatedRun, WorldError>> {
+    match simulate(Source::Plan(plan), Limits::default(), false, &mut NoObserver, stop) {
+        Ok(part) if part.verdict.ended == rashomon_results::Ended::Interrupted => {
+            (part.verdict.valid == Validity::Invalid).then(|| run(plan, false))
+        }
+        whole => Some(whole),
+    }
+}
+
 impl Difference {
     fn new(plan: &Plan, first: Mismatch) -> Difference {
         let trace = || run(plan, true).map(|run| run.trace.events).unwrap_or_default();

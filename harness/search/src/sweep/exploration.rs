@@ -128,7 +128,7 @@ impl Exploration<'_> {
     ) -> Option<Result<FinishedRun, RunError>> {
         let has_overlapped = link.has_overlapped() && self.capacity.is_some();
         if self.is_left_out(sweep, plan, outcome.as_ref(), has_overlapped) {
-            link.end(None, &self.budget);
+            link.end(None);
             return None;
         }
         let verdict = self.add_case(sweep, plan, outcome.as_ref(), error);
@@ -148,7 +148,7 @@ impl Exploration<'_> {
         if error.is_some() || is_invalid && !self.keep_going {
             self.stop(sweep);
         }
-        link.end(outcome.as_ref().ok(), &self.budget);
+        link.end(outcome.as_ref().ok());
         if let Ok(run) = &mut outcome {
             let program = plan.system.kind.program();
             if is_invalid && has_overlapped && program.is_some_and(|program| program.images().is_empty()) {

@@ -65,8 +65,13 @@ impl SeedRun {
     /// Simulates a plan. Failing seeds and the first seed of a sweep run twice, to check determinism. The
     /// worse of the two verdicts counts.
     pub fn new(plan: Plan, settings: Settings, is_first: bool) -> SeedRun {
+        SeedRun::unless(&AtomicBool::new(false), plan, settings, is_first).expect("nothing stops the seed")
+    }
+
+    /// Like [`SeedRun::new`], but gives the seed up when `stop` is set, unless it has a violation by then.
+    pub fn unless(stop: &AtomicBool, plan: Plan, settings: Settings, is_first: bool) -> Option<SeedRun> {
         let begun = Instant::now();
-        let result = determinism::run(&plan, false);
+        let result = determinism::run_unless(stop, &plan)?;
         let info = RunInfo {
             command: Some(settings.command.clone()),
             system_version: Some(settings.system_version.clone()),
@@ -77,18 +82,23 @@ impl SeedRun {
             Err(error) => {
                 let verdict =
                     RunVerdict { info, ..not_run(&plan, format!("the system did not start: {error}")) };
-                return SeedRun {
+                return Some(SeedRun {
                     case: swept_case(&plan, &verdict),
                     plan,
                     settings,
                     run: None,
                     difference: None,
-                };
+                });
             }
         };
         let mut difference = None;
         if is_first || is_failure(&run.verdict) {
-            match determinism::run(&plan, false) {
+            let rerun = if is_failure(&run.verdict) {
+                determinism::run(&plan, false)
+            } else {
+                determinism::run_unless(stop, &plan)?
+            };
+            match rerun {
                 Ok(rerun) => {
                     difference = Difference::between(&plan, [&run, &rerun]);
                     if rerun.verdict.valid > run.verdict.valid && is_failure(&rerun.verdict) {
@@ -99,7 +109,7 @@ impl SeedRun {
             }
         }
         run.verdict.info = info;
-        SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference }
+        Some(SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference })
     }
 
     /// The names of the invariants that this seed did not check.

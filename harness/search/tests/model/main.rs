@@ -23,6 +23,7 @@ mod assertions;
 mod draw;
 mod property;
 mod rules;
+mod budget;
 mod health;
 mod backlog;
 mod trials;

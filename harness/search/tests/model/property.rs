@@ -7,7 +7,7 @@ use proptest::test_runner::{RngSeed, TestRunner};
 use rashomon_core::{FaultKind, Seed};
 use rashomon_plan::Nemesis;
 use rashomon_results::services::Observed;
-use rashomon_results::{NoteKind, Status};
+use rashomon_results::{Ended, NoteKind, Status};
 use rashomon_run::FinishedRun;
 use rashomon_verdict::Incident;
 use rashomon_verdict::recovery::Outcome::Inconclusive;
@@ -24,6 +24,7 @@ pub(crate) fn check(scenario: &Scenario, outcome: &Outcome) -> Result<(), TestCa
     let is_right = match outcome.oracle.truth {
         Truth::Correct if scenario.disturbance.is_some() => outcome.status != Status::Invalid,
         Truth::Evident if scenario.disturbance.is_some() => outcome.status != Status::Valid,
+        Truth::Correct | Truth::Evident if is_cut_short_by_budget(scenario, outcome) => true,
         Truth::Correct => {
             outcome.status == Status::Valid
                 || is_vacuous(outcome)
@@ -91,6 +92,19 @@ fn has_too_few_samples(outcome: &Outcome) -> bool {
     outcome.status == Status::Unknown
         && recoveries
             .any(|facts| matches!(facts.outcome(false), Inconclusive(Incident::TooFewSamples { .. })))
+}
+
+/// Whether the verdict is unknown because the budget was used, and had no time for a fault or for the whole
+/// time limit. A command refuses such a budget, unless only a slow start makes it too short.
+fn is_cut_short_by_budget(scenario: &Scenario, outcome: &Outcome) -> bool {
+    let is_cut_short = |run: &FinishedRun| {
+        let mut incidents = run.facts.record.incidents.iter();
+        incidents.any(|(_, incident)| matches!(incident, Incident::NoTimeForFaults { .. }))
+            || run.verdict.ended == Ended::Budget && outcome.plan.given.time_limit.is_some()
+    };
+    outcome.status == Status::Unknown
+        && outcome.runs.iter().all(is_cut_short)
+        && scenario.budget.is_some_and(|budget| budget < outcome.elapsed * 2)
 }
 
 /// Whether the verdict is unknown because the budget had no time for a control run.

@@ -39,14 +39,14 @@ fn a_short_budget_drops_trials_but_no_checks() {
     let outcome = explore(Program::default(), SEARCH, 30).run().assert_valid();
     assert_eq!(outcome.verdict().ended, Ended::Budget);
     assert!(!outcome.runs[0].facts.record.final_reads.is_empty());
-    assert!(outcome.elapsed <= seconds(33), "{:?}", outcome.elapsed);
+    assert!(outcome.elapsed <= seconds(30), "{:?}", outcome.elapsed);
 }
 
 #[test]
 fn a_search_uses_its_budget_unless_it_finds_a_violation() {
     let correct = explore(Program::default(), SEARCH, 400).run().assert_valid();
     assert!(correct.runs.len() > 1);
-    assert!((seconds(360)..seconds(440)).contains(&correct.elapsed), "{:?}", correct.elapsed);
+    assert!((seconds(360)..seconds(400)).contains(&correct.elapsed), "{:?}", correct.elapsed);
     let broken = explore(Program::with_flaw(Flaw::NeverReconnects), SEARCH, 400).run();
     assert_eq!(broken.assert_invalid("slow-recovery").runs.len(), 1);
 }
@@ -91,4 +91,5 @@ fn a_partition_within_a_service_is_in_its_row() {
     let outcome = Scenario::new(Program { layout: Layout::Replicas, ..Program::default() }, plan).run();
     let services: Vec<_> = outcome.verdict().services.cells.iter().map(|cell| &cell.service).collect();
     assert_eq!(services, ["api"], "{outcome}");
+    assert!(outcome.runs[0].facts.record.faults[0].is_internal);
 }

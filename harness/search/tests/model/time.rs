@@ -87,12 +87,12 @@ fn errors_that_stalls_cause_in_the_baseline_excuse_nothing() {
 }
 
 #[test]
-fn stalls_end_a_run_when_they_have_used_up_its_budget() {
+fn stalls_end_a_run_within_its_budget() {
     let scenario =
         Scenario { budget: Some(seconds(60)), ..Scenario::new(Program::default(), "time-limit = '20s'") };
     let outcome = Scenario { disturbance: Some(BUSY), ..scenario }.run();
     assert_eq!((outcome.status, outcome.verdict().ended), (Status::Unknown, Ended::Stalled));
-    assert!(outcome.verdict().summary.contains("--budget") && outcome.elapsed < seconds(90), "{outcome}");
+    assert!(outcome.verdict().summary.contains("--budget") && outcome.elapsed <= seconds(60), "{outcome}");
 }
 
 #[test]

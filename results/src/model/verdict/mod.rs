@@ -246,7 +246,7 @@ pub enum Ended {
     TimeLimit,
     /// The adaptive nemesis was done with its faults before the time limit.
     FaultsDone,
-    /// The budget of the search had no time for another trial.
+    /// The budget of the command had no time for further faults.
     Budget,
     /// A violation was found.
     Violation,

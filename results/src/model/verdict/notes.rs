@@ -114,7 +114,7 @@ pub enum NoteKind {
     Stalls,
     /// A time of the plan was not kept, or a replay could not hit the same role.
     Deviation,
-    /// A search took longer than its budget.
+    /// A command took longer than its budget.
     Budget,
     /// Other clusters of the search were running on the machine at the same time as the one with a violation.
     Overlap,

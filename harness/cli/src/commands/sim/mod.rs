@@ -2,7 +2,8 @@
 
 mod shrink;
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,7 +17,7 @@ use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Sweep, SweepOutco
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
-use crate::input::flags::{PlanArguments, ShardArguments};
+use crate::input::flags::{BudgetArguments, PlanArguments, ShardArguments};
 use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
@@ -33,6 +34,7 @@ use crate::output::results::{conclude, conclude_suite, print};
 #[command(after_help = "\
 Examples:
   rashomon sim raft --seeds 1000
+  rashomon sim raft --budget 1m
   rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
   rashomon sim raft --seeds 2000 --bug vote-not-persisted
   rashomon sim raft --seed 42
@@ -41,8 +43,8 @@ Examples:
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
-    /// Run this many different seeds, starting at --seed or 0 [default: run one seed, and keep all its
-    /// files].
+    /// Run this many different seeds, starting at --seed or 0 [default: as many as fit into --budget, or
+    /// else one seed, with all its files].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) seeds: Option<u64>,
     /// How many seeds run at once [default: one per core].
@@ -53,9 +55,8 @@ pub(crate) struct SimArguments {
     /// Go on with other seeds after a failure.
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// The real time for running seeds and shrinking [default: all seeds, and 60s to shrink each failure].
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
-    pub(crate) budget: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) budget: BudgetArguments,
     /// Do not shrink the first failure.
     #[arg(long)]
     pub(crate) no_shrink: bool,
@@ -72,7 +73,12 @@ pub(crate) struct SimArguments {
 }
 
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
+    let budget = arguments.budget.start();
+    budget.check_sweep().map_err(|reason| CommandError::usage(&reason))?;
     if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
+        if arguments.budget.is_set() {
+            return Err(CommandError::usage(&"--budget cannot be used with a schedule, which has one seed"));
+        }
         let plan = &schedule.plan;
         let driver = start_driver(arguments, plan)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
@@ -80,17 +86,17 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
         return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
     }
     let request = PlanRequest::read(&arguments.plan, None, Environment::Simulation)?;
-    let first =
-        request.seed().unwrap_or_else(|| if arguments.seeds.is_some() { 0 } else { plan::fresh_seed() });
-    let is_sweep = arguments.seeds.is_some();
+    let is_sweep = arguments.seeds.is_some() || arguments.budget.is_set();
+    let first = request.seed().unwrap_or_else(|| if is_sweep { 0 } else { plan::fresh_seed() });
     let is_drawn = is_sweep || arguments.plan.plan.is_none();
     // An error in this plan is an error for every seed.
     let plan = if is_drawn { request.drawn(first)? } else { request.plan(None, first)? };
-    let driver = start_driver(arguments, &plan)?;
+    let mut driver = start_driver(arguments, &plan)?;
+    driver.shared.budget = budget;
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(&plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
-    if let Some(count) = arguments.seeds.filter(|_| starts()) {
-        return Ok(many(arguments, &request, &plan, count, &driver));
+    if is_sweep && starts() {
+        return Ok(many(arguments, &request, &plan, &driver));
     }
     errln!("seed {first}: {}", if is_drawn { describe(&plan) } else { describe_fields(&plan) });
     Ok(one(arguments, &plan, &driver))
@@ -138,53 +144,94 @@ const SHARE_OF_SEEDS: f64 = 0.75;
 /// How often the progress is printed without a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Runs many seeds, and keeps the simplest invalid run of each finding.
-fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, count: u64, driver: &Driver) -> Exit {
-    let (first, shard) = (plan.seed.0, arguments.shard.shard);
-    let expected = shard.count(count);
-    let bar = progress::counter(expected, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}");
-    let mut seeds = shard.positions(count).map(|position| first.saturating_add(position)).peekable();
-    let first_of_shard = seeds.peek().copied();
-    let execute = |seed| {
+/// Runs the seeds from `first` on, until the last one, a failure or the end of the budget.
+fn run_seeds(
+    arguments: &SimArguments,
+    request: &PlanRequest,
+    first: u64,
+    driver: &Driver,
+) -> (Sweep, SeedResults) {
+    let shard = arguments.shard.shard;
+    let asked = arguments.seeds.map(|seeds| shard.count(seeds));
+    let bar = match asked {
+        Some(count) => progress::counter(count, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}"),
+        None => progress::spinner("{spinner} {pos} seeds, {elapsed}  {wide_msg}"),
+    };
+    let is_late = AtomicBool::new(false);
+    let positions = shard.positions(arguments.seeds.unwrap_or(u64::MAX));
+    let seeds = positions.map(|position| first.saturating_add(position)).enumerate();
+    let seeds = seeds.take_while(|(count, _)| *count == 0 || !is_late.load(Ordering::Relaxed));
+    let execute = |(count, seed)| {
         let plan = request.drawn(seed).expect("what is right for one seed is right for all");
         let settings = driver.settings(&plan, &seed_command(arguments, &plan));
-        SeedRun::new(plan, settings, Some(seed) == first_of_shard)
+        (count, SeedRun::unless(&is_late, plan, settings, count == 0))
     };
     let mut results = SeedResults::default();
-    let mut time_for_seeds = arguments.budget;
+    let mut has_failure = false;
     let mut next_line = PROGRESS_INTERVAL;
-    let sweep = Sweep::run(seeds, driver.jobs(), &driver.interrupted, execute, |sweep, run| {
+    let record = |sweep: &mut Sweep, (count, run): (usize, Option<SeedRun>)| {
+        let Some(run) = run else {
+            // Only the first seed shows that the system is deterministic.
+            return sweep
+                .errors
+                .extend((count == 0).then(|| "the --budget ended before the first seed".to_owned()));
+        };
         let case = &run.case;
         bar.inc(1);
         if bar.is_hidden() && driver.elapsed() >= next_line {
             next_line = driver.elapsed() + PROGRESS_INTERVAL;
-            errln!("{}/{expected} seeds", bar.position());
+            errln!("{}{} seeds", bar.position(), asked.map(|count| format!("/{count}")).unwrap_or_default());
         }
         if case.valid == Validity::Invalid {
             bar.set_message(format!("{}: {}", case.name, case.summary));
+            has_failure = true;
         }
-        if case.valid == Validity::Invalid && !arguments.no_shrink {
-            time_for_seeds = arguments.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
-        }
-        sweep.is_over |= time_for_seeds.is_some_and(|time| driver.elapsed() >= time);
+        let time_to_shrink = arguments.budget.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
+        sweep.is_over |= has_failure
+            && !arguments.no_shrink
+            && time_to_shrink.is_some_and(|time| driver.elapsed() >= time);
         results.add(sweep, run, arguments.keep_going);
+    };
+    let sweep = with_alarm(driver.shared.budget.left_for_simulations(), &is_late, || {
+        Sweep::run(seeds, driver.jobs(), &driver.interrupted, execute, record)
     });
     bar.finish_and_clear();
+    (sweep, results)
+}
 
+/// Calls `work`, and sets `alarm` if that takes longer than `time`.
+fn with_alarm<T>(time: Option<Duration>, alarm: &AtomicBool, work: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        // Dropping the sender wakes the thread.
+        let (_working, ended) = channel::<()>();
+        scope.spawn(move || {
+            let _ = ended.recv_timeout(time.unwrap_or(Duration::MAX));
+            alarm.store(true, Ordering::Relaxed);
+        });
+        work()
+    })
+}
+
+/// Runs many seeds, and keeps the simplest invalid run of each finding.
+fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, driver: &Driver) -> Exit {
+    let shard = arguments.shard.shard;
+    let (mut sweep, results) = run_seeds(arguments, request, plan.seed.0, driver);
+    let asked = arguments.seeds.map(|seeds| shard.count(seeds));
+    let expected = driver.required_cases(&mut sweep, asked);
+    let length = arguments.budget.flags_with(arguments.seeds);
     let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
     let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
-    let info = driver.suite_info(
-        plan,
-        &format!("{} --seeds {count}{keep_going}{allow}", plan::command("sim", plan, &arguments.plan)),
-    );
+    let command = plan::command("sim", plan, &arguments.plan);
+    let info = driver.suite_info(plan, &format!("{command}{length}{keep_going}{allow}"));
     let shrink = |plan: &Plan, settings: &Settings, run| {
         shrink::shrink_and_keep(arguments, plan, run, settings, driver)
     };
-    let SweepOutcome { suite, kept, difference } =
+    let SweepOutcome { mut suite, kept, difference } =
         match results.conclude(sweep, info, shard, expected, arguments.allow_nondeterminism, &shrink) {
             Ok(outcome) => outcome,
             Err(error) => return fail(Exit::Harness, &error),
         };
+    driver.add_budget_notes(&mut suite, asked);
     let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {
         for run in &kept {

@@ -26,7 +26,7 @@ pub(super) fn shrink_and_keep(
     driver: &Driver,
 ) -> Result<Kept, RunError> {
     let replay = |file: &Path| format!("{} sim --plan {}", program(), quoted(&file.to_string_lossy()));
-    let time = arguments.budget.map_or(DEFAULT_TIME, |budget| budget.saturating_sub(driver.elapsed()));
+    let time = driver.shared.budget.left_for_simulations().unwrap_or(DEFAULT_TIME);
     if arguments.no_shrink {
         return keep(plan, original, Err(NotShrunk::Disabled), settings, replay);
     }

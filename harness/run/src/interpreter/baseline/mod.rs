@@ -29,7 +29,7 @@ pub(crate) use writes::write_result;
 const REQUESTS: u64 = 100;
 /// The bounds of the time spent on the baseline. Within them, it gets as long as the run's time limit. A slow
 /// system may therefore have fewer than [`REQUESTS`] samples.
-pub(super) const MIN_TIME: Duration = Duration::from_secs(5);
+pub(crate) const MIN_TIME: Duration = Duration::from_secs(5);
 pub(super) const MAX_TIME: Duration = Duration::from_secs(15);
 /// A baseline with a larger share of errors lasts at least [`MIN_TIME`], to see whether they end.
 const SUSPICIOUS_SHARE: f64 = 0.05;

@@ -195,6 +195,10 @@ impl<'a> Interpreter<'a> {
             self.check_interruption()?;
             self.reporter.report_wait(self.world, Duration::ZERO);
         }
+        if !self.policy.has_lasting_cluster {
+            // Nodes that are about to be stopped need not start again.
+            self.check_budget()?;
+        }
         while let Err(error) = self.world.verify_healed() {
             // If a node is down, a pending event says why. Handling a tolerated exit restarts the node, so
             // verify again then.
@@ -270,6 +274,10 @@ impl<'a> Interpreter<'a> {
     pub(crate) fn drain(&mut self, watcher: &mut dyn Watcher) -> Fallible {
         let end = self.deadline(self.now(), self.world.call_limit() + TICK);
         while !self.clients.pool.is_idle() && !end.has_passed(self.now()) {
+            if self.has_stalled_too_long() {
+                self.reporter.record.ended = Ended::Stalled;
+                break;
+            }
             // Membership changes continue as before the time limit, so that the schedule reproduces the run.
             self.change_membership(end.time(), watcher)?;
         }
@@ -370,7 +378,7 @@ impl<'a> Interpreter<'a> {
     }
 
     pub(crate) fn is_over_budget(&self) -> bool {
-        self.pacing.is_over_budget()
+        self.pacing.is_over_budget(self.now())
     }
 
     /// Access to the state inside the nodes, for the checks that only a simulation makes.

@@ -70,6 +70,7 @@ impl Interpreter<'_> {
         self.check_can_continue()?;
         self.repeat_load()?;
         self.watch_recovery()?;
+        self.pace_timed_faults();
         if self.reporter.observer.has_violation() {
             return Err(Halt::Ended(Ended::Violation));
         }
@@ -121,17 +122,12 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Fails after Ctrl-C, and once stalls have made the run too long.
+    /// Fails after Ctrl-C, and once the run has no time left.
     pub(super) fn check_interruption(&self) -> Step {
         if self.interrupted.load(Ordering::Relaxed) {
-            Err(Halt::Ended(Ended::Interrupted))
-        } else if self.stalls().total() > self.pacing.time_for_stalls(self.plan.time_limit)
-            && !self.policy.is_by_hand
-        {
-            Err(Halt::Ended(Ended::Stalled))
-        } else {
-            Ok(())
+            return Err(Halt::Ended(Ended::Interrupted));
         }
+        self.check_budget()
     }
 
     /// Waits for an event, and handles it and all others that are available.

@@ -3,6 +3,7 @@
 mod main_loop;
 mod calls;
 mod nemesis;
+mod budget;
 mod recovery;
 mod user_tests;
 mod phases;

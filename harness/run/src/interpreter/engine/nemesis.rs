@@ -5,14 +5,12 @@ use std::time::Duration;
 use rashomon_core::{Disruption, Fault, Time};
 use rashomon_nemesis::{FaultCommand, Observation, TrialState};
 use rashomon_plan::Nemesis;
-use rashomon_results::measurement::Recovery;
 use rashomon_verdict::Incident;
 use rashomon_verdict::trials::TrialSpan;
 
 use super::Interpreter;
 use crate::interpreter::capabilities::{delivered, opened_connections};
-use crate::interpreter::pacing::{FinalWork, Pace};
-use crate::interpreter::{Fallible, Watcher, health};
+use crate::interpreter::{Fallible, Watcher};
 use crate::progress::Event;
 
 impl Interpreter<'_> {
@@ -183,27 +181,6 @@ impl Interpreter<'_> {
             let recoveries: Vec<_> = earlier.cloned().chain(latest).collect();
             let result = span.result(&record.faults, self.services.outages(), &recoveries, &observed);
             self.reporter.observer.event(&Event::Trial(&result));
-        }
-    }
-
-    /// Sets the deadline of the next trial, or ends the trials if another does not fit into the budget.
-    pub(super) fn pace_trials(&mut self) {
-        let latest = self.recovery.current();
-        let recoveries = self.record().recoveries.iter().chain(&latest);
-        let verify = self.tests.as_ref().map(|tests| tests.verify_results().time);
-        let work = FinalWork {
-            recovery: recoveries.filter_map(Recovery::length).max().unwrap_or_default(),
-            has_restarted: self.faults.restarts > 0,
-            reads: health::count_final_reads(self),
-            waits: self.plan.system.settle + verify.unwrap_or_default(),
-        };
-        let now = self.now();
-        match self.pacing.pace(now, &self.reporter.record, self.faults.nodes.len(), &work) {
-            Some(Pace::Continue { time, is_last_run }) => {
-                self.faults.scheduler.observe(now, Observation::TimeLeft(time, is_last_run));
-            }
-            Some(Pace::EndTrials) => self.reporter.record.is_out_of_time = self.faults.scheduler.end_trials(),
-            None => {}
         }
     }
 }

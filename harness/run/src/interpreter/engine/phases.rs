@@ -39,7 +39,7 @@ impl Interpreter<'_> {
         let beyond_promises = self.beyond_promises();
         let record = &mut self.reporter.record;
         record.notes.extend(beyond_promises);
-        record.notes.extend(self.tests.and_then(|suite| suite.verify_results().repetitions()));
+        record.notes.extend(self.tests.as_ref().and_then(|suite| suite.verify_results().repetitions()));
         self.baseline.store(record);
         if let Some(error) = &failure {
             record.incidents.push((self.world.now(), Incident::HarnessFailed { error: error.to_string() }));
@@ -48,7 +48,7 @@ impl Interpreter<'_> {
         }
         let trials = self.faults.scheduler.trial_report();
         record.is_out_of_time |= trials.has_dropped_kinds;
-        if record.ended == Ended::TimeLimit && self.faults.has_none_left() {
+        if record.ended == Ended::TimeLimit && (self.faults.has_none_left() || record.is_out_of_time) {
             record.ended = if record.is_out_of_time { Ended::Budget } else { Ended::FaultsDone };
         }
         record.remaining_trials = trials.remaining;
@@ -69,6 +69,7 @@ impl Interpreter<'_> {
                 &mut self.reporter.record,
             );
         }
+        self.report_budget();
         self.faults.report_points(&mut self.reporter.record);
         self.services.finish(self.world.now(), &mut self.reporter.record);
         self.measurement.finish(self.world.now(), &mut self.reporter.record);
@@ -170,14 +171,15 @@ impl Interpreter<'_> {
     /// Runs the workload until the time limit. The time that the plan's faults have waited does not count.
     fn run_to_time_limit(&mut self) -> Step {
         let mut added = Duration::ZERO;
-        self.run_clients_as_planned(self.plan.time_limit, &mut until(|run| run.faults.has_none_left()))?;
+        let is_over = |run: &Interpreter<'_>| run.faults.has_none_left() || run.record().is_out_of_time;
+        self.run_clients_as_planned(self.plan.time_limit, &mut until(is_over))?;
         loop {
             let more = self.faults.scheduler.waited(self.world.now()).saturating_sub(added);
             if more.is_zero() {
                 return Ok(());
             }
             added += more;
-            self.run_clients_as_planned(more, &mut ())?;
+            self.run_clients_as_planned(more, &mut until(|run| run.record().is_out_of_time))?;
         }
     }
 

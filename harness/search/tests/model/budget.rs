@@ -1,0 +1,69 @@
+//! A command uses its budget, and ends within it.
+
+use rashomon_results::{Ended, NoteKind, Status};
+
+use crate::disturbance::Disturbance;
+use crate::outcome::Outcome;
+use crate::program::{Flaw, Program, Traits, seconds};
+use crate::scenario::Scenario;
+
+const TRIALS: &str = "nemesis.kinds = ['kill', 'pause']";
+const TIMED: &str = "nemesis = { kinds = ['kill'], interval = '2s' }";
+const KILL_DB: &str =
+    "nemesis.script = [{ at = '1s', for = '2s', do = { fault = 'kill', target.role = 'db' } }]";
+
+fn within(budget: u64, program: Program, plan: &str) -> Scenario {
+    Scenario { budget: Some(seconds(budget)), ..Scenario::new(program, plan) }
+}
+
+fn has_note(outcome: &Outcome, kind: NoteKind, text: &str) -> bool {
+    outcome.verdict().notes.iter().any(|note| note.kind == kind && note.text.contains(text))
+}
+
+#[test]
+fn a_correct_program_is_tested_within_any_budget() {
+    for plan in [TRIALS, TIMED, "nemesis.kinds = []"] {
+        for budget in (16..60).step_by(5) {
+            let outcome = within(budget, Program::default(), plan).run();
+            assert!(outcome.elapsed <= seconds(budget), "{plan}, {budget} s: {:?}", outcome.elapsed);
+            outcome.assert_valid();
+        }
+    }
+}
+
+#[test]
+fn a_starved_run_ends_within_any_budget() {
+    let disturbance = Some(Disturbance::Busy { at: seconds(0), length: seconds(5000), factor: 3 });
+    for plan in [TRIALS, TIMED] {
+        for budget in (14..100).step_by(7) {
+            let outcome = Scenario { disturbance, ..within(budget, Program::default(), plan) }.run();
+            assert!(outcome.elapsed <= seconds(budget), "{plan}, {budget} s: {:?}", outcome.elapsed);
+            assert_ne!(outcome.status, Status::Invalid, "{outcome}");
+        }
+    }
+}
+
+#[test]
+fn only_a_recovery_check_may_overrun_and_the_verdict_says_so() {
+    let outcome = within(20, Program::with_flaw(Flaw::NeverReconnects), KILL_DB).run();
+    assert!(
+        outcome.elapsed > seconds(20) && has_note(&outcome, NoteKind::Budget, "recovery check"),
+        "{outcome}"
+    );
+    outcome.assert_invalid("slow-recovery");
+}
+
+#[test]
+fn a_warm_up_that_uses_the_budget_is_cut_short() {
+    let traits = Traits { cold_start: seconds(12), ..Traits::default() };
+    let outcome = within(14, Program { traits, ..Program::default() }, TRIALS).run();
+    assert!(outcome.elapsed <= seconds(14) && outcome.status == Status::Unknown, "{outcome}");
+    assert!(outcome.verdict().summary.contains("no time for a fault"), "{outcome}");
+}
+
+#[test]
+fn a_time_limit_is_never_shortened_silently() {
+    let outcome = within(30, Program::default(), &format!("time-limit = '1m'\n{TIMED}")).run();
+    assert_eq!(outcome.verdict().ended, Ended::Budget);
+    assert!(has_note(&outcome, NoteKind::Scope, "of its time limit of 60s"), "{outcome}");
+}
