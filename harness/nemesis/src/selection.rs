@@ -39,8 +39,7 @@ pub fn select_trials(mut plan: Plan, patterns: &[String]) -> Result<Plan, PlanEr
     random.kinds.retain(|kind| selected.iter().any(|name| trials[*name] == *kind));
     let only = selected.into_iter().map(str::to_owned).collect();
     let at_least = random.adaptive().and_then(|options| options.at_least);
-    let named = random.named_kinds();
-    random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, named, ..AdaptiveOptions::default() });
+    random.pacing = Pacing::Adaptive(AdaptiveOptions { at_least, only, ..AdaptiveOptions::default() });
     // A selected trial must run even if the plan says that an earlier run has already done it.
     random.learned.trials.clear();
     Ok(plan)

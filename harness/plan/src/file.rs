@@ -359,7 +359,6 @@ impl TryFrom<NemesisFile> for Nemesis {
             search: file.search,
             crash_points: file.crash_points,
             only: file.only,
-            named: Vec::new(),
         };
         if file.adaptive && timed != Timed::default() {
             return Err(
@@ -374,9 +373,9 @@ impl TryFrom<NemesisFile> for Nemesis {
         }
         let named =
             file.kinds.iter().flatten().copied().filter(|kind| !file.implied.contains(kind)).collect();
-        let adaptive = AdaptiveOptions { named, ..adaptive };
         let options = Random {
             pacing: if file.adaptive { Pacing::Adaptive(adaptive) } else { Pacing::Timed(timed) },
+            named,
             clients: file.clients,
             late: file.late,
             no_slow_disk: file.no_slow_disk,
@@ -399,8 +398,8 @@ impl From<Nemesis> for NemesisFile {
         match nemesis {
             Nemesis::Random(random) => {
                 let named = random.named_kinds();
+                let implied = random.kinds.iter().copied().filter(|kind| !named.contains(kind)).collect();
                 let common = NemesisFile {
-                    implied: random.kinds.iter().copied().filter(|kind| !named.contains(kind)).collect(),
                     kinds: Some(random.kinds),
                     clients: random.clients,
                     late: random.late,
@@ -412,8 +411,16 @@ impl From<Nemesis> for NemesisFile {
                     Pacing::Timed(Timed { interval, triggered, at_once, delayed_messages, retries }) => {
                         NemesisFile { interval, triggered, at_once, delayed_messages, retries, ..common }
                     }
-                    Pacing::Adaptive(AdaptiveOptions { at_least, search, crash_points, only, .. }) => {
-                        NemesisFile { adaptive: true, at_least, search, crash_points, only, ..common }
+                    Pacing::Adaptive(AdaptiveOptions { at_least, search, crash_points, only }) => {
+                        NemesisFile {
+                            adaptive: true,
+                            at_least,
+                            search,
+                            crash_points,
+                            only,
+                            implied,
+                            ..common
+                        }
                     }
                 }
             }

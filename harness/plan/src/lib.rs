@@ -112,11 +112,6 @@ impl Faults {
         time_limit: Option<Duration>,
         world: &Capabilities,
     ) -> Result<Nemesis, &'static str> {
-        let named = match (&self.kinds, base.as_ref().and_then(Nemesis::random)) {
-            (Some(list), _) => list.named(),
-            (None, Some(random)) => random.named_kinds(),
-            (None, None) => Vec::new(),
-        };
         let base = match self.kinds {
             Some(mut list) => {
                 list.restrict(system, nodes, world);
@@ -128,6 +123,7 @@ impl Faults {
                     timed.interval = None;
                 }
                 Some(Nemesis::Random(Random {
+                    named: list.named(),
                     kinds: list.kinds,
                     no_slow_disk: list.excluded.contains(&FaultKind::SlowDisk),
                     ..random
@@ -158,8 +154,8 @@ impl Faults {
                 ..Random::default()
             },
         };
-        let has_options = random
-            != Random { kinds: random.kinds.clone(), no_slow_disk: random.no_slow_disk, ..Random::default() };
+        let Random { kinds, named, no_slow_disk, .. } = random.clone();
+        let has_options = random != Random { kinds, named, no_slow_disk, ..Random::default() };
         if system.kind.is_black_box() && !has_options {
             random.pacing = Pacing::Adaptive(AdaptiveOptions::default());
         }
@@ -172,9 +168,6 @@ impl Faults {
                 options.at_least.get_or_insert(DEFAULT_TIME_LIMIT);
             }
             Pacing::Adaptive(_) => {}
-        }
-        if let Pacing::Adaptive(options) = &mut random.pacing {
-            options.named = named;
         }
         let late = random
             .late

@@ -12,6 +12,9 @@ use crate::Learned;
 pub struct Random {
     /// The kinds of fault to choose from. An empty list means no faults.
     pub kinds: Vec<FaultKind>,
+    /// The kinds that the user has named. Each gets a trial before any kind gets its second, and a test that
+    /// has no time for one is not valid.
+    pub named: Vec<FaultKind>,
     /// When the faults begin and end.
     pub pacing: Pacing,
     /// See [`PlanFile::max_down`](super::PlanFile::max_down).
@@ -81,9 +84,6 @@ pub struct AdaptiveOptions {
     pub crash_points: bool,
     /// The names of the only trials to run. Empty means all.
     pub only: Vec<String>,
-    /// The kinds that the user has named. Each gets a trial before any kind gets its second, and a test that
-    /// has no time for one is not valid.
-    pub named: Vec<FaultKind>,
 }
 
 /// How many nodes random faults may make unavailable at once.
@@ -114,12 +114,10 @@ impl Random {
         if let Pacing::Adaptive(options) = &self.pacing { Some(options) } else { None }
     }
 
-    /// The kinds that must be injected. With faults on a timer, these are all kinds.
+    /// The [named](Self::named) kinds that the plan still has.
     pub fn named_kinds(&self) -> Vec<FaultKind> {
         // A custom fault may have replaced the built-in one of its name.
-        let is_named = |kind: &FaultKind| {
-            self.adaptive().is_none_or(|options| options.named.iter().any(|own| own.name() == kind.name()))
-        };
+        let is_named = |kind: &FaultKind| self.named.iter().any(|named| named.name() == kind.name());
         self.kinds.iter().copied().filter(is_named).collect()
     }
 

@@ -105,8 +105,7 @@ impl TimeBudget {
 
 /// The time limit of a plan, unless Rashomon has chosen it for random faults, and so may end them sooner.
 pub(crate) fn fixed_length(plan: &Plan) -> Option<Duration> {
-    let is_fixed =
-        plan.given.time_limit.is_some() || plan.nemesis.random().is_none() || plan.measure.is_some();
+    let is_fixed = plan.clocks.is_time_limit_set || plan.nemesis.random().is_none() || plan.measure.is_some();
     is_fixed.then_some(plan.time_limit)
 }
 

@@ -527,10 +527,11 @@ fn a_run_is_replayed_with_the_faults_that_were_injected() {
     // time.
     let kills = "test raft --time-limit 3s --nemesis kill --nemesis-interval 600ms --seed 11";
     run(&folder, kills).exits(0);
-    let struck = |run: &Path| -> Vec<Value> {
+    // The number of nodes that each kill has hit.
+    let struck = |run: &Path| -> Vec<usize> {
         let schedule = std::fs::read_to_string(run.join("schedule.jsonl")).unwrap();
         let entries = schedule.lines().skip(1).map(|line| serde_json::from_str::<Value>(line).unwrap());
-        entries.filter(|entry| entry["event"] == "intent").map(|entry| entry["disruption"].clone()).collect()
+        entries.filter_map(|entry| entry["disruption"]["nodes"].as_array().map(Vec::len)).collect()
     };
     let original = std::fs::canonicalize(folder.path().join("runs/latest")).unwrap();
     run(&folder, &format!("test --replay {} --times 2", original.display()))

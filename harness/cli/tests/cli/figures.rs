@@ -130,12 +130,12 @@ fn figures_are_the_same_in_memory_in_a_folder_and_when_checked_again() {
 }
 
 #[test]
-fn a_role_is_its_first_node_whatever_each_system_calls_it() {
+fn a_target_may_have_another_name_in_each_system() {
     let folder = tempfile::tempdir().unwrap();
     let runs = compare(folder.path(), "gfs hdfs --nemesis kill --target chunkserver-1,datanode-1 -t 3s");
     assert_eq!(runs.len(), 2);
     for (run, workload) in runs.iter().zip(["files", "append-only"]) {
-        assert!(run["workload"] == workload && run["fault"] == "kill chunkserver/datanode", "{run}");
+        assert!(run["workload"] == workload && run["fault"] == "kill chunkserver-1/datanode-1", "{run}");
         let history =
             std::fs::read_to_string(folder.path().join(folder_of(run)).join("history.jsonl")).unwrap();
         assert!(history.contains(r#""f":"start-kill","value":"n4""#), "{workload}");

@@ -43,6 +43,8 @@ pub(super) struct Prepared {
 #[derive(Debug)]
 pub(super) struct Agenda {
     kinds: Vec<FaultKind>,
+    /// The kinds that the user has named.
+    named: Vec<FaultKind>,
     max_down: MaxDown,
     options: AdaptiveOptions,
     time_limit: Duration,
@@ -92,8 +94,9 @@ impl Agenda {
     ) -> Agenda {
         let mut agenda = Agenda {
             kinds: plan.kinds.clone(),
+            named: plan.named_kinds(),
             max_down: plan.max_down,
-            options: AdaptiveOptions { named: plan.named_kinds(), ..options.clone() },
+            options: options.clone(),
             time_limit,
             budget_end: Time::MAX,
             is_last_run: false,
@@ -445,7 +448,7 @@ impl Agenda {
 
     /// Whether the user has named the kind of this trial, and that kind has had no trial in this run.
     fn is_first_of_named(&self, trial: &Trial) -> bool {
-        trial.kind().is_some_and(|kind| self.options.named.contains(&kind) && self.pending.contains(&kind))
+        trial.kind().is_some_and(|kind| self.named.contains(&kind) && self.pending.contains(&kind))
     }
 
     /// Whether a trial of this kind is in the queue.
@@ -465,7 +468,7 @@ impl Agenda {
         let mut kinds = self.pending.clone();
         if self.is_end_of_search() {
             kinds.retain(|kind| {
-                DEFAULT_KINDS.contains(kind) || kind.is_connection() || self.options.named.contains(kind)
+                DEFAULT_KINDS.contains(kind) || kind.is_connection() || self.named.contains(kind)
             });
         }
         kinds

@@ -19,6 +19,10 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
         measurement.starved = system == "busy";
         measurement.targets = vec![if system == "other-role" { "follower" } else { "leader" }.to_owned()];
         measurement.add(&figures);
+        if system == "busy" {
+            let text = "`kill n1` lasted 3 s instead of 1 s".to_owned();
+            verdict.notes.push(crate::Note::new(crate::NoteKind::Deviation, text));
+        }
         let (system, workload) = (system.to_owned(), workload.to_owned());
         let condition = Condition {
             settings: [("workload".to_owned(), workload.clone())].into(),
@@ -53,6 +57,8 @@ fn only_comparable_cells_mark_a_difference() {
         "| hops | 1 | 2 ↑ | 3 * | 4 | - | 5 |",
         "| level | strict |",
         "starved in 5 of 30",
+        "busy did not keep the planned times in 5 of 5 runs",
+        "lasted 3 s instead of 1 s",
         "bank for own",
         "different roles",
     ] {
