@@ -8,7 +8,6 @@ use rashomon_core::history::Pair;
 use rashomon_core::{Anomaly, History, Kind, Map, Value, Verdict};
 use serde_json::json;
 
-use crate::describe::operation;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::{Budget, Checker};
@@ -16,8 +15,10 @@ use crate::{Budget, Checker};
 /// Maximum number of anomalies per name that a verdict describes. The rest are only counted.
 pub(crate) const MAX_DESCRIBED: usize = 8;
 
-/// The longest list in the details of an operation; a longer one is replaced by its length.
-const MAX_LIST: usize = 16;
+/// Maximum number of operations that one anomaly cites.
+const MAX_CITED: usize = 100;
+/// Maximum number of characters of an explanation.
+const MAX_EXPLANATION: usize = 2000;
 
 /// A checker that reads a whole history.
 pub(crate) trait Decide: Send + Sync {
@@ -146,9 +147,12 @@ impl Anomalies {
 
 /// An anomaly that these operations show. The last of them is the one whose result is impossible, given the
 /// others.
+///
+/// A verdict may describe thousands of anomalies, so each has a bounded size. Of many operations, it cites
+/// only the first and the last ones.
 pub(crate) fn anomaly(
     name: &str,
-    because: String,
+    mut because: String,
     mut ops: Vec<Pair<'_>>,
     details: impl IntoIterator<Item = (String, Value)>,
 ) -> Anomaly {
@@ -157,12 +161,17 @@ pub(crate) fn anomaly(
     {
         details.entry("illegal").or_insert(last.invoke.index.into());
     }
+    if let Some((end, _)) = because.char_indices().nth(MAX_EXPLANATION) {
+        because = format!("{}...", &because[..end]);
+    }
+    if ops.len() > MAX_CITED {
+        ops.drain(MAX_CITED / 2..ops.len() - MAX_CITED / 2);
+    }
     ops.order_by(|pair| pair.invoke.index);
     ops.dedup_by_key(|pair| pair.invoke.index);
     let both = |pair: &Pair<'_>| [Some(pair.invoke.index), pair.completion.map(|op| op.index)];
     let mut events: Vec<u64> = ops.iter().flat_map(both).flatten().collect();
     events.sort_unstable();
-    details.insert("ops".to_owned(), ops.iter().map(short_operation).collect());
     Anomaly {
         name: name.to_owned(),
         key: ops.first().and_then(|pair| pair.invoke.key.clone()),
@@ -171,16 +180,6 @@ pub(crate) fn anomaly(
         because,
         details,
     }
-}
-
-fn short_operation(pair: &Pair<'_>) -> Value {
-    let mut operation = operation(pair);
-    if let Value::Array(list) = &operation["result"]
-        && list.len() > MAX_LIST
-    {
-        operation["result"] = json!(format!("{} elements", list.len()));
-    }
-    operation
 }
 
 /// The index of the operation's completion, or `u64::MAX` if it has none.
@@ -266,5 +265,14 @@ mod tests {
         assert_eq!(verdict.anomalies[1].events, [0, 1]);
         assert_eq!(verdict.stats["anomalies"]["a"], 20);
         assert!(Anomalies::default().verdict("test", &[], "").is_none());
+    }
+
+    #[test]
+    fn the_size_of_an_anomaly_does_not_grow_with_its_evidence() {
+        let history = history(&"0 invoke read\n0 ok read 1\n".repeat(2000));
+        let anomaly = anomaly("a", "é".repeat(100_000), history.pairs().collect(), []);
+        assert!(serde_json::to_string(&anomaly).unwrap().len() < 6000);
+        assert_eq!((anomaly.events.first(), anomaly.events.last()), (Some(&0), Some(&3999)));
+        assert_eq!(anomaly.details["illegal"], 3998);
     }
 }

@@ -61,6 +61,13 @@ fn future_dequeue() {
 }
 
 #[test]
+fn a_duplicate_cites_only_the_dequeues_that_prove_it() {
+    let text = TWO_IN.to_owned() + &"1 invoke dequeue\n1 ok dequeue 1\n".repeat(4);
+    let events: [&[u64]; 3] = [&[0, 1, 4, 5, 6, 7], &[0, 1, 6, 7, 8, 9], &[0, 1, 8, 9, 10, 11]];
+    assert_invalid(UNORDERED, &text, &events.map(|events| ("duplicate-dequeue", events)));
+}
+
+#[test]
 fn duplicate_dequeue() {
     let text = "0 invoke enqueue 1\n0 ok enqueue 1\n1 invoke dequeue\n1 ok dequeue 1\n\
                 1 invoke dequeue\n1 ok dequeue 1\n1 invoke drain\n1 ok drain []";

@@ -188,8 +188,9 @@ impl<'h> Element<'h> {
             Fault::Duplicate => {
                 let before = |pair: &&Pair<'h>| pair.invoke.index < completed(&dequeue);
                 let enqueues: Vec<Pair<'h>> = self.possible().filter(before).copied().collect();
-                let earlier = self.dequeues.iter().take_while(|other| completed(other) < completed(&dequeue));
-                ops.extend(earlier);
+                // One earlier dequeue for each enqueue proves it, however often the element was returned.
+                let earlier = self.dequeues.partition_point(|other| completed(other) < completed(&dequeue));
+                ops.extend(&self.dequeues[earlier.saturating_sub(enqueues.len())..earlier]);
                 ops.extend(&enqueues);
                 let times =
                     if enqueues.len() == 1 { "once".to_owned() } else { format!("{} times", enqueues.len()) };
