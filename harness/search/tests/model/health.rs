@@ -76,6 +76,18 @@ fn every_key_must_be_readable_at_the_end() {
 }
 
 #[test]
+fn a_queue_that_never_becomes_empty_does_not_fill_the_history() {
+    let program = Program { layout: Layout::Single, workload: Workload::Queue, ..Program::default() };
+    let interceptor: Interceptor = |request| {
+        Some(if request.body["type"] == "dequeue" { Answer::Value(1) } else { Answer::Acknowledge })
+    };
+    let outcome = Scenario { interceptor: Some(interceptor), ..Scenario::new(program, NO_FAULTS) }
+        .run()
+        .violates(Safety, "phantom-dequeue");
+    assert!(outcome.verdict().totals.ops < 4000, "{}", outcome.verdict().totals.ops);
+}
+
+#[test]
 fn other_nodes_do_not_hide_one_that_fails_only_reads_or_only_writes() {
     run(Layout::Balanced, RESTART_SECOND_API, unreadable_after_restart)
         .violates(Liveness, "unreadable")

@@ -49,6 +49,8 @@ pub(crate) enum Workload {
     Set,
     Records,
     Register,
+    /// Only an interceptor can serve these requests.
+    Queue,
     /// `GET /`, which needs the database. This is the test that a Compose file alone gets.
     HomePage,
     /// Nothing: only the commands of `[tests]` run.

@@ -64,6 +64,9 @@ fn requests(program: &Program) -> Option<(&'static str, &'static [&'static str])
                 "cas = { post = '/{key}/{from}/{to}', expect = { '/swapped' = true } }",
             ],
         ),
+        Workload::Queue => {
+            ("queue", &["enqueue = { post = '/{key}/{value}' }", "dequeue = { post = '/{key}', value = '' }"])
+        }
         Workload::HomePage => ("recovery", &["home = { get = '/' }"]),
         Workload::TestsOnly => return None,
     })

@@ -20,6 +20,12 @@ const REST: Duration = Duration::from_secs(3);
 /// The final reads end if no key has been finished for this many recovery timeouts. Reads can succeed without
 /// finishing, for example if a queue never becomes empty.
 const MAX_TIMEOUTS: u32 = 10;
+/// Some keys take several steps to read, such as a queue. A node gets this many further steps at full speed,
+/// and [`STEPS_PER_OPERATION`] more for each earlier operation of the run. Later steps wait for [`RETRY`], so
+/// that a queue which never becomes empty does not fill the history.
+const MIN_FAST_STEPS: u64 = 1000;
+/// An element of a queue may need a `receive` and an `ack`.
+const STEPS_PER_OPERATION: u64 = 2;
 /// A node gets one client for this many final reads. With few reads, a single client keeps them in the
 /// workload's order.
 const READS_PER_CLIENT: usize = 16;
@@ -62,6 +68,9 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let mut done = 0;
     let mut last_done = start;
     let mut rested = Time::ZERO;
+    let passes = run.plan().system.recovery.passes as u64;
+    let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.record().totals.ops * passes;
+    let mut steps = BTreeMap::<NodeId, u64>::new();
     loop {
         let now = run.now();
         let idle = run.elapsed(last_done);
@@ -92,6 +101,12 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
             if reader.left.len() <= reader.optional && run.is_over_budget() {
                 reader.left.clear();
                 reader.due = None;
+            }
+        } else if reader.failed.is_none() {
+            let steps = steps.entry(reader.home).or_default();
+            *steps += 1;
+            if *steps > fast_steps {
+                reader.due = reader.due.map(|due| due + RETRY);
             }
         }
         let result = if reader.failed.is_some() { error } else { SampleResult::Ok };

@@ -38,6 +38,8 @@ pub(crate) enum Answer {
     Conflict(&'static str),
     /// A success.
     Acknowledge,
+    /// A success with this result.
+    Value(i64),
     /// No reply yet.
     Block,
 }
@@ -57,14 +59,15 @@ impl Cluster {
 
     pub(super) fn send_answer(&mut self, answer: Answer, request: &Body) -> Option<Attempt> {
         let error = |code, text| Attempt::Error(RpcError::new(code, text));
+        let kind = ("type".to_owned(), format!("{}_ok", request["type"].as_str().unwrap()).into());
         let attempt = match answer {
             Answer::Error(text) => error(ErrorCode::Crash, text),
             Answer::Unavailable(text) => error(ErrorCode::TemporarilyUnavailable, text),
             Answer::Abort(text) => error(ErrorCode::Abort, text),
             Answer::Conflict(text) => error(ErrorCode::TxnConflict, text),
-            Answer::Acknowledge => {
-                let kind = format!("{}_ok", request["type"].as_str().unwrap());
-                Attempt::Reply(Body::from_iter([("type".to_owned(), kind.into())]))
+            Answer::Acknowledge => Attempt::Reply(Body::from_iter([kind])),
+            Answer::Value(value) => {
+                Attempt::Reply(Body::from_iter([kind, ("value".to_owned(), value.into())]))
             }
             Answer::Block => return None,
         };
