@@ -64,6 +64,15 @@ fn every_shipped_file_is_valid() {
 }
 
 #[test]
+fn a_system_may_have_the_name_of_a_reference_system() {
+    crate::parsers::bodies::register_builtin();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("own.toml");
+    fs::write(&file, "base = 'etcd'\nname = 'raft'").unwrap();
+    assert_eq!(parse(file.to_str().unwrap()), Ok(()));
+}
+
+#[test]
 fn every_shipped_plan_is_valid() {
     let (validate, mut count) = (validator(plan_schema()), 0);
     for path in ["systems", "examples"].map(|name| files_below(&root().join(name))).concat() {

@@ -9,7 +9,7 @@ use rashomon_core::{AnyProbe, FaultKind, Recovery, SystemInfo, Tolerance};
 use rashomon_live::container::cache;
 use rashomon_system_file::{Durable, Folder, Program, ProgramError, Selection, WorkloadRequests};
 
-use super::{files, systems, workloads};
+use super::{files, workloads};
 use crate::{System, SystemKind};
 
 /// The default `recovery-timeout`. It must be well above 60 s, a common period of circuit breakers and
@@ -62,11 +62,7 @@ fn name_of_project(file: &Path) -> String {
     let folder = file.canonicalize().unwrap_or_default().with_file_name("");
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-").trim_matches('-').to_owned();
-    if name.is_empty() || systems().iter().any(|entry| entry.info.name == name) {
-        "compose".to_owned()
-    } else {
-        name
-    }
+    if name.is_empty() { "compose".to_owned() } else { name }
 }
 
 /// Splits an argument such as `shop.toml:racy` or `etcd:lock` into the file or program, and the variant.
@@ -116,16 +112,11 @@ pub fn read(argument: &str, settings: &BTreeMap<String, String>) -> Result<Syste
     crate::check_value_size(&program)?;
     rashomon_live::survey_pods(&mut program)?;
     let program = Arc::new(program);
-    let wrong = |reason: String| ProgramError { origin: file.to_owned(), line: None, reason };
-    let name = program.name.as_str();
-    if systems().iter().any(|entry| entry.info.name == name) {
-        return Err(wrong(format!("Rashomon has a system `{name}` already; choose another name")));
-    }
     let roles = program.role_infos();
     let leads: fn(&AnyProbe) -> Option<u64> = AnyProbe::leader_term;
     let kind = SystemKind::Program { file: file.to_owned(), program: Arc::clone(&program) };
     Ok(System {
-        name: name.to_owned(),
+        name: program.name.clone(),
         family: "programs",
         summary: program.summary.clone(),
         nodes: program.nodes,
