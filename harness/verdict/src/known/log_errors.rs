@@ -18,6 +18,8 @@ const MAX_ERRORS: usize = 3;
 struct LoggedError {
     text: String,
     first: Time,
+    /// How many other errors were read before it. Lines of one node may have the same time.
+    position: usize,
     count: u64,
     nodes: BTreeSet<NodeId>,
     /// Whether it is the message of a traceback.
@@ -25,10 +27,11 @@ struct LoggedError {
 }
 
 impl Triage<'_> {
-    /// A note with the errors that the nodes have repeated. For a valid verdict, it has the tracebacks that
-    /// are new after the first fault instead.
+    /// A note with the errors that the nodes have repeated, and with the first error, which may have caused
+    /// them. For a valid verdict, it has the tracebacks that are new after the first fault instead.
     pub(super) fn log_errors(&self, verdict: &RunVerdict) -> Option<Note> {
         let mut errors = self.logged_errors();
+        errors.sort_by_key(|error| (!error.has_traceback, Reverse(error.count), error.first));
         let text = if verdict.status == Status::Valid {
             let first_fault =
                 self.faults.iter().map(|fault| fault.from).find(|from| Some(*from) >= self.start)?;
@@ -41,12 +44,15 @@ impl Triage<'_> {
                 .take(1)
                 .flat_map(|first| first.new_lines.iter().chain([&first.sentence]));
             let said: Vec<String> = said.map(|text| pattern(text)).collect();
-            errors.retain(|error| {
-                error.count > 1 && !said.iter().any(|text| quotes(text, &pattern(&error.text)))
-            });
-            "the logs repeat these errors"
+            let first = (0..errors.len()).min_by_key(|at| (errors[*at].first, errors[*at].position))?;
+            let first = errors.remove(first);
+            errors.retain(|error| error.count > 1);
+            if first.count > 1 || !errors.is_empty() {
+                errors.insert(0, first);
+            }
+            errors.retain(|error| !said.iter().any(|text| quotes(text, &pattern(&error.text))));
+            "the first and the commonest errors in the logs"
         };
-        errors.sort_by_key(|error| (!error.has_traceback, Reverse(error.count), error.first));
         let line = |error: &LoggedError| {
             let nodes: Vec<String> = error.nodes.iter().map(|node| self.names.of(*node)).collect();
             let times = counted(error.count, "time", "times");
@@ -66,9 +72,11 @@ impl Triage<'_> {
                 if time > end || errors.len() >= MAX_PATTERNS && !errors.contains_key(&pattern) {
                     return;
                 }
+                let position = errors.len();
                 let error = errors.entry(pattern).or_insert_with(|| LoggedError {
                     text: text.trim().to_owned(),
                     first: time,
+                    position,
                     count: 0,
                     nodes: BTreeSet::new(),
                     has_traceback,
@@ -103,9 +111,14 @@ impl Triage<'_> {
     }
 }
 
-/// Whether a line has a low level, as in `INFO done, errors=0`, or only announces the error of a thread.
+/// Whether a line has a low level, as in `INFO done, errors=0` or `level=info`, or only announces the error
+/// of a thread.
 fn is_routine(line: &str) -> bool {
     line.split(|c: char| !c.is_alphabetic()).any(|word| ["INFO", "DEBUG", "TRACE"].contains(&word))
+        || line.split_once("level").is_some_and(|(_, rest)| {
+            let level = rest.trim_start_matches(['"', ':', '=', ' ']);
+            level.starts_with("info") || level.starts_with("debug")
+        })
         || line.starts_with("Exception in thread") && line.trim_end().ends_with(':')
 }
 

@@ -532,3 +532,14 @@ fn a_verdict_quotes_repeated_errors_or_new_tracebacks() {
     let unknown = Log(&[]).check(remainder::REGISTER, &self::history(""));
     assert_eq!(quoted(unknown), ["n1: error: request 1 timed out (2 times)"]);
 }
+
+#[test]
+fn a_verdict_quotes_the_first_error_before_its_consequences() {
+    let consequences = [(2, "Error: a"), (2, "Error: b"), (2, "Error: c")].repeat(2);
+    let start = [(1, r#"{"level":"info","error":"no default route"}"#), (2, "NameError: timer")];
+    let lines = [&start[..], &consequences[..]].concat();
+    let unknown = Log(&[]).check(remainder::REGISTER, &history(""));
+    let verdict = triage(vec![unknown], &history("60 a write 1"), &entry("other", None, None), &Log(&lines));
+    let note = verdict.notes.iter().find(|note| note.kind == NoteKind::LogErrors).unwrap();
+    assert_eq!(note.excerpt[..2], ["n1: NameError: timer (1 time)", "n1: Error: a (2 times)"]);
+}
