@@ -119,6 +119,13 @@ fn a_run_without_faults_must_end_as_well_as_it_began() {
 }
 
 #[test]
+fn a_program_that_never_accepts_a_write_has_not_recovered() {
+    run(Layout::Single, NO_FAULTS, |request| request.is_write.then_some(Answer::Abort("read only")))
+        .has_status(Status::Unknown)
+        .shows("no write has ever succeeded");
+}
+
+#[test]
 fn a_deadlock_is_a_violation() {
     run(Layout::Single, RESTART, |request| request.has_restarted.then_some(Answer::Block))
         .violates(Liveness, "slow-recovery")

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rashomon_core::recovery::Signal;
-use rashomon_core::{FaultKind, NodeId, Point, Scenario, Time};
+use rashomon_core::{Class, FaultKind, NodeId, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::Random;
 use rashomon_plan::scenarios::{Stage, stage};
@@ -114,7 +114,13 @@ impl Interpreter<'_> {
         }
         self.faults.stop();
         let recovered = self.end();
-        self.reporter.conclude(self.world, RECOVERY_CHECK, recovered)?;
+        let writes = &self.baseline.writes;
+        if recovered.is_ok() && writes.is_tried && !writes.has_any() && !self.policy.is_by_hand {
+            let result = CheckResult::NoEvidence("no write has ever succeeded".to_owned());
+            self.reporter.record.add_check(RECOVERY_CHECK, Class::Liveness, result);
+        } else {
+            self.reporter.conclude(self.world, RECOVERY_CHECK, recovered)?;
+        }
         self.history.sink().flush()?;
         self.baseline.selectors.finish()
     }
