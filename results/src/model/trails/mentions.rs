@@ -17,7 +17,7 @@ const PATH: &str = "/";
 const ITEM: &str = "\"";
 
 const KEY_LABELS: [&str; 4] = ["key", "k", "get", "r"];
-const VALUE_LABELS: [&str; 5] = ["value", "val", "v", "to", "element"];
+const VALUE_LABELS: [&str; 6] = ["value", "val", "v", "to", "element", "message"];
 
 /// The words that trails look for.
 #[derive(Debug, Default)]

@@ -135,8 +135,8 @@ impl Trails {
         for (position, trail) in self.all.iter_mut().enumerate() {
             let own = TrailSet::of(position);
             match &trail.subject {
-                Subject::Key(key) if accesses.iter().any(|access| access.key == *key) => {
-                    let on_key = accesses.iter().filter(|access| access.key == *key);
+                Subject::Key(key) if accesses.iter().any(|access| access.key.as_ref() == Some(key)) => {
+                    let on_key = accesses.iter().filter(|access| access.key.as_ref() == Some(key));
                     for value in on_key.filter_map(|access| access.written.as_ref()) {
                         self.mentions.add_write(key, value, own);
                     }
@@ -144,7 +144,9 @@ impl Trails {
                 Subject::Operation(index) if *index == invoke.index => {
                     for Access { key, written } in &accesses {
                         let Some(value) = written else { continue };
-                        self.mentions.add_write(key, value, own);
+                        if let Some(key) = key {
+                            self.mentions.add_write(key, value, own);
+                        }
                         self.mentions.add_value(value, own);
                     }
                     if let Some(id) = id(invoke) {
@@ -259,21 +261,22 @@ fn remember<K: Ord>(known: &mut BTreeMap<K, TrailSet>, event: K, trails: TrailSe
 
 /// A read or write of one key.
 struct Access {
-    key: String,
+    /// `None` if the workload has a single object, such as one set.
+    key: Option<String>,
     written: Option<String>,
 }
 
-/// The accesses of an invocation: one for its key, or one for each micro-operation of a transaction.
+/// The accesses of an invocation: one for its object, or one for each micro-operation of a transaction.
 fn accesses(invoke: &Op) -> Vec<Access> {
     let number = |value: &Value| value.as_number().map(ToString::to_string);
-    if let Some(key) = &invoke.key {
+    if invoke.key.is_some() || invoke.value.is_number() {
         // A compare-and-set writes the last of its values.
         let value = invoke.value.as_array().and_then(|values| values.last()).unwrap_or(&invoke.value);
-        return vec![Access { key: key.clone(), written: number(value) }];
+        return vec![Access { key: invoke.key.clone(), written: number(value) }];
     }
     let access = |micro_op: &Value| {
         micro_op.get(0)?.as_str()?;
-        Some(Access { key: scalar(micro_op.get(1)?)?, written: micro_op.get(2).and_then(number) })
+        Some(Access { key: Some(scalar(micro_op.get(1)?)?), written: micro_op.get(2).and_then(number) })
     };
     invoke.value.as_array().into_iter().flatten().filter_map(access).collect()
 }

@@ -96,3 +96,12 @@ fn a_cycle_has_the_trails_of_its_keys_and_of_the_transactions_that_can_be_mentio
     ];
     assert_follows(&trails, &events);
 }
+
+#[test]
+fn an_element_of_a_set_without_a_key_has_the_trail_of_its_add() {
+    let operations = [json!({"f": "add", "value": 17}), json!({"f": "read", "value": null})];
+    let trails = trails(&operations, json!({"name": "lost-element", "because": "", "events": [0, 1, 2, 3]}));
+    let events =
+        [(log(r#"{"element":17}"#), "op 0"), (log(r#"{"message":17}"#), "op 0"), (log("term 17"), "")];
+    assert_follows(&trails, &events);
+}
