@@ -227,12 +227,21 @@ fn is_login(word: &str) -> bool {
         let word = word.as_bytes();
         let part = part.as_bytes();
         word.len() >= part.len()
-            && word
-                .windows(part.len())
-                .any(|own| own[0] | 32 == part[0] | 32 && own.eq_ignore_ascii_case(part))
+            && word.windows(part.len()).enumerate().any(|(start, own)| {
+                own[0] | 32 == part[0] | 32
+                    && own.eq_ignore_ascii_case(part)
+                    && !is_coincidence(own, &word[start + part.len()..])
+            })
     };
     word.len() > 1
         && (LOGIN_WORDS.iter().any(|own| own.eq_ignore_ascii_case(word)) || LOGIN_PARTS.into_iter().any(has))
+}
+
+/// Whether a keyword runs from one word of a name in camel case into the middle of the next, as `LogIn` does
+/// in `prevLogIndex`. One more letter may be a plural, as in `apiKeys`.
+fn is_coincidence(keyword: &[u8], rest: &[u8]) -> bool {
+    keyword.windows(2).any(|pair| pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase())
+        && matches!(rest, [b'a'..=b'z', b'a'..=b'z', ..])
 }
 
 #[cfg(test)]
@@ -276,6 +285,17 @@ mod tests {
             "Q\0\0\0\x20SELECT check('sesame')\0",
         ] {
             assert!(!name(login.as_bytes()).contains("sesame"), "{login:?}");
+        }
+    }
+
+    #[test]
+    fn a_keyword_across_two_words_must_end_with_the_second() {
+        for name in ["prevLogIndex", "LastLogIndex", "logOnly"] {
+            assert!(!may_have_credential(name), "{name}");
+        }
+        for name in ["logIn", "logInName", "signIn", "apiKeys", "loginname", "userPassword", "logIndexToken"]
+        {
+            assert!(may_have_credential(name), "{name}");
         }
     }
 }
