@@ -9,7 +9,7 @@ use rashomon_system_file::secrets;
 use super::classes::{ends_message, is_login_class};
 use super::http2::Frames;
 use super::{CALLER, formats, naming};
-use crate::net::packet::Segment;
+use crate::net::packet::{Control, Segment};
 use crate::trace::Label;
 
 /// How many characters of a message the trace gets.
@@ -42,7 +42,8 @@ impl Labels {
                 let label = Label { kind, reply, ..Label::default() };
                 let body = http_body(segment.data);
                 let is_length = matches!(segment.data.len(), 4 | 8) && segment.data.contains(&0);
-                if is_length || body.is_some_and(<[u8]>::is_empty) && !ends_message(segment) {
+                let awaits_body = || !ends_message(segment) || lasts_until_close(segment);
+                if is_length || body.is_some_and(<[u8]>::is_empty) && awaits_body() {
                     self.heads[side] = Some((label, !is_length));
                     return None;
                 }
@@ -70,6 +71,11 @@ impl Labels {
         }
         (!label.kind.is_empty()).then_some(label)
     }
+
+    /// The label of a message whose body has not come when the end `side` closes the connection.
+    pub(super) fn close(&mut self, side: usize) -> Option<Label> {
+        self.heads[side].take().map(|(label, _)| label)
+    }
 }
 
 /// The label of a segment of HTTP/2, if a message begins in it.
@@ -94,6 +100,15 @@ fn http_body(data: &[u8]) -> Option<&[u8]> {
     let is_http =
         line.starts_with(b"HTTP/1.") || line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0");
     is_http.then(|| memchr::memmem::find(data, b"\r\n\r\n").map(|end| &data[end + 4..]))?
+}
+
+/// Whether a segment is the head of an HTTP reply without a length. Its body ends with the connection.
+fn lasts_until_close(head: &Segment<'_>) -> bool {
+    let text = String::from_utf8_lossy(head.data).to_ascii_lowercase();
+    let status = text.strip_prefix("http/1.").and_then(|rest| rest.split_ascii_whitespace().nth(1));
+    status.is_some_and(|status| !status.starts_with('1') && !["204", "304"].contains(&status))
+        && !text.contains("\r\ncontent-length:")
+        && head.control != Control::Fin
 }
 
 /// The kind of an HTTP request whose body has a type. That type may say more than a path such as `/rpc`.
@@ -135,19 +150,34 @@ mod tests {
     use std::net::SocketAddrV4;
 
     use super::*;
-    use crate::net::packet::Control;
 
-    /// The kind and the text of a request of the class `name`, at its last segment.
-    fn request(name: &str, segments: &[&str]) -> (String, String) {
-        let (mut labels, address) = (Labels::default(), SocketAddrV4::new(0.into(), 1));
+    /// Passes the segments of a message of the class `name`, and returns its label.
+    fn pass(labels: &mut Labels, name: &str, segments: &[&str]) -> Option<Label> {
+        let address = SocketAddrV4::new(0.into(), 1);
         let mut class = serde_json::from_value(serde_json::json!({"request": name})).ok();
-        let mut all = segments.iter().filter_map(|text| {
+        segments.iter().find_map(|text| {
             let (control, data) = (Control::Push, text.as_bytes());
             let segment =
                 Segment { from: address, to: address, control, sequence: 0, ack: None, window: 1, data };
             labels.next(CALLER, &segment, class.take().as_ref(), false)
-        });
-        all.next().map(|label| (label.kind, label.text)).unwrap()
+        })
+    }
+
+    /// The kind and the text of a request of the class `name`, at its last segment.
+    fn request(name: &str, segments: &[&str]) -> (String, String) {
+        pass(&mut Labels::default(), name, segments).map(|label| (label.kind, label.text)).unwrap()
+    }
+
+    #[test]
+    fn a_reply_without_a_length_waits_for_its_body_or_the_end_of_the_connection() {
+        let head = "HTTP/1.0 200 OK\r\n\r\n";
+        assert_eq!(request("OK", &[head, r#"{"type":"stored"}"#]).0, "stored");
+        let mut labels = Labels::default();
+        assert!(pass(&mut labels, "OK", &[head]).is_none());
+        assert_eq!(labels.close(CALLER).unwrap().kind, "OK");
+        for complete in ["HTTP/1.1 204 No Content\r\n\r\n", "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"] {
+            assert_eq!(request("OK", &[complete]).0, "OK");
+        }
     }
 
     #[test]

@@ -248,6 +248,8 @@ impl Tracker {
                 Some(frames) => labels::of_frames(side, frames),
                 None => connection.labels.next(side, segment, begun.as_deref(), is_prompted),
             };
+        } else if matches!(segment.control, Control::Fin | Control::Reset) {
+            self.passed = connection.labels.close(side);
         }
         connection.pass(now, segment);
         Some(Route::Forward)

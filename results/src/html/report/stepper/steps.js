@@ -119,10 +119,21 @@ function newCopy(to, nanos, fate, isLost) {
   return { to, arrives: nanos === null ? null : micros(nanos), fate: fate ? fate.join(", ") : "", isLost };
 }
 
+/**
+ * The content of a message, after its kind unless the content has that too. The body of an HTTP request does not.
+ * @param {string} kind @param {string} [text]
+ */
+function messageText(kind, text) {
+  /** @param {string} words */
+  const letters = (words) => words.toLowerCase().replace(/[^a-z]/g, "");
+  if (!text) return kind;
+  return letters(text).includes(letters(kind)) ? text : `${kind} ${text}`;
+}
+
 /** @param {TraceEvent<"message">} event */
 function messageStep(event) {
   const { link, arrivals, fate } = event, kind = event.reply ? "reply to " + event.kind : event.kind;
-  const step = newStep(micros(event.at), "message", link.from, kind, event.text || kind, event);
+  const step = newStep(micros(event.at), "message", link.from, kind, messageText(kind, event.text), event);
   step.copies = arrivals.length ? arrivals.map((at) => newCopy(link.to, at, fate, false)) : [newCopy(link.to, null, fate, true)];
   return step;
 }
