@@ -13,6 +13,11 @@ use serde_json::Value;
 /// Maximum length of a formatted value, in characters.
 const LONGEST: usize = 60;
 
+/// Maximum length of one step of a transaction in the table of an anomaly, in characters.
+const LONGEST_STEP: usize = 200;
+/// Maximum length of an explanation, and of a transaction beside it, in characters.
+const LONGEST_EVIDENCE: usize = 2000;
+
 /// How many items of a long list are shown at each end.
 const ITEMS: usize = 5;
 
@@ -146,14 +151,62 @@ pub(crate) fn result(invoke: &Op, completion: Option<&Op>) -> String {
 /// The action and the result of an operation. A successful transaction shows only its completion, which
 /// repeats the invocation.
 pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String) {
-    let transaction = |op: &Op| {
-        let list = op.value.as_array().filter(|list| !list.is_empty());
-        list.is_some_and(|list| list.iter().all(|one| one.get(0).is_some_and(Value::is_string)))
-    };
-    match completion.filter(|op| op.kind == Kind::Ok && transaction(invoke) && transaction(op)) {
+    match completion.filter(|op| op.kind == Kind::Ok && steps(invoke).is_some() && steps(op).is_some()) {
         Some(done) => (value(&done.value), "ok".to_owned()),
         None => (action(invoke), result(invoke, completion)),
     }
+}
+
+/// Like [`in_short`], but a transaction keeps all steps on the keys of an anomaly.
+pub(crate) fn as_evidence(invoke: &Op, completion: Option<&Op>, anomaly: &Anomaly) -> (String, String) {
+    let Some(asked) = steps(invoke) else { return in_short(invoke, completion) };
+    match completion.filter(|op| op.kind == Kind::Ok).and_then(steps) {
+        Some(done) => (transaction(done, anomaly), "ok".to_owned()),
+        None => {
+            let action = format!("{} {}", clean(&invoke.f, LONGEST), transaction(asked, anomaly));
+            (action, result(invoke, completion))
+        }
+    }
+}
+
+/// The steps of a transaction, each of which begins with a verb. `None` for other operations.
+fn steps(op: &Op) -> Option<&[Value]> {
+    let list = op.value.as_array().filter(|list| !list.is_empty())?;
+    list.iter().all(|step| step.get(0).is_some_and(Value::is_string)).then_some(list)
+}
+
+/// Formats the steps at both ends of a transaction, and those on the keys of an anomaly.
+fn transaction(steps: &[Value], anomaly: &Anomaly) -> String {
+    let keys: Vec<&str> = keys(anomaly).collect();
+    let is_shown = |(position, step): &(usize, &Value)| {
+        let key = step[1].as_str().map_or_else(|| step[1].to_string(), str::to_owned);
+        *position < ITEMS || position + ITEMS >= steps.len() || keys.contains(&key.as_str())
+    };
+    let (mut parts, mut next) = (Vec::new(), 0);
+    for (position, step) in steps.iter().enumerate().filter(is_shown) {
+        if position > next {
+            parts.push(format!("..{} more..", position - next));
+        }
+        let mut text = String::new();
+        write_value(&mut text, step, 1);
+        parts.push(clean(&text, LONGEST_STEP));
+        next = position + 1;
+    }
+    clean(&format!("[{}]", parts.join(" ")), LONGEST_EVIDENCE)
+}
+
+/// The key of an anomaly, and the keys of the edges of its cycle.
+pub(crate) fn keys(anomaly: &Anomaly) -> impl Iterator<Item = &str> {
+    let edges = anomaly.details.get("edges").and_then(Value::as_array).into_iter().flatten();
+    anomaly.key.as_deref().into_iter().chain(edges.filter_map(|edge| edge.get("key")?.as_str()))
+}
+
+/// The invocations that the explanation of an anomaly names, as in `op 7` or `events 7-9`.
+pub(crate) fn cited(anomaly: &Anomaly) -> Vec<u64> {
+    let shown = format!("{:.LONGEST_EVIDENCE$}", anomaly.because);
+    let words: Vec<&str> = shown.split(|c: char| !c.is_alphanumeric()).collect();
+    let named = words.windows(2).filter(|pair| ["op", "event", "events"].contains(&pair[0]));
+    named.filter_map(|pair| pair[1].parse().ok()).collect()
 }
 
 /// An operation: its invocation and its completion.
@@ -340,6 +393,19 @@ mod tests {
             (action(&read), result(&read, Some(&op(Kind::Ok, "read", json!(null))))),
             ("read".into(), "nil".into())
         );
+    }
+
+    #[test]
+    fn the_evidence_of_a_transaction_has_every_step_on_a_key_of_its_anomaly() {
+        let steps: Value = (100..120).map(|key| json!(["r", key, null])).collect();
+        let mut cycle = Anomaly::new("G2-item", "T1 (events 2-5) and T2 (event 3) read 4 (op 17)", vec![]);
+        cycle.details.insert("edges".to_owned(), json!([{"key": "110"}]));
+        let [invoke, ok] = [Kind::Invoke, Kind::Ok].map(|kind| op(kind, "txn", steps.clone()));
+        for completion in [Some(&ok), None] {
+            let (text, _) = as_evidence(&invoke, completion, &cycle);
+            assert!(text.contains("[r 104 nil] ..5 more.. [r 110 nil] ..4 more.. [r 115 nil]"), "{text}");
+        }
+        assert_eq!(cited(&cycle), [2, 3, 17]);
     }
 
     #[test]

@@ -118,7 +118,7 @@ fn one(group: &Group<'_>, parts: &Parts<'_>, spans: &[FaultSpan], trails: &Trail
                 @if shown.len() < core.len() {
                     p.details { (describe::count((core.len() - shown.len()) as u64)) " more operations belong to it; see verdict.json." }
                 }
-                (table(&shown, &impossible, cycle.as_ref(), parts.has_times()))
+                (table(anomaly, &shown, &impossible, cycle.as_ref(), parts.has_times()))
             } @else if !anomaly.events.is_empty() {
                 p.empty { "Its events are not in the history that was read." }
             }
@@ -281,7 +281,13 @@ fn legend(order: Option<&LongestOrder>, impossible: &[u64]) -> Markup {
     }
 }
 
-fn table(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>, has_times: bool) -> Markup {
+fn table(
+    anomaly: &Anomaly,
+    pairs: &[Pair<'_>],
+    impossible: &[u64],
+    cycle: Option<&Cycle>,
+    has_times: bool,
+) -> Markup {
     html! {
         div.wide {
             table.full {
@@ -295,6 +301,7 @@ fn table(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>, has_time
                 tbody {
                     @for (invoke, completion) in pairs {
                         @let is_impossible = impossible.contains(&invoke.index);
+                        @let (action, result) = describe::as_evidence(invoke, *completion, anomaly);
                         tr class=[is_impossible.then_some("impossible")] {
                             @if let Some(cycle) = cycle { td { b { (cycle.name_of(invoke.index).unwrap_or_default()) } } }
                             td.number { (invoke.index) }
@@ -303,8 +310,8 @@ fn table(pairs: &[Pair<'_>], impossible: &[u64], cycle: Option<&Cycle>, has_time
                             td.number { @if has_times { (took(invoke, *completion)) } }
                             td.number { (invoke.process) }
                             td { (describe::clean(describe::node((invoke, *completion)).unwrap_or_default(), 40)) }
-                            td { code { (describe::action(invoke)) } }
-                            td { code { (describe::result(invoke, *completion)) } @if is_impossible { " " b { "impossible" } } }
+                            td { code { (action) } }
+                            td { code { (result) } @if is_impossible { " " b { "impossible" } } }
                         }
                     }
                 }

@@ -35,10 +35,8 @@ pub(crate) enum Subject {
 impl Subject {
     /// The keys of an anomaly, and those of its operations that other events can mention.
     pub(crate) fn all_of(anomaly: &Anomaly, history: &History) -> Vec<Subject> {
-        let edges = anomaly.details.get("edges").and_then(Value::as_array).into_iter().flatten();
-        let keys = edges.filter_map(|edge| edge.get("key")?.as_str());
         let mut subjects = Vec::new();
-        for key in anomaly.key.as_deref().into_iter().chain(keys) {
+        for key in describe::keys(anomaly) {
             let subject = Subject::Key(key.to_owned());
             if subjects.len() < MAX_PER_ANOMALY && !subjects.contains(&subject) {
                 subjects.push(subject);

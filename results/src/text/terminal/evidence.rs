@@ -156,17 +156,17 @@ impl Page {
             ("operation", Align::Left),
         ]);
         let limit = if self.is_verbose { MAX_EVENTS } else { MAX_EVENTS / 2 };
-        // Impossible results are always shown.
+        let needed = [describe::cited(anomaly), impossible.clone()].concat();
         let kept: Vec<_> = core
             .iter()
             .enumerate()
-            .filter(|(position, (invoke, _))| *position < limit - 1 || impossible.contains(&invoke.index))
+            .filter(|(position, (invoke, _))| *position < limit - 1 || needed.contains(&invoke.index))
             .map(|(_, pair)| pair)
             .collect();
         for (invoke, completion) in &kept {
             let is_marked = impossible.contains(&invoke.index);
             let node = describe::node((invoke, *completion));
-            let (action, result) = describe::in_short(invoke, *completion);
+            let (action, result) = describe::as_evidence(invoke, *completion, anomaly);
             let has_error = completion.is_some_and(|op| op.error.is_some());
             let result = if has_error { context.names.apply(&result) } else { result };
             let operation = format!(
