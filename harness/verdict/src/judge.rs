@@ -107,6 +107,7 @@ pub(crate) fn decide(
                     control_run.and_then(|control_run| settle(&used, &symptom, &anomaly, control_run))
                 else {
                     problems.push(inconclusive(&used, &symptom, &anomaly, guarantees, &record));
+                    note_crash_output(&symptom, &anomaly, &mut record);
                     record
                         .checks
                         .retain(|row| row.name != check || !matches!(row.result, CheckResult::Completed(_)));
@@ -255,10 +256,22 @@ fn inconclusive(
     };
     let reason = used.tolerance.spec().reason;
     let Anomaly { name, because, .. } = anomaly;
+    let error = rashomon_results::cause(anomaly).map(|line| format!(": {line:.200}")).unwrap_or_default();
     Problem::new(
         cause,
-        format!("inconclusive: {reason} ({detail}), which may explain {name}: {because}{advice}"),
+        format!("inconclusive: {reason} ({detail}), which may explain {name}: {because}{error}{advice}"),
     )
+}
+
+/// Keeps the output of the first crash that is inconclusive, since no anomaly shows it.
+fn note_crash_output(symptom: &Symptom, anomaly: &Anomaly, record: &mut Record) {
+    let kind = NoteKind::CrashOutput;
+    let is_first = record.notes.iter().all(|note| note.kind != kind);
+    if matches!(symptom, Symptom::Exit(_)) && is_first && !anomaly.evidence.is_empty() {
+        record
+            .notes
+            .insert(0, Note { kind, text: anomaly.because.clone(), excerpt: anomaly.evidence.clone() });
+    }
 }
 
 /// Notes the folder of the control run, and reports the violation classes that only the control run showed.

@@ -3,9 +3,11 @@
 //! More time or a later read can undo a provisional anomaly: a lost element may only be late. So it counts
 //! only after the final reads. A firm anomaly, such as a duplicate, is certain in any prefix of a history.
 
+use std::collections::BTreeSet;
+
 use rashomon_checkers::custom::MODEL;
 use rashomon_checkers::registry::{find, is_builtin};
-use rashomon_core::{Cause, Class, Validity, Value, Verdict};
+use rashomon_core::{Anomaly, Cause, Class, Validity, Value, Verdict};
 
 use crate::{Guarantees, Record, starvation};
 
@@ -56,7 +58,13 @@ pub(crate) fn proven_part(row: Verdict, guarantees: Guarantees, record: &Record)
     row
 }
 
+/// Makes a result unknown. It keeps the count and one example of each name of anomaly.
 fn undecided(row: &Verdict, cause: Cause, reason: &str) -> Verdict {
-    let unknown = Verdict::unknown(&row.checker, format!("inconclusive: {reason}"));
+    let mut unknown = Verdict::unknown(&row.checker, format!("inconclusive: {reason}"));
+    let mut names = BTreeSet::new();
+    for Anomaly { name, because, .. } in row.anomalies.iter().filter(|one| names.insert(&one.name)) {
+        let count = row.stats.get("anomalies").and_then(|counts| counts[name].as_u64()).unwrap_or(1);
+        unknown.unknown.push(format!("provisional: {count} {name}: {because}"));
+    }
     Verdict { class: row.class, cause: Some(cause), ..unknown }
 }

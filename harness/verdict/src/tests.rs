@@ -286,6 +286,28 @@ fn a_provisional_anomaly_needs_final_reads_and_time_to_settle() {
 }
 
 #[test]
+fn an_unknown_verdict_shows_its_provisional_anomalies() {
+    let lost = Failure::new(Class::Safety, "lost-element", "7 is missing").anomaly;
+    let row = Verdict::invalid("set", "", vec![lost; 2])
+        .with_stat("anomalies", serde_json::json!({"lost-element": 50}));
+    let verdict = decide(vec![row], Record { lacks_final_reads: true, ..record(&[], None) }, PROGRAM, None);
+    assert_eq!(verdict.valid, Unknown);
+    assert_eq!(verdict.checkers[0].unknown[1..], ["provisional: 50 lost-element: 7 is missing"]);
+}
+
+#[test]
+fn an_unknown_verdict_quotes_the_traceback_of_a_crash() {
+    let mut run = Record { stalls: vec![stall(10, 15, 90)].into(), ..record(&[], Some(Symptom::Exit(EXIT))) };
+    let crash = &mut run.observations[0].anomaly;
+    crash.name = "crash".to_owned();
+    crash.evidence = ["output:", "    File \"kv.py\", line 5", "  KeyError: 7"].map(str::to_owned).into();
+    let verdict = verdict(run, None);
+    assert_eq!(verdict.valid, Unknown);
+    assert!(verdict.summary.contains("it failed: KeyError: 7"), "{}", verdict.summary);
+    assert!(verdict.notes[0].excerpt[1].contains("kv.py"));
+}
+
+#[test]
 fn missed_deadlines() {
     let damaged = |late| Late { damaged: vec![NodeId(1)], ..late };
     for (kind, late, valid, tolerance) in [

@@ -83,6 +83,8 @@ pub enum NoteKind {
     LostOperations,
     /// A log has the report of a sanitizer, a race detector, a panic or a segmentation fault.
     SuspiciousLog,
+    /// The last output of a node whose crash is inconclusive.
+    CrashOutput,
     /// The logs repeat errors, or have tracebacks that are new after a fault.
     LogErrors,
     /// What may be wrong with the system file, or what to run next.
@@ -157,8 +159,8 @@ impl NoteKind {
             | NoteKind::IgnoredOutput
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
-            // Why a fault had no effect, or a check had no time.
-            NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
+            // Why a fault had no effect, a check had no time, or a node may have crashed.
+            NoteKind::CrashOutput | NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
             NoteKind::IdleFault
             | NoteKind::Stateless
             | NoteKind::Continued

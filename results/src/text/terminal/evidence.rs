@@ -100,6 +100,12 @@ impl Page {
         }
     }
 
+    /// Adds the end of the log of a node that has crashed.
+    pub(super) fn crash_output(&mut self, evidence: &[String]) {
+        let keep = if self.is_verbose { usize::MAX } else { MAX_LOG };
+        self.excerpt(&with_short_logs(evidence, keep, ""), MAX_EVIDENCE);
+    }
+
     fn all_anomalies(&mut self, row: &Verdict, context: &Context<'_>) {
         for anomaly in row.anomalies.iter().take(MAX_ANOMALIES) {
             self.blank();

@@ -125,6 +125,7 @@ impl Page {
                 // A command must not be wrapped.
                 crate::NoteKind::Expectation => self.place("search", note.excerpt.first()),
                 crate::NoteKind::Advice => self.place("next", note.excerpt.first()),
+                crate::NoteKind::CrashOutput => self.crash_output(&note.excerpt),
                 _ => self.excerpt(&note.excerpt, MAX_NOTE_EXCERPT),
             }
         }
