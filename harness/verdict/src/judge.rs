@@ -76,7 +76,7 @@ pub(crate) fn decide(
 ) -> RunVerdict {
     let guarantees = rules.guarantees;
     let mut checkers: Vec<Verdict> =
-        checkers.into_iter().map(|row| provisional::proven_part(row, guarantees, &record)).collect();
+        checkers.into_iter().map(|row| provisional::proven_part(row, rules, &record)).collect();
     recovery::apply(&mut record, guarantees);
     let mut problems: Vec<Problem> =
         record.incidents.iter().map(|(_, incident)| incident.problem()).collect();

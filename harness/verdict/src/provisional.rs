@@ -9,7 +9,10 @@ use rashomon_checkers::custom::MODEL;
 use rashomon_checkers::registry::{find, is_builtin};
 use rashomon_core::{Anomaly, Cause, Class, Validity, Value, Verdict};
 
-use crate::{Guarantees, Record, starvation};
+use crate::{Record, Rules, starvation};
+
+/// The final reads report these only after they have waited for the missing key.
+const AWAITED_LOSSES: [&str; 2] = ["lost-write", "lost-record"];
 
 /// Whether this checker's anomaly of that name may be undone.
 fn is_provisional(row: &Verdict, anomaly: &str) -> bool {
@@ -38,16 +41,20 @@ pub fn firm_part(mut row: Verdict) -> Verdict {
 }
 
 /// The result of a checker, without the anomalies that the end of this run does not prove.
-pub(crate) fn proven_part(row: Verdict, guarantees: Guarantees, record: &Record) -> Verdict {
+pub(crate) fn proven_part(row: Verdict, rules: &Rules, record: &Record) -> Verdict {
     if record.lacks_final_reads {
         return firm_part(row);
     }
     let has_stalled =
-        record.settling.clone().is_some_and(|span| starvation::may_delay(span, guarantees, record));
+        record.settling.clone().is_some_and(|span| starvation::may_delay(span, rules.guarantees, record));
+    // Stalls can cut off a replica or a worker, but they do not hide a key at the node that has stored it.
+    let has_no_lag = rules.nodes() == 1 && rules.settle.is_zero();
+    let may_appear =
+        |name: &str| is_provisional(&row, name) && !(has_no_lag && AWAITED_LOSSES.contains(&name));
     let may_be_late = row.valid == Validity::Invalid
         && row.class == Class::Safety
         && is_builtin(&row.checker)
-        && row.anomalies.iter().all(|anomaly| is_provisional(&row, &anomaly.name));
+        && row.anomalies.iter().all(|anomaly| may_appear(&anomaly.name));
     if has_stalled && may_be_late {
         let reason = format!(
             "the machine stalled while the system settled, which may explain {}. Give the test more CPU time",

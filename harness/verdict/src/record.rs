@@ -170,7 +170,7 @@ pub struct Record {
     /// if a checker reports a missed timeout, and the second if it reports a single late operation.
     pub closing: Option<[Late; 2]>,
     /// The time from the last healing to the end of the final reads, if the system got a fixed `settle` time
-    /// to converge.
+    /// to converge. For a system with a backlog, the time of a failed recovery that stalls may have delayed.
     pub settling: Option<std::ops::Range<Time>>,
     /// Whether the run has measured stalls. A simulation has none.
     pub is_in_real_time: bool,

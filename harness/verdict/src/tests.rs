@@ -286,6 +286,23 @@ fn a_provisional_anomaly_needs_final_reads_and_time_to_settle() {
 }
 
 #[test]
+fn after_stalls_only_a_single_node_without_lag_has_lost_a_key() {
+    for (nodes, settle, anomaly, valid) in [
+        (1, Duration::ZERO, "lost-record", Invalid),
+        (2, Duration::ZERO, "lost-record", Unknown),
+        (1, SECOND, "lost-record", Unknown),
+        (1, Duration::ZERO, "unfinished-job", Unknown),
+    ] {
+        let row = Verdict::invalid("records", "", vec![Failure::new(Class::Safety, anomaly, "").anomaly]);
+        let stalls = vec![stall(20, 30, 60)].into();
+        let run = Record { settling: Some(time(20)..time(30)), stalls, ..record(&[], None) };
+        let roles = vec![("node".to_owned(), nodes)];
+        let rules = Rules { guarantees: PROGRAM, roles, settle, ..Rules::default() };
+        assert_eq!(judge::decide(vec![row], run, &rules, None).valid, valid);
+    }
+}
+
+#[test]
 fn an_unknown_verdict_shows_its_provisional_anomalies() {
     let lost = Failure::new(Class::Safety, "lost-element", "7 is missing").anomaly;
     let row = Verdict::invalid("set", "", vec![lost; 2])

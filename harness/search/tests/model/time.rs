@@ -52,6 +52,20 @@ fn lost_work_is_the_same_anomaly_on_a_busy_machine() {
 }
 
 #[test]
+fn the_final_reads_follow_a_recovery_that_a_freeze_may_have_delayed() {
+    let program = Program {
+        layout: Layout::Queue,
+        workload: Workload::Records,
+        ..Program::with_flaw(Flaw::StuckWorker)
+    };
+    let plan = script_text(&[step(2, 1, "kill", "db")], 10);
+    let outcome = run(program, &plan, Disturbance::Freeze { at: seconds(25), length: seconds(4) });
+    assert!(!outcome.runs[0].facts.record.lacks_final_reads, "{outcome}");
+    // The control run shows the hang. The jobs behind it are not called lost.
+    assert_eq!(outcome.anomalies(), ["no-progress"].into(), "{outcome}");
+}
+
+#[test]
 fn an_exit_after_a_freeze_is_no_evidence() {
     let freeze = Disturbance::Freeze { at: seconds(12), length: seconds(4) };
     let plan = "time-limit = '30s'\nnemesis.kinds = []";

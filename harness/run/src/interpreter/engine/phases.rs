@@ -290,14 +290,15 @@ impl Interpreter<'_> {
             self.reporter.record.final_reads = first..self.history.next_index();
             self.reporter.record.lacks_final_reads = false;
             // With a backlog, the run has waited for as long as the system made progress.
-            let has_fixed_time = !self.plan.system.settle.is_zero() && self.clients.backlog().is_none();
-            self.reporter.record.settling = has_fixed_time.then_some(healed..self.now());
+            if !self.plan.system.settle.is_zero() && self.clients.backlog().is_none() {
+                self.reporter.record.settling = Some(healed..self.now());
+            }
         }
         Ok(reads)
     }
 
     /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may
-    /// remain, which the final reads would mistake for lost data.
+    /// remain, which the final reads would mistake for lost data. After stalls, the judge decides that.
     fn await_backlog(&mut self) -> Step {
         let has_backlog = |run: &mut Self| run.clients.backlog().is_some_and(|backlog| !backlog.is_empty());
         if has_backlog(self) && !self.has_given_up() && self.recovery.status() != Status::Undecided {
@@ -309,11 +310,11 @@ impl Interpreter<'_> {
         // A system that is too starved to recover can be behind although its backlog is empty: a replica may
         // lag, and requests that timed out may still be queued.
         let may_lag = self.clients.backlog().is_some();
-        if has_backlog(self) || may_lag && self.recovery.status() == (Status::Failed { was_starved: true }) {
-            Err(Halt::Reported)
-        } else {
-            Ok(())
+        if may_lag && self.recovery.status() == (Status::Failed { was_starved: true }) {
+            self.reporter.record.settling = Some(self.reporter.starved_recovery().ok_or(Halt::Reported)?);
+            return Ok(());
         }
+        if has_backlog(self) { Err(Halt::Reported) } else { Ok(()) }
     }
 
     /// Waits up to the recovery timeout for a node to notice that one of its connections has gone silent.

@@ -263,6 +263,13 @@ impl<'a> Reporter<'a> {
         recovery.is_starved(self.guarantees, &self.record)
     }
 
+    /// The time of the last failed recovery that stalls may have delayed.
+    pub(crate) fn starved_recovery(&self) -> Option<Range<Time>> {
+        let mut failed = self.record.failed_recoveries.iter();
+        let starved = failed.rfind(|recovery| recovery.is_starved(self.guarantees, &self.record))?;
+        starved.circumstances.as_ref().map(|circumstances| circumstances.late.from..circumstances.late.until)
+    }
+
     pub(crate) fn update_stalls(&mut self) {
         self.record.stalls = self.clock.stalls();
     }

@@ -536,8 +536,10 @@ fn run_queue(plan_text: &str, percent: u32, skipped: usize, full: Time) -> Recor
     interpret_with(&plan, &mut world, workload.as_mut(), Options::default()).0
 }
 
-fn assert_starved_without_final_reads(record: &Record) {
-    assert!(record.final_reads.is_empty());
+/// Asserts that the final reads were done, and that the judge will not call the work lost which they lack.
+fn assert_starved_with_final_reads(record: &Record) {
+    assert!(!record.final_reads.is_empty());
+    assert!(record.stalls.is_starved(record.settling.clone().unwrap()));
     assert_eq!((anomalies(record).len(), verdict(record).problems[0].cause), (0, Cause::Starved));
 }
 
@@ -551,19 +553,19 @@ fn clients_add_no_work_between_the_last_wait_for_a_backlog_and_the_final_reads()
 }
 
 #[test]
-fn a_queue_with_missing_work_gets_final_reads_unless_it_was_starved() {
+fn a_queue_with_missing_work_gets_final_reads() {
     let quiet = run_queue(ONE_PAUSE, 10, 5, Time::MAX);
     assert!(!quiet.final_reads.is_empty() && anomalies(&quiet).is_empty());
-    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, 60, 5, Time::MAX));
+    assert_starved_with_final_reads(&run_queue(ONE_PAUSE, 60, 5, Time::MAX));
 }
 
 #[test]
-fn a_queue_that_has_not_recovered_gets_final_reads_unless_it_was_starved() {
+fn a_queue_that_has_not_recovered_gets_final_reads() {
     let full = Time::ZERO + MS * 10_500;
     let quiet = run_queue(ONE_PAUSE, 10, 0, full);
     assert!(!quiet.final_reads.is_empty());
     assert_eq!(anomalies(&quiet), ["slow-recovery"]);
-    assert_starved_without_final_reads(&run_queue(ONE_PAUSE, 60, 0, full));
+    assert_starved_with_final_reads(&run_queue(ONE_PAUSE, 60, 0, full));
 }
 
 #[test]
