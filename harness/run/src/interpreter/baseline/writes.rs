@@ -1,8 +1,8 @@
 //! The keys that were written.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use rashomon_core::Kind;
+use rashomon_core::{Kind, Time};
 
 use crate::interpreter::Completed;
 
@@ -12,13 +12,13 @@ pub(crate) struct Writes {
     keeps_all_keys: bool,
     /// Whether any write was attempted, or is expected.
     pub(crate) is_tried: bool,
-    /// The keys of successful writes.
-    keys: BTreeSet<Option<String>>,
+    /// The keys of successful writes, each with the time of the first.
+    keys: BTreeMap<Option<String>, Time>,
 }
 
 impl Writes {
     pub(super) fn new(keeps_all_keys: bool) -> Writes {
-        Writes { keeps_all_keys, is_tried: false, keys: BTreeSet::new() }
+        Writes { keeps_all_keys, is_tried: false, keys: BTreeMap::new() }
     }
 
     pub(super) fn clear(&mut self) {
@@ -32,7 +32,12 @@ impl Writes {
 
     /// Whether a write of this key was acknowledged.
     pub(crate) fn has_key(&self, key: Option<&String>) -> bool {
-        self.keys.contains(&key.cloned())
+        self.had_key(key, Time::MAX)
+    }
+
+    /// Whether a write of this key had been acknowledged at that time.
+    pub(crate) fn had_key(&self, key: Option<&String>, at: Time) -> bool {
+        self.keys.get(&key.cloned()).is_some_and(|written| *written <= at)
     }
 
     /// Whether the workload writes, but has not succeeded for this key. A read without a key covers all keys.
@@ -45,7 +50,7 @@ impl Writes {
         let Some(has_succeeded) = write_result(completed) else { return };
         self.is_tried = true;
         if has_succeeded && (self.keeps_all_keys || !self.has_any()) {
-            self.keys.insert(completed.op.key.clone());
+            self.keys.entry(completed.op.key.clone()).or_insert(completed.op.time);
         }
     }
 }

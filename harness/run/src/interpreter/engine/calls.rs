@@ -58,6 +58,7 @@ impl Interpreter<'_> {
         };
         let is_damaged = !clients::decode_values(self.plan, &mut outcome);
         let has_result = has_result(&outcome);
+        let has_reply = matches!(outcome, Outcome::Ok(..));
         if let Outcome::Fail(reason) = &outcome
             && reason.kind == ReasonKind::Rejected
             && !self.policy.is_by_hand
@@ -77,9 +78,12 @@ impl Interpreter<'_> {
         self.clients.update_workload(&completed);
         if let Some(reason) = &completed.malformed {
             self.report_reply(is_damaged, &completed, reason)?;
-        } else if has_result {
-            self.record_match(&completed.op.f);
-        } else if !self.policy.is_by_hand
+        } else if has_reply {
+            self.record_match(&completed.op.f, has_result);
+        }
+        if !has_result
+            && completed.malformed.is_none()
+            && !self.policy.is_by_hand
             && let Ok(supervision) = self.world.supervision()
             && let Some(reason) = supervision.constant_rejection()
         {
@@ -197,9 +201,9 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    /// Records that a reply to this operation has had a result where the system file expects it.
-    pub(crate) fn record_match(&mut self, f: &str) {
-        for failure in self.baseline.selectors.record_match(f) {
+    /// Records that a reply to this operation fits the system file.
+    pub(crate) fn record_match(&mut self, f: &str, has_result: bool) {
+        for failure in self.baseline.selectors.record_match(f, has_result) {
             self.fail("replies", failure);
         }
     }
@@ -223,9 +227,13 @@ impl Interpreter<'_> {
         let mut failure = Failure::new(Class::MalformedReply, anomaly, &text);
         failure.anomaly.evidence.insert(0, request_line(self, &open.invocation));
         let failure = if open.is_recorded { failure.shown_by(op) } else { failure };
+        let may_be_missing =
+            open.is_read && op.key.is_some() && !self.baseline.writes.had_key(op.key.as_ref(), open.invoked);
         if is_damaged || !has_selectors(self, &open.invocation) {
             self.fail("replies", failure);
-        } else if let Some(failure) = self.baseline.selectors.record_malformed(&op.f, failure)? {
+        } else if let Some(failure) =
+            self.baseline.selectors.record_malformed(&op.f, failure, may_be_missing)?
+        {
             self.fail("replies", failure);
         }
         Ok(())

@@ -1,59 +1,121 @@
 //! Distinguishes a wrong system file from a wrong reply.
 //!
 //! A *selector* in the system file says where to find the result in a reply. Until a selector has matched at
-//! least one reply, a mismatch may be a mistake in the file, and is not reported as a violation.
+//! least one reply, a mismatch may be a mistake in the file, and is not reported as a violation. The same
+//! holds for the reply which says that a key does not exist.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rashomon_core::generator::Invocation;
 use rashomon_core::recovery::Limits;
 use rashomon_core::rpc::{MISSING, PENDING};
-use rashomon_core::{Outcome, Value};
+use rashomon_core::{Anomaly, Outcome, Value};
 use rashomon_verdict::Failure;
 
 use super::evidence::{described, request_line};
 use crate::interpreter::{Fallible, Interpreter, InterpreterError, Report, Step, TICK, clients, serving};
 
-/// The system file counts as wrong after this many malformed replies to an operation whose selector has never
-/// matched.
+/// The system file counts as wrong after this many deferred replies to one operation.
 const MAX_MALFORMED: usize = 5;
 /// For how long, in addition to `settle`, reads may fail to show the first acknowledged write.
 const FIRST_MATCH: Duration = Duration::from_secs(5);
 
-/// The operations whose selectors have matched a reply. For the other operations, the malformed replies that
-/// are held back until then.
+const MISSING_KEY_ADVICE: &str = "The key had no value yet, so the result must be null. For HTTP, add \
+                                  `missing-if` to [client.http], as in: missing-if = { \"/value\" = \"\" }";
+
+/// What the replies to each operation have shown about the system file.
 #[derive(Default)]
-pub(crate) struct Selectors {
-    matched: BTreeSet<String>,
-    deferred: BTreeMap<String, Vec<Failure>>,
+pub(crate) struct Selectors(BTreeMap<String, Replies>);
+
+#[derive(Default)]
+struct Replies {
+    /// Whether the selectors have matched a reply.
+    has_result: bool,
+    missing_key: MissingKey,
+    /// The malformed replies that may still be a mistake in the file.
+    deferred: Vec<Failure>,
+}
+
+/// Whether the file describes the reply for a key that does not exist.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum MissingKey {
+    #[default]
+    NotSeen,
+    /// The deferred reply with this index was the first for such a key.
+    Malformed(usize),
+    /// A reply has said so, or malformed replies have come for other keys first.
+    Settled,
+}
+
+impl Replies {
+    /// Takes the deferred replies if the file cannot explain them.
+    fn violations(&mut self) -> Vec<Failure> {
+        if !self.has_result
+            || matches!(self.missing_key, MissingKey::Malformed(_))
+            || self.deferred.is_empty()
+        {
+            return Vec::new();
+        }
+        self.missing_key = MissingKey::Settled;
+        std::mem::take(&mut self.deferred)
+    }
+
+    fn mistake(&self, f: &str) -> Option<InterpreterError> {
+        let (example, advice) = match self.missing_key {
+            MissingKey::Malformed(index) => (index, Some(MISSING_KEY_ADVICE)),
+            MissingKey::NotSeen | MissingKey::Settled => (0, None),
+        };
+        let Anomaly { because, evidence, .. } = &self.deferred.get(example)?.anomaly;
+        let symptom = if self.has_result { "said that a key does not exist" } else { "had a result" };
+        let mut lines = vec![format!("no reply to `{f}` has {symptom}"), because.clone()];
+        lines.extend(evidence.iter().cloned().chain(advice.map(str::to_owned)));
+        Some(wrong_file(&lines.join("\n")))
+    }
 }
 
 impl Selectors {
-    /// Records a reply with a result. Returns the earlier malformed replies, which are violations now.
-    pub(crate) fn record_match(&mut self, f: &str) -> Vec<Failure> {
-        if !self.matched.contains(f) {
-            self.matched.insert(f.to_owned());
+    fn of(&mut self, f: &str) -> &mut Replies {
+        // Most calls need no copy of the name.
+        if !self.0.contains_key(f) {
+            self.0.insert(f.to_owned(), Replies::default());
         }
-        self.deferred.remove(f).unwrap_or_default()
+        self.0.get_mut(f).expect("it was inserted")
     }
 
-    /// Records a malformed reply, and returns it if it is a violation.
-    pub(crate) fn record_malformed(&mut self, f: &str, failure: Failure) -> Fallible<Option<Failure>> {
-        if self.matched.contains(f) {
-            return Ok(Some(failure));
+    /// Records a well-formed reply, which has a result or else says that there is none. Returns the earlier
+    /// malformed replies that are violations now.
+    pub(crate) fn record_match(&mut self, f: &str, has_result: bool) -> Vec<Failure> {
+        let replies = self.of(f);
+        if has_result {
+            replies.has_result = true;
+        } else {
+            replies.missing_key = MissingKey::Settled;
         }
-        let own = self.deferred.entry(f.to_owned()).or_default();
-        own.push(failure);
-        if own.len() >= MAX_MALFORMED { self.finish().map(|()| None) } else { Ok(None) }
+        replies.violations()
     }
 
-    /// Fails if an operation has had malformed replies, and never a result.
+    /// Records a malformed reply, and returns it if it is a violation. `may_be_missing` says whether it is
+    /// the reply to a read of a key that may not exist yet.
+    pub(crate) fn record_malformed(
+        &mut self,
+        f: &str,
+        failure: Failure,
+        may_be_missing: bool,
+    ) -> Fallible<Option<Failure>> {
+        let replies = self.of(f);
+        if may_be_missing && replies.missing_key == MissingKey::NotSeen {
+            replies.missing_key = MissingKey::Malformed(replies.deferred.len());
+        }
+        replies.deferred.push(failure);
+        let violation = replies.violations().pop();
+        if replies.deferred.len() >= MAX_MALFORMED { self.finish().map(|()| None) } else { Ok(violation) }
+    }
+
+    /// Fails if some malformed replies are still deferred.
     pub(crate) fn finish(&mut self) -> Fallible {
-        let Some((f, failures)) = std::mem::take(&mut self.deferred).pop_first() else { return Ok(()) };
-        let reason = &failures[0].anomaly.because;
-        let evidence = failures[0].anomaly.evidence.join("\n");
-        Err(wrong_file(&format!("no reply to `{f}` has had a result\n{reason}\n{evidence}")))
+        let all = std::mem::take(&mut self.0);
+        all.iter().find_map(|(f, replies)| replies.mistake(f)).map_or(Ok(()), Err)
     }
 }
 
@@ -101,7 +163,7 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
             [_, Some(reason)] => (reason, FIRST_MATCH),
             [None, None] => {
                 if has_result(&outcome) && run.workload().response(&read, reply).is_ok() {
-                    run.record_match(&read.f);
+                    run.record_match(&read.f, true);
                 }
                 break;
             }
@@ -123,4 +185,44 @@ pub(crate) fn await_first_match(run: &mut Interpreter<'_>) -> Step {
         run.wait(TICK)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use rashomon_core::Class;
+
+    use super::*;
+
+    fn malformed(selectors: &mut Selectors, may_be_missing: bool) -> Option<Failure> {
+        let failure = Failure::new(Class::MalformedReply, "malformed-reply", "`value` is empty");
+        selectors.record_malformed("read", failure, may_be_missing).unwrap()
+    }
+
+    #[test]
+    fn an_odd_reply_for_every_missing_key_is_a_mistake_in_the_file() {
+        let mut selectors = Selectors::default();
+        assert!(malformed(&mut selectors, true).is_none());
+        assert!(selectors.record_match("read", true).is_empty());
+        // A replica that lags may lack a key that was written.
+        assert!(malformed(&mut selectors, false).is_none());
+        assert!(selectors.finish().unwrap_err().to_string().contains("add `missing-if`"));
+    }
+
+    #[test]
+    fn an_odd_reply_is_a_violation_once_the_program_has_said_that_a_key_is_missing() {
+        let mut selectors = Selectors::default();
+        selectors.record_match("read", true);
+        assert!(malformed(&mut selectors, true).is_none());
+        assert_eq!(selectors.record_match("read", false).len(), 1);
+        assert!(malformed(&mut selectors, true).is_some());
+        assert!(selectors.finish().is_ok());
+    }
+
+    #[test]
+    fn odd_replies_that_begin_at_a_written_key_are_violations() {
+        let mut selectors = Selectors::default();
+        selectors.record_match("read", true);
+        assert!(malformed(&mut selectors, false).is_some() && malformed(&mut selectors, true).is_some());
+        assert!(selectors.finish().is_ok());
+    }
 }
