@@ -1,6 +1,6 @@
 //! State that the clients of all nodes share during a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -35,8 +35,18 @@ struct Hosts {
 
 #[derive(Debug)]
 enum Acceptance {
-    Accepted,
-    Rejected { count: u32, first: Instant, last: Instant, reply: String },
+    Accepted {
+        /// The nodes that have accepted it.
+        nodes: BTreeSet<SocketAddrV4>,
+        /// For each other node, the number of its redirects, and the last of them.
+        redirects: BTreeMap<SocketAddrV4, (u32, String)>,
+    },
+    Rejected {
+        count: u32,
+        first: Instant,
+        last: Instant,
+        reply: String,
+    },
 }
 
 impl SharedState {
@@ -71,26 +81,44 @@ impl SharedState {
     }
 
     /// Records that a request of this type has succeeded, so the system file describes it correctly.
-    pub(crate) fn accept(&self, kind: &str) {
-        self.requests
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(kind.to_owned(), Acceptance::Accepted);
+    pub(crate) fn accept(&self, kind: &str, node: SocketAddrV4) {
+        let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(Acceptance::Accepted { nodes, redirects }) = all.get_mut(kind) {
+            nodes.insert(node);
+            redirects.remove(&node);
+        } else {
+            all.insert(
+                kind.to_owned(),
+                Acceptance::Accepted { nodes: [node].into(), redirects: BTreeMap::new() },
+            );
+        }
+    }
+
+    /// Records a redirect that the system file does not expect. It counts if only other nodes have accepted
+    /// this type of request.
+    pub(crate) fn redirect(&self, kind: &str, node: SocketAddrV4, reply: String) {
+        let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(Acceptance::Accepted { nodes, redirects }) = all.get_mut(kind)
+            && !nodes.contains(&node)
+        {
+            let count = redirects.get(&node).map_or(0, |(count, _)| *count);
+            redirects.insert(node, (count.saturating_add(1), reply));
+        }
     }
 
     /// Records a reply which says that the request itself is wrong.
     pub(crate) fn reject(&self, kind: &str, reply: String, now: Instant) {
         let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         let (count, first) = match all.get(kind) {
-            Some(Acceptance::Accepted) => return,
+            Some(Acceptance::Accepted { .. }) => return,
             Some(Acceptance::Rejected { count, first, .. }) => (count.saturating_add(1), *first),
             None => (1, now),
         };
         all.insert(kind.to_owned(), Acceptance::Rejected { count, first, last: now, reply });
     }
 
-    /// Returns an error message if some type of request has never succeeded and keeps being rejected. This
-    /// resets the count of rejections, since the run may start the cluster again from scratch.
+    /// Returns an error message if some type of request has never succeeded and keeps being rejected, or if a
+    /// node only redirects it. This resets the counts, since the run may start the cluster from scratch.
     pub fn constant_rejection(&self) -> Option<String> {
         let mut all = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         let found = all.iter().find_map(|(kind, acceptance)| match acceptance {
@@ -99,7 +127,13 @@ impl SharedState {
             {
                 Some(format!("`{kind}` has never succeeded, and was rejected {count} times\n{reply}"))
             }
-            Acceptance::Rejected { .. } | Acceptance::Accepted => None,
+            Acceptance::Rejected { .. } => None,
+            Acceptance::Accepted { redirects, .. } => {
+                let (node, (count, reply)) = redirects.iter().find(|(_, (count, _))| *count >= CONSTANT.0)?;
+                Some(format!(
+                    "`{kind}` has never succeeded at {node}, and was redirected {count} times\n{reply}"
+                ))
+            }
         });
         found.inspect(|_| all.clear())
     }
@@ -119,6 +153,22 @@ impl SharedState {
 mod tests {
     use super::*;
 
+    fn node(port: u16) -> SocketAddrV4 {
+        SocketAddrV4::new(Ipv4Addr::LOCALHOST, port)
+    }
+
+    #[test]
+    fn redirects_are_constant_at_a_node_that_has_never_served_the_request() {
+        let state = SharedState::default();
+        let is_constant_at = |port| {
+            (0..5).for_each(|_| state.redirect("write", node(port), String::new()));
+            state.constant_rejection().is_some()
+        };
+        assert!(!is_constant_at(2), "the program may still be starting");
+        state.accept("write", node(1));
+        assert!(!is_constant_at(1) && is_constant_at(2));
+    }
+
     #[test]
     fn only_lasting_rejections_without_any_success_are_constant() {
         let (state, start) = (SharedState::default(), Instant::now());
@@ -126,7 +176,7 @@ mod tests {
             (0..5).for_each(|_| state.reject(kind, String::new(), start + Duration::from_secs(seconds)));
             state.constant_rejection().is_some()
         };
-        state.accept("read");
+        state.accept("read", node(1));
         assert!(!is_constant_after("read", 0) && !is_constant_after("read", 9));
         assert!(!is_constant_after("write", 0) && is_constant_after("write", 9));
     }

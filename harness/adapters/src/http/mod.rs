@@ -184,7 +184,7 @@ impl Http {
     ) {
         let reason = match result {
             Ok(Attempt::Reply(_) | Attempt::Error(RpcError { code: ErrorCode::PreconditionFailed, .. })) => {
-                return self.shared.accept(kind);
+                return self.shared.accept(kind, self.address);
             }
             Err(reason) if kind == LOGIN && self.session.is_some() && reply.status.as_u16() < 400 => {
                 Some(reason.to_string())
@@ -192,20 +192,19 @@ impl Http {
             _ if reply.is_rejection(expressed, &self.client.fail) => Some(reply.to_string()),
             _ => reply.unmatched(&expressed.expect),
         };
-        let advice = match reply.status.as_u16() {
-            401 | 403 if self.session.is_none() => {
-                "\nA `login` in [client.http] can get a token or a cookie."
-            }
-            300..=399 => "\nClients follow no redirection.",
-            _ => "",
-        };
-        if let Some(reason) = reason {
-            self.shared.reject(
-                kind,
-                format!("{}: {reason}{advice}", expressed.place),
-                std::time::Instant::now(),
+        let Some(reason) = reason else { return };
+        let mut text = format!("{}: {reason}", expressed.place);
+        let status = reply.status.as_u16();
+        if reply.status.is_redirection() && kind != LOGIN {
+            text = format!(
+                "{text}\nClients follow no redirect. If the request had no effect, add {status} to `fail` in \
+                 [client.http], and they ask the next node."
             );
+            self.shared.redirect(kind, self.address, text.clone());
+        } else if matches!(status, 401 | 403) && self.session.is_none() {
+            text += "\nA `login` in [client.http] can get a token or a cookie.";
         }
+        self.shared.reject(kind, text, std::time::Instant::now());
     }
 
     fn message(&self, expressed: &HttpRequest, request: &Body) -> hyper::http::Result<Request<String>> {
