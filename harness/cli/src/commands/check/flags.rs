@@ -62,7 +62,7 @@ pub(crate) struct CheckArguments {
     #[arg(long, value_name = "NAME=VALUE", requires = "run_commands")]
     pub(crate) set: Vec<String>,
     /// The checker, such as linearizable-register, set or list-append; see `rashomon list checkers` [default:
-    /// the one that fits the operations].
+    /// those of the run that recorded the history, or else the one that fits the operations].
     #[arg(long, short = 'm', value_name = "CHECKER", value_parser = checker)]
     pub(crate) model: Option<String>,
     /// Check linearizability against a model of yours: a command that answers JSON lines; see

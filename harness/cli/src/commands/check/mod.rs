@@ -1,6 +1,7 @@
 //! `rashomon check`: checks runs and recorded histories.
 
 pub(crate) mod flags;
+mod origin;
 mod output;
 mod stored;
 
@@ -8,12 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_checkers::coordination::ephemeral_mutex::EphemeralMutex;
 use rashomon_checkers::formats::{EventCounts, Format, Recording};
 use rashomon_checkers::isolation::Level;
-use rashomon_checkers::process_crash::ProcessCrash;
 use rashomon_checkers::{
-    Budget, Checker, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
+    Budget, Question, StreamedVerdict, assumptions, excerpt, isolation, suggest_initial,
 };
 use rashomon_core::{Cause, History, Validity, Verdict};
 use rashomon_live::command::Task;
@@ -120,24 +119,10 @@ pub(crate) fn run(arguments: &CheckArguments) -> Exit {
     exit.max(write_files(&suite, &arguments.results))
 }
 
-/// The verdict of the run that recorded a history.
-fn recorded_verdict(source: &Source) -> Option<RunVerdict> {
-    let Source::File(path) = source else { return None };
-    RunFolder::open(path.parent()?).ok()?.verdict().ok()?
-}
-
-/// If the run that recorded this history allowed faults to lose writes or locks, returns the name of the
-/// checker that it used. Choosing a checker from the operations alone would give one that is too strict.
-fn recorded_weaker_checker(source: &Source) -> Option<String> {
-    let mut names = recorded_verdict(source)?.checkers.into_iter().map(|verdict| verdict.checker);
-    let weaker: [&dyn Checker; 4] =
-        [&ProcessCrash::Single, &ProcessCrash::Replicated, &EphemeralMutex::Plain, &EphemeralMutex::Fenced];
-    names.find(|name| weaker.iter().any(|one| one.name() == name))
-}
-
 /// The metadata of a history. For a run folder, it includes the run's system, workload and seed.
 fn info(source: &Source, arguments: &CheckArguments) -> RunInfo {
-    let known = recorded_verdict(source).map(|verdict| verdict.info).unwrap_or_default();
+    let verdict = origin::folder(source).and_then(|folder| folder.verdict().ok()?);
+    let known = verdict.map(|verdict| verdict.info).unwrap_or_default();
     let mut command = format!("{} check {}", program(), quoted(&source.to_string()));
     let flags = [
         ("--model", arguments.model.clone()),
@@ -184,7 +169,7 @@ fn with_test_options(mut question: Question, source: &Source) -> (Question, Opti
     let levels = levels.filter(|_| question.isolation.is_none()).unwrap_or_default();
     let strongest = levels.iter().copied().find(|level| levels.iter().all(|other| level.implies(*other)));
     let weaker = strongest.filter(|level| *level != Level::STRICT_SERIALIZABLE);
-    question.checker = question.checker.or(options.checker).or_else(|| recorded_weaker_checker(source));
+    question.checker = question.checker.or(options.checker);
     question.isolation = question.isolation.or(weaker);
     (question, weaker.map(|level| format!("jepsen.log names the isolation level {level}")))
 }
@@ -210,6 +195,24 @@ fn check(
     if arguments.system.is_some() {
         return Err(InputFailure::input("--system applies to a whole run, not to a history alone"));
     }
+    if arguments.model_command.is_some() {
+        return check_history(source, question, arguments, place);
+    }
+    let mut worst: Option<Checked> = None;
+    for question in origin::questions(source, question)? {
+        let checked = check_history(source, &question, arguments, place)?;
+        worst = worst.filter(|worst| worst.verdict.status >= checked.verdict.status).or(Some(checked));
+    }
+    Ok(worst.expect("there is at least one question"))
+}
+
+/// Reads a history, and checks it with one checker.
+fn check_history(
+    source: &Source,
+    question: &Question,
+    arguments: &CheckArguments,
+    place: &str,
+) -> Result<Checked, InputFailure> {
     let (question, note) = &with_test_options(question.clone(), source);
     let bar = progress::spinner("{spinner} {wide_msg} {bytes} {elapsed}");
     bar.set_message(format!("{place}{source}: reading"));
