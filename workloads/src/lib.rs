@@ -30,6 +30,7 @@ mod eventual_set;
 mod files;
 mod kafka;
 mod keyed;
+mod latest;
 mod lines;
 mod lock;
 mod lookup;

@@ -8,6 +8,7 @@ use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
+use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
 use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
@@ -24,6 +25,9 @@ pub struct Register {
     seen: BTreeMap<String, Value>,
     numbers: Numbers,
     guard: Option<OverwriteGuard>,
+    /// For a program whose reads must not be stale.
+    latest: Option<LatestWrites>,
+    may_be_stale: bool,
     has_cas: bool,
     /// Whether requests have integers as keys, as Maelstrom's do.
     has_integer_keys: bool,
@@ -117,6 +121,7 @@ impl Register {
                 can have a field `context` of any type, such as a version. The client sends the same \
                 `context` with its next request for that key, to whichever node it asks.",
         checkers: &["session-guarantees", "stats", "availability"],
+        make: || Box::new(Register { may_be_stale: true, has_cas: false, ..Register::new() }),
         fields: &[Field::unique("value")],
         ..Register::READ_WRITE
     };
@@ -128,6 +133,8 @@ impl Register {
             seen: BTreeMap::new(),
             numbers: Numbers::default(),
             guard: None,
+            latest: None,
+            may_be_stale: false,
             has_cas: true,
             has_integer_keys: false,
         }
@@ -203,6 +210,9 @@ impl Generator<Invocation> for Register {
         if let Some(guard) = &mut self.guard {
             guard.update(thread, op.kind, || Access::of(key.parse().map(|key| (key, op.f != "read"))));
         }
+        if let Some(latest) = &mut self.latest {
+            latest.update(thread, op);
+        }
         let seen = match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => return self.keys.info(key),
             (Kind::Ok, "read" | "write") => &op.value,
@@ -241,6 +251,7 @@ impl Workload for Register {
     fn test_storage(&mut self) {
         self.numbers.has_mixed_lengths = true;
         self.guard = Some(OverwriteGuard::default());
+        self.latest = (!self.may_be_stale).then(LatestWrites::default);
     }
 
     fn observe_crash(&mut self) {
@@ -264,6 +275,11 @@ impl Workload for Register {
     fn final_reads(&self) -> Vec<Invocation> {
         let keys = OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys);
         keys.into_iter().map(|key| Invocation::new("read", key, Value::Null)).collect()
+    }
+
+    /// A stale read is a violation anyway. Its repetitions show whether the node only lags.
+    fn is_behind(&self, completion: &Op) -> bool {
+        self.latest.as_ref().is_some_and(|latest| latest.is_stale(completion))
     }
 }
 

@@ -88,6 +88,22 @@ fn a_queue_that_never_becomes_empty_does_not_fill_the_history() {
 }
 
 #[test]
+fn a_replica_is_stuck_only_after_it_had_time_to_catch_up() {
+    let plan = "time-limit = '10s'
+        nemesis.script = [{ at = '7s', do = { fault = 'kill', target.nodes = ['n3'] } }]";
+    let lags = run(Layout::Balanced, plan, |request| {
+        let is_behind = request.has_restarted && request.uptime < seconds(3);
+        (is_behind && !request.is_write).then_some(Answer::Missing)
+    });
+    let screen = lags.has_status(Status::Invalid).shows("stale-read").screen();
+    assert!(!screen.contains("stuck-replica"), "{screen}");
+    run(Layout::Balanced, plan, |request| {
+        (request.has_restarted && !request.is_write).then_some(Answer::Missing)
+    })
+    .shows("stuck-replica");
+}
+
+#[test]
 fn other_nodes_do_not_hide_one_that_fails_only_reads_or_only_writes() {
     run(Layout::Balanced, RESTART_SECOND_API, unreadable_after_restart)
         .violates(Liveness, "unreadable")

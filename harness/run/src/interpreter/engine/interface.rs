@@ -371,6 +371,12 @@ impl<'a> Interpreter<'a> {
 
     /// For how long a final read is repeated while its result lacks acknowledged work.
     pub(crate) fn catch_up_time(&self) -> Duration {
+        // For a register, the wait only distinguishes a replica that lags from one that is stuck.
+        const MAX_REPLICA_LAG: Duration = Duration::from_secs(5);
+        if self.workload().overwrites() {
+            let lag = if self.nodes().len() > 1 { MAX_REPLICA_LAG } else { Duration::ZERO };
+            return lag.min(self.baseline.recovery_timeout);
+        }
         // If a recovery check has already waited for this work, do not wait again, unless the loss may be a
         // known one.
         let has_waited = self.recovery.has_abandoned_backlog() && !self.reporter.may_be_known(None);

@@ -40,6 +40,8 @@ pub(crate) enum Answer {
     Acknowledge,
     /// A success with this result.
     Value(i64),
+    /// A success which says that the key does not exist.
+    Missing,
     /// No reply yet.
     Block,
 }
@@ -69,6 +71,7 @@ impl Cluster {
             Answer::Value(value) => {
                 Attempt::Reply(Body::from_iter([kind, ("value".to_owned(), value.into())]))
             }
+            Answer::Missing => Attempt::Reply(Body::from_iter([kind, ("value".to_owned(), ().into())])),
             Answer::Block => return None,
         };
         self.replies += 1;
