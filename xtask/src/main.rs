@@ -5,6 +5,7 @@
 mod check;
 mod cost;
 mod disks;
+mod evidence;
 mod experiments;
 mod findings;
 mod follow;
@@ -40,6 +41,8 @@ enum Command {
     Check(check::Arguments),
     /// Measure operations a second and the memory of the harness over a long run.
     Memory(memory::Arguments),
+    /// Compare the peak memory for a correct program with that for its mutants; needs Python.
+    Evidence(evidence::Arguments),
     /// Compare the throughput of real processes with and without a trace.
     Trace(trace::Arguments),
     /// Compare the CPU time of two binaries, in simulation and with real processes.
@@ -67,6 +70,7 @@ fn main() -> Result<()> {
         Command::Nemeses(arguments) => nemeses::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Memory(arguments) => memory::run(&arguments),
+        Command::Evidence(arguments) => evidence::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
         Command::Cost(arguments) => cost::run(&arguments),
         Command::Disks(arguments) => disks::run(&arguments),

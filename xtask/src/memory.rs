@@ -73,7 +73,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 }
 
 /// Reads a memory field of `/proc/PID/status`, in megabytes.
-fn megabytes(pid: u32, field: &str) -> Option<f64> {
+pub(crate) fn megabytes(pid: u32, field: &str) -> Option<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let rest = status.lines().find_map(|line| line.strip_prefix(field))?;
     Some(rest.split_whitespace().next()?.parse::<f64>().ok()? / 1024.0)
