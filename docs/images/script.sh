@@ -16,7 +16,6 @@ from chromium import Browser
 with Browser() as page:
     page.resize(1000, 140, scale=1.5)
     page.open(sys.argv[1])
-    page.all("#steps", "(element.style.cssText = 'position: fixed; inset: -28px 0 auto; z-index: 99')")
-    page.all(".top, section:not(#steps, #panes)", "(element.style.visibility = 'hidden')")
+    page.all(".controls", "(element.style.cssText = 'position: fixed; inset: 0; padding: 8px; z-index: 99')")
     page.screenshot(sys.argv[2])
 END

@@ -153,8 +153,8 @@ impl FaultScheduler {
         self.start = now;
     }
 
-    /// If a command is overdue, shifts the rest of the plan so that it is due `now`, and extends the run by as
-    /// much.
+    /// If a command is overdue, shifts the rest of the plan so that it is due `now`, and extends the run by
+    /// as much.
     pub fn postpone(&mut self, now: Time) {
         let Some(due) = self.next_due() else { return };
         let time = self.clock.active(due..now);

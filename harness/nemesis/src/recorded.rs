@@ -1,8 +1,8 @@
 //! Recorded faults: the faults of another run, with the same lengths and the same meaning.
 //!
 //! The commands form one sequence. If a fault waits or comes late, all later commands are postponed, so that
-//! their order and their overlaps stay the same. If no node reaches the point of a crash in time, the crash is
-//! injected anyway.
+//! their order and their overlaps stay the same. If no node reaches the point of a crash in time, the crash
+//! is injected anyway.
 //!
 //! Another node may lead than in the recorded run. Before each fault, the current leader therefore gets the
 //! name that the leader had then. So a fault hits the leader, a follower or the side with the leader again.

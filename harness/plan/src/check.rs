@@ -98,71 +98,71 @@ pub(super) fn nemesis(
             }
             Ok(())
         }
-        Nemesis::Script(script) => {
-            let mut names = BTreeSet::new();
-            for (number, step) in script.steps.iter().enumerate() {
-                let wrong = |reason: String| {
-                    let token = step
-                        .name
-                        .as_ref()
-                        .map_or_else(|| format!("\"script\"#{number}"), |name| format!("\"{name}\""));
-                    (token, format!("step {} of the script: {reason}", number + 1))
-                };
-                match (&step.fault, step.heal.is_empty()) {
-                    (None, true) => return Err(wrong("it needs a fault (`do`) or steps to `heal`".into())),
-                    (Some(_), false) => {
-                        return Err(wrong("it takes a fault (`do`) or steps to `heal`, not both".into()));
+        Nemesis::Script(script) => steps(script, system, nodes, world),
+    }
+}
+
+/// Validates the steps of a script. Errors are as for [`nemesis`].
+fn steps(script: &Script, system: &System, nodes: u16, world: &Capabilities) -> Result<(), (String, String)> {
+    let mut names = BTreeSet::new();
+    for (number, step) in script.steps.iter().enumerate() {
+        let wrong = |reason: String| {
+            let token = step
+                .name
+                .as_ref()
+                .map_or_else(|| format!("\"script\"#{number}"), |name| format!("\"{name}\""));
+            (token, format!("step {} of the script: {reason}", number + 1))
+        };
+        match (&step.fault, step.heal.is_empty()) {
+            (None, true) => return Err(wrong("it needs a fault (`do`) or steps to `heal`".into())),
+            (Some(_), false) => {
+                return Err(wrong("it takes a fault (`do`) or steps to `heal`, not both".into()));
+            }
+            (Some(fault), true) => {
+                fault_fits(fault, system, nodes, world).map_err(wrong)?;
+                for target in fault.targets() {
+                    if let Some(reason) = unresolvable(&target, system, script, number) {
+                        let reason = format!("the target `{target}` cannot be resolved: {reason}");
+                        return Err((format!("\"{target}\""), wrong(reason).1));
                     }
-                    (Some(fault), true) => {
-                        fault_fits(fault, system, nodes, world).map_err(wrong)?;
-                        for target in fault.targets() {
-                            if let Some(reason) = unresolvable(&target, system, script, number) {
-                                let reason = format!("the target `{target}` cannot be resolved: {reason}");
-                                return Err((format!("\"{target}\""), wrong(reason).1));
-                            }
-                        }
-                    }
-                    (None, false) => {}
-                }
-                points::check_step(step, &script.steps[..number]).map_err(|reason| wrong(reason.into()))?;
-                let has_event = step.on.is_some() || step.point.is_some();
-                if step.at.is_some() && step.on.is_some()
-                    || step.at.is_none() && !has_event && step.once_after.is_empty()
-                {
-                    return Err(wrong("it takes one trigger: `at`, `on` or `once-after`".into()));
-                }
-                if let Some(on) = &step.on {
-                    probe_exists(on, system).map_err(wrong)?;
-                    on.node.iter().try_for_each(|node| exists(*node, nodes)).map_err(wrong)?;
-                }
-                if let Some(name) = step.leader_as {
-                    exists(name, nodes).map_err(wrong)?;
-                    if system.leads.is_none() && !system.kind.is_black_box() {
-                        return Err(wrong(format!(
-                            "`leader-as` needs a leader, and {} reports none",
-                            system.name
-                        )));
-                    }
-                }
-                if step.repeat && (!has_event || step.lasts.is_none()) {
-                    return Err(wrong("`repeat` needs a probe to wait for (`on`) and an end (`for`)".into()));
-                }
-                for name in step.heal.iter().chain(&step.once_after) {
-                    if !names.contains(name) {
-                        return Err(wrong(registry::unknown(
-                            "earlier step",
-                            name,
-                            names.iter().map(|name: &String| name.as_str()),
-                        )));
-                    }
-                }
-                if step.name.clone().is_some_and(|name| !names.insert(name)) {
-                    return Err(wrong("another step has the same name".into()));
                 }
             }
-            Ok(())
+            (None, false) => {}
+        }
+        points::check_step(step, &script.steps[..number]).map_err(|reason| wrong(reason.into()))?;
+        let has_event = step.on.is_some() || step.point.is_some();
+        if step.at.is_some() && step.on.is_some()
+            || step.at.is_none() && !has_event && step.once_after.is_empty()
+        {
+            return Err(wrong("it takes one trigger: `at`, `on` or `once-after`".into()));
+        }
+        if let Some(on) = &step.on {
+            probe_exists(on, system).map_err(wrong)?;
+            on.node.iter().try_for_each(|node| exists(*node, nodes)).map_err(wrong)?;
+        }
+        if let Some(name) = step.leader_as {
+            exists(name, nodes).map_err(wrong)?;
+            if system.leads.is_none() && !system.kind.is_black_box() {
+                return Err(wrong(format!("`leader-as` needs a leader, and {} reports none", system.name)));
+            }
+        }
+        if step.repeat && (!has_event || step.lasts.is_none()) {
+            return Err(wrong("`repeat` needs a probe to wait for (`on`) and an end (`for`)".into()));
+        }
+        for name in step.heal.iter().chain(&step.once_after) {
+            if !names.contains(name) {
+                return Err(wrong(registry::unknown(
+                    "earlier step",
+                    name,
+                    names.iter().map(|name: &String| name.as_str()),
+                )));
+            }
+        }
+        if step.name.clone().is_some_and(|name| !names.insert(name)) {
+            return Err(wrong("another step has the same name".into()));
         }
     }
+    Ok(())
 }
 
 /// Checks that this fault can be injected into the system in this world, and that its targets exist.

@@ -1,8 +1,8 @@
 //! Which times of a plan run on the wall clock, and which count active time.
 //!
 //! The timers of a program run on the wall clock, so a partition of 2 s that lasts 8 s is another experiment.
-//! What the user schedules therefore runs on the wall clock too. Lengths that Rashomon chooses *stretch*: they
-//! count active time, so that a busy machine tests as much as a calm one.
+//! What the user schedules therefore runs on the wall clock too. Lengths that Rashomon chooses *stretch*:
+//! they count active time, so that a busy machine tests as much as a calm one.
 
 use std::time::Duration;
 
@@ -60,7 +60,8 @@ impl Plan {
             Nemesis::Script(_) | Nemesis::Recorded(_) => self.clocks.stretch,
             Nemesis::Random(random) if random.adaptive().is_some() => true,
             Nemesis::Random(_) if self.clocks.is_interval_set => self.clocks.stretch,
-            // The default interval lets each kind of fault fit into the time limit, so it needs the same clock.
+            // The default interval lets each kind of fault fit into the time limit, so it needs the same
+            // clock.
             Nemesis::Random(_) => self.stretches_time_limit(),
         }
     }

@@ -199,6 +199,7 @@ pub struct Simulation {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
 #[serde(try_from = "NemesisFile", into = "NemesisFile")]
+#[expect(clippy::large_enum_variant, reason = "a plan has only one")]
 pub enum Nemesis {
     /// Random faults, each kind as often as the others.
     Random(Random),

@@ -427,17 +427,14 @@ impl Plan {
         mut faults: Faults,
         fresh_seed: u64,
     ) -> Result<Plan, PlanError> {
-        let text = file.as_ref().map(|(_, origin, text)| ((*origin).to_owned(), (*text).to_owned()));
-        let wrong = |token: &str, reason: String| match &text {
+        let source = file.as_ref().map(|(_, origin, text)| (*origin, *text));
+        let wrong = |token: &str, reason: String| match source {
             Some((origin, text)) if line_of(text, token).is_some() => {
-                PlanError { origin: origin.clone(), line: line_of(text, token), reason }
+                PlanError { origin: origin.to_owned(), line: line_of(text, token), reason }
             }
             _ => PlanError::of_flags(reason),
         };
-        let mut asked = match file {
-            Some((file, ..)) => overlay(file, flags),
-            None => overlay(PlanFile::default(), flags),
-        };
+        let mut asked = overlay(file.map(|(file, ..)| file).unwrap_or_default(), flags);
         let needs_keys = asked.keys.is_some();
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");

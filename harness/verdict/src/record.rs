@@ -20,8 +20,8 @@ use crate::{Incident, InjectedFault, Late, MAX_MATCHED, Observation, Rules, Work
 
 /// Maximum number of violations kept per check.
 pub const MAX_KEPT: usize = 20;
-/// Maximum number of runs of a command that repeats a failure. A failure that shows in every third run is then
-/// missed less than 2% of the time.
+/// Maximum number of runs of a command that repeats a failure. A failure that shows in every third run is
+/// then missed less than 2% of the time.
 pub const MAX_TRIES: u32 = 10;
 
 /// Everything that the verdict on a run depends on, apart from the history, the samples of recoveries and the

@@ -296,8 +296,12 @@ fn after_stalls_only_a_single_node_without_lag_has_lost_a_key() {
         let row = Verdict::invalid("records", "", vec![Failure::new(Class::Safety, anomaly, "").anomaly]);
         let stalls = vec![stall(20, 30, 60)].into();
         let run = Record { settling: Some(time(20)..time(30)), stalls, ..record(&[], None) };
-        let roles = vec![("node".to_owned(), nodes)];
-        let rules = Rules { guarantees: PROGRAM, roles, settle, ..Rules::default() };
+        let rules = Rules {
+            guarantees: PROGRAM,
+            roles: vec![("node".to_owned(), nodes)],
+            settle,
+            ..Rules::default()
+        };
         assert_eq!(judge::decide(vec![row], run, &rules, None).valid, valid);
     }
 }

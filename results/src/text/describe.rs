@@ -160,13 +160,11 @@ pub(crate) fn in_short(invoke: &Op, completion: Option<&Op>) -> (String, String)
 /// Like [`in_short`], but a transaction keeps all steps on the keys of an anomaly.
 pub(crate) fn as_evidence(invoke: &Op, completion: Option<&Op>, anomaly: &Anomaly) -> (String, String) {
     let Some(asked) = steps(invoke) else { return in_short(invoke, completion) };
-    match completion.filter(|op| op.kind == Kind::Ok).and_then(steps) {
-        Some(done) => (transaction(done, anomaly), "ok".to_owned()),
-        None => {
-            let action = format!("{} {}", clean(&invoke.f, LONGEST), transaction(asked, anomaly));
-            (action, result(invoke, completion))
-        }
+    if let Some(done) = completion.filter(|op| op.kind == Kind::Ok).and_then(steps) {
+        return (transaction(done, anomaly), "ok".to_owned());
     }
+    let action = format!("{} {}", clean(&invoke.f, LONGEST), transaction(asked, anomaly));
+    (action, result(invoke, completion))
 }
 
 /// The steps of a transaction, each of which begins with a verb. `None` for other operations.

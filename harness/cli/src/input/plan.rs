@@ -196,7 +196,8 @@ fn named_program(flags: &PlanFile, file: Option<&PlanFile>) -> Result<Option<Arc
 
 /// Reads the file of `--plan` if it is the schedule of a shrunk simulation.
 ///
-/// Flags may name its system, a fabric and `--stretch`. The schedule defines everything else, including the seed.
+/// Flags may name its system, a fabric and `--stretch`. The schedule defines everything else, including the
+/// seed.
 pub(crate) fn read_schedule(
     arguments: &PlanArguments,
     has_many_seeds: bool,

@@ -424,7 +424,9 @@ fn between(sides: &[Target], cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> 
     if groups.len() == 1 {
         groups.push(others);
     } else {
-        groups.iter_mut().for_each(|group| group.extend(&others));
+        for group in &mut groups {
+            group.extend(&others);
+        }
     }
     ends.retain(|end| *end != NodeId::CLIENTS || named.contains(end));
     outside(&ends, &groups)

@@ -161,21 +161,18 @@ impl Target {
         for part in self.with_node_ids(roles).parts() {
             let Some(name) = part.role() else { continue };
             let Some((_, nodes)) = roles.iter().find(|(role, _)| role.name == name) else {
-                let names = roles.iter().map(|(role, _)| role.name.as_str());
+                let names = || roles.iter().map(|(role, _)| role.name.as_str());
                 let has_node =
                     |role: &&str| name.strip_prefix(role).is_some_and(|rest| rest.starts_with('-'));
-                return Err(match (part, names.filter(has_node).max_by_key(|role| role.len())) {
-                    (Target::Role(_), Some(role)) => {
-                        let count = roles.nodes(role).len();
-                        format!("there is no `{name}`: the last node of that role is `{role}-{count}`")
-                    }
-                    _ => {
-                        let keywords = Target::KEYWORDS.map(|(_, word)| word);
-                        let keywords = if let Target::Role(_) = part { &keywords[..] } else { &[] };
-                        let names = roles.iter().map(|(role, _)| role.name.as_str());
-                        unknown("target", name, names.chain(keywords.iter().copied()))
-                    }
-                });
+                let is_single_word = matches!(part, Target::Role(_));
+                if is_single_word && let Some(role) = names().filter(has_node).max_by_key(|role| role.len()) {
+                    let count = roles.nodes(role).len();
+                    return Err(format!(
+                        "there is no `{name}`: the last node of that role is `{role}-{count}`"
+                    ));
+                }
+                let keywords = Target::KEYWORDS.into_iter().map(|(_, word)| word).filter(|_| is_single_word);
+                return Err(unknown("target", name, names().chain(keywords)));
             };
             if matches!(part, Target::Part(share, _) if share.of(nodes.len()) > nodes.len()) {
                 return Err(format!("`{part}` needs more nodes: the role has {}", nodes.len()));

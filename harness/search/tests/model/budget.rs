@@ -7,10 +7,9 @@ use crate::outcome::Outcome;
 use crate::program::{Flaw, Program, Traits, seconds};
 use crate::scenario::Scenario;
 
-const TRIALS: &str = "nemesis.kinds = ['kill', 'pause']";
+const TRIALS: &str = "nemesis = { kinds = ['kill', 'pause'], implied = ['kill', 'pause'], adaptive = true }";
 const TIMED: &str = "nemesis = { kinds = ['kill'], interval = '2s' }";
-const KILL_DB: &str =
-    "nemesis.script = [{ at = '1s', for = '2s', do = { fault = 'kill', target.role = 'db' } }]";
+const KILL_DB: &str = "nemesis.script = [{ at = '1s', for = '2s', do = { fault = 'kill', target = 'db' } }]";
 
 fn within(budget: u64, program: Program, plan: &str) -> Scenario {
     Scenario { budget: Some(seconds(budget)), ..Scenario::new(program, plan) }

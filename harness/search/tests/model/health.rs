@@ -90,7 +90,7 @@ fn a_queue_that_never_becomes_empty_does_not_fill_the_history() {
 #[test]
 fn a_replica_is_stuck_only_after_it_had_time_to_catch_up() {
     let plan = "time-limit = '10s'
-        nemesis.script = [{ at = '7s', do = { fault = 'kill', target.nodes = ['n3'] } }]";
+        nemesis.script = [{ at = '7s', do = { fault = 'kill', target = 'n3' } }]";
     let lags = run(Layout::Balanced, plan, |request| {
         let is_behind = request.has_restarted && request.uptime < seconds(3);
         (is_behind && !request.is_write).then_some(Answer::Missing)

@@ -236,7 +236,8 @@ impl<'a> Interpreter<'a> {
         self.reporter.clock.deadline(start, length)
     }
 
-    /// The deadline for a time that the user has set. It is on the wall clock, unless the plan `stretches` it.
+    /// The deadline for a time that the user has set. It is on the wall clock, unless the plan `stretches`
+    /// it.
     pub(crate) fn scheduled(&self, start: Time, length: Duration, stretches: bool) -> Deadline {
         if stretches { self.deadline(start, length) } else { ActiveClock::default().deadline(start, length) }
     }
