@@ -40,7 +40,7 @@ use std::time::Duration;
 use random::RandomFaults;
 pub use random::{REACTION, up_to};
 use rashomon_core::{ActiveClock, Breakpoint, Cluster, Disruption, Fault, FaultId, Rng, Roles, Time};
-use rashomon_plan::{MaxDown, Nemesis, Pacing, PlannedTime};
+use rashomon_plan::{MaxDown, Nemesis, Pacing, PlannedTime, TIME_TOLERANCE};
 
 use adaptive::AdaptiveNemesis;
 pub use adaptive::{NewTrial, Timeouts};
@@ -96,6 +96,10 @@ pub struct FaultScheduler {
     pub max_down: MaxDown,
     /// The clock of the plan's times. By default, it is the wall clock.
     clock: ActiveClock,
+    /// Measures the stalls that `clock` counts.
+    stalls: ActiveClock,
+    /// When the latest command was due, or the plan was last postponed after one.
+    latest_step: Option<Time>,
     /// The time from which the plan's times count. It is not zero, since a program may need seconds to start.
     start: Time,
     /// How far the plan was postponed. `start` includes this time.
@@ -138,6 +142,8 @@ impl FaultScheduler {
             strategy,
             max_down,
             clock: ActiveClock::default(),
+            stalls: ActiveClock::default(),
+            latest_step: None,
             start: Time::ZERO,
             postponed: Duration::ZERO,
         }
@@ -148,6 +154,11 @@ impl FaultScheduler {
         FaultScheduler { clock, ..self }
     }
 
+    /// Keeps the plan on the wall clock, but lets a fault wait for the time in which this clock stood still.
+    pub fn with_stalls(self, stalls: ActiveClock) -> FaultScheduler {
+        FaultScheduler { stalls, ..self }
+    }
+
     /// Counts the times of the plan from `now`.
     pub fn start(&mut self, now: Time) {
         self.start = now;
@@ -156,8 +167,33 @@ impl FaultScheduler {
     /// If a command is overdue, shifts the rest of the plan so that it is due `now`, and extends the run by
     /// as much.
     pub fn postpone(&mut self, now: Time) {
-        let Some(due) = self.next_due() else { return };
-        let time = self.clock.active(due..now);
+        if let Some(due) = self.next_due() {
+            self.postpone_by(self.clock.active(due..now), now);
+        }
+    }
+
+    /// Postpones the rest of a script or a recording if its next step is late. Otherwise the later steps
+    /// would catch up, so a fault would be too short, or the next would come before the system could recover.
+    ///
+    /// For the same reason, a fault waits for the time since the previous step in which nothing ran at all.
+    fn keep_intervals(&mut self, now: Time) {
+        let elapsed = self.elapsed(now);
+        let Some(step) = self.strategy.next_step().filter(|step| step.at <= elapsed) else { return };
+        let mut time = elapsed.since(step.at);
+        if step.injects
+            && let Some(since) = self.latest_step
+        {
+            let stalls = self.stalls.stalls();
+            let freezes = stalls.within(since..now).filter(|stall| stall.is_long());
+            time = time.max(freezes.map(|stall| stall.until.min(now).since(stall.from.max(since))).sum());
+        }
+        if time > TIME_TOLERANCE {
+            self.postpone_by(time, now);
+            self.latest_step = self.latest_step.and(Some(now));
+        }
+    }
+
+    fn postpone_by(&mut self, time: Duration, now: Time) {
         self.start = self.clock.deadline(self.start, time).time();
         self.postponed += time;
         self.observe(now, Observation::Postponed(time));
@@ -186,7 +222,12 @@ impl FaultScheduler {
 
     /// The commands that are due at `now`, in order.
     pub fn due(&mut self, now: Time, cluster: &Cluster<'_>) -> Vec<FaultCommand> {
-        self.strategy.due(self.elapsed(now), cluster, &mut self.rng)
+        self.keep_intervals(now);
+        let commands = self.strategy.due(self.elapsed(now), cluster, &mut self.rng);
+        if !commands.is_empty() {
+            self.latest_step = Some(now);
+        }
+        commands
     }
 
     /// The points that faults wait for now.

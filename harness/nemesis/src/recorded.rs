@@ -11,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rashomon_core::{Breakpoint, Cluster, DataLoss, Disruption, FaultId, NodeId, Rng, Time};
-use rashomon_plan::{PlannedTime, RecordedFault, TIME_TOLERANCE, is_first_start};
+use rashomon_plan::{PlannedTime, RecordedFault, is_first_start};
 
 use super::names::Names;
+use super::strategy::PlannedStep;
 use super::{FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, hit};
 
 /// The longest time for which faults wait in a row until the system has a leader.
@@ -28,7 +29,7 @@ pub(super) struct RecordedFaults {
     wait: Option<(Time, Breakpoint)>,
     /// The length of all earlier waits for breakpoints. The recording expects those.
     delay: Duration,
-    /// The time by which late faults, and waits for a leader, have postponed the commands.
+    /// The time by which waits for a leader have postponed the commands.
     lateness: Duration,
     /// For how long faults have waited since one last found a leader.
     leader_wait: Duration,
@@ -92,11 +93,8 @@ impl RecordedFaults {
         }
     }
 
-    /// Prepares a fault that was due at `due`. Returns false if it must wait for a leader first.
-    fn aim(&mut self, id: FaultId, due: Time, now: Time, cluster: &Cluster<'_>) -> bool {
-        if now.since(due) > TIME_TOLERANCE {
-            self.lateness += now.since(due);
-        }
+    /// Prepares a fault. Returns false if it must wait for a leader first.
+    fn aim(&mut self, id: FaultId, now: Time, cluster: &Cluster<'_>) -> bool {
         let aim = self.follow_leader(id, cluster);
         if aim == Aim::AwaitsLeader && self.leader_wait < LEADER_WAIT {
             let wait = (now + LEADER_POLL).since(self.next_due().unwrap_or(now));
@@ -192,11 +190,11 @@ impl Strategy for RecordedFaults {
 
     fn due(&mut self, now: Time, cluster: &Cluster<'_>, _: &mut Rng) -> Vec<FaultCommand> {
         let mut commands = Vec::new();
-        while let Some(due) = self.next_due().filter(|due| *due <= now) {
+        while self.next_due().is_some_and(|due| due <= now) {
             self.end_wait(now);
             let Some(&(_, id, action)) = self.commands.front() else { break };
             match action {
-                Action::Aim if !self.aim(id, due, now, cluster) => break,
+                Action::Aim if !self.aim(id, now, cluster) => break,
                 Action::Aim => {}
                 Action::Inject => commands.push(self.inject(id)),
                 Action::Heal => {
@@ -207,6 +205,13 @@ impl Strategy for RecordedFaults {
             self.commands.pop_front();
         }
         commands
+    }
+
+    fn next_step(&self) -> Option<PlannedStep> {
+        match self.commands.front()? {
+            (.., Action::Inject) => None,
+            (.., action) => Some(PlannedStep { at: self.next_due()?, injects: *action == Action::Aim }),
+        }
     }
 
     fn take_id(&mut self) -> Option<FaultId> {

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rashomon_core::{
-    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Time,
+    AnyProbe, Breakpoint, Cluster, Disruption, Fault, FaultId, NodeId, Point, ProbeRecord, Rng, Roles, Time,
 };
 use rashomon_plan::{PlannedTime, ProbeMatch, Script, ScriptStep, is_first_start};
 
 use super::names::Names;
+use super::strategy::PlannedStep;
 use super::{Attempt, FaultCommand, LEADER_POLL, Observation, POINT_WAIT, Seen, Strategy, planned};
 
 #[derive(Debug)]
@@ -34,7 +35,10 @@ pub(super) struct ScriptedFaults {
     postponed: Duration,
     /// When each step that was triggered should fire, on a clock that is not postponed.
     planned_starts: BTreeMap<usize, Duration>,
+    /// When each step should have been healed, if its `heal` step came before it.
+    missed_ends: BTreeMap<usize, Duration>,
     planned: Vec<(FaultId, PlannedTime)>,
+    deviations: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +71,9 @@ impl ScriptedFaults {
             waits: BTreeMap::new(),
             postponed: Duration::ZERO,
             planned_starts: BTreeMap::new(),
+            missed_ends: BTreeMap::new(),
             planned: Vec::new(),
+            deviations: Vec::new(),
         };
         for (position, (step, state)) in faults.steps.iter_mut().enumerate() {
             // The interpreter injects crashes during the first start itself, before the clients begin.
@@ -145,6 +151,37 @@ impl ScriptedFaults {
             .map(|(_, position)| position)
     }
 
+    /// Heals the steps with these names, which should end at the time `end`.
+    fn heal(&mut self, names: &[String], end: Option<Duration>, commands: &mut Vec<FaultCommand>) {
+        for (position, (step, state)) in self.steps.iter_mut().enumerate() {
+            if !step.name.as_ref().is_some_and(|name| names.contains(name)) {
+                continue;
+            }
+            if let State::Active { id, .. } = *state {
+                commands.push(FaultCommand::Heal { id });
+                *state = State::Done;
+                self.planned.retain(|(own, time)| *own != id || !matches!(time, PlannedTime::Length(_)));
+                self.planned.extend(end.map(|time| (id, PlannedTime::End(time))));
+            } else if !self.fired.contains(&position)
+                && let Some(end) = end
+            {
+                self.missed_ends.entry(position).or_insert(end);
+            }
+        }
+    }
+
+    /// Reports a step that hits fewer nodes than it asks for.
+    fn check_size(&mut self, position: usize, fault: &Fault, disruption: &Disruption, roles: &Roles) {
+        let Some(target) = fault.target() else { return };
+        let (asked, hit) = (target.size(roles), disruption.nodes().len());
+        if (1..asked).contains(&hit) && !self.fired.contains(&position) {
+            let (step, kind) = (position + 1, fault.kind());
+            self.deviations.push(format!(
+                "step {step} of the script, `{kind} {target}`, found only {hit} of its {asked} nodes"
+            ));
+        }
+    }
+
     fn inject(
         &mut self,
         position: usize,
@@ -160,16 +197,7 @@ impl ScriptedFaults {
         // A step with a point waits for as long as that takes.
         let start = self.planned_starts.remove(&position).filter(|_| step.point.is_none());
         let cluster = &Cluster { source, ..cluster.clone() };
-        for (other, state) in &mut self.steps {
-            if let (Some(name), State::Active { id, .. }) = (&other.name, *state)
-                && step.heal.contains(name)
-            {
-                commands.push(FaultCommand::Heal { id });
-                *state = State::Done;
-                self.planned.retain(|(own, time)| *own != id || !matches!(time, PlannedTime::Length(_)));
-                self.planned.extend(start.map(|time| (id, PlannedTime::End(time))));
-            }
-        }
+        self.heal(&step.heal, start, commands);
         if reached.is_none()
             && let Some(name) = step.leader_as
         {
@@ -189,11 +217,17 @@ impl ScriptedFaults {
         let id = FaultId(step.id.unwrap_or(self.next_id));
         self.next_id += 1;
         if let Some(disruption) = fault.resolve(cluster, rng) {
-            let times = [start.map(PlannedTime::Start), step.lasts.map(PlannedTime::Length)];
+            // If the step has missed its `heal` because it was late, it keeps its length.
+            let end = self.missed_ends.remove(&position);
+            let length = end.zip(start).and_then(|(end, start)| end.checked_sub(start));
+            let lasts = step.lasts.into_iter().chain(length).min();
+            let times =
+                [start.map(PlannedTime::Start), lasts.map(PlannedTime::Length), end.map(PlannedTime::End)];
             self.planned.extend(times.into_iter().flatten().map(|time| (id, time)));
+            self.check_size(position, &fault, &disruption, cluster.roles);
             self.disruptions.insert(position, disruption.clone());
             commands.push(FaultCommand::Inject { id, fault, disruption });
-            State::Active { id, until: step.lasts.map(|lasts| now + lasts) }
+            State::Active { id, until: lasts.map(|lasts| now + lasts) }
         } else {
             commands.push(FaultCommand::Skip { id, fault });
             // A probe may be read after another step has killed its node. The next probe may find a target.
@@ -267,6 +301,19 @@ impl Strategy for ScriptedFaults {
         commands
     }
 
+    fn next_step(&self) -> Option<PlannedStep> {
+        // A crash at a point has no time, and a step that repeats could postpone the end of the run forever.
+        let steps = self.steps.iter().enumerate();
+        let timed =
+            steps.filter(|(position, (step, _))| !step.repeat && !self.attempts.contains_key(position));
+        let planned = timed.filter_map(|(_, (step, state))| match *state {
+            State::Armed { at, .. } => Some(PlannedStep { at, injects: step.fault.is_some() }),
+            State::Active { until, .. } => until.map(|at| PlannedStep { at, injects: false }),
+            State::Waiting | State::Watching | State::Done => None,
+        });
+        planned.min()
+    }
+
     fn take_id(&mut self) -> Option<FaultId> {
         self.next_id += 1;
         Some(FaultId(self.next_id - 1))
@@ -282,6 +329,10 @@ impl Strategy for ScriptedFaults {
 
     fn planned_times(&self) -> &[(FaultId, PlannedTime)] {
         &self.planned
+    }
+
+    fn deviations(&self) -> &[String] {
+        &self.deviations
     }
 
     fn unfired(&self, seen: &Seen<'_>) -> Vec<String> {

@@ -89,6 +89,14 @@ pub struct Seen<'a> {
     pub points: &'a dyn Fn(&Point) -> String,
 }
 
+/// A command of a script or a recording, whose distance to the other commands must be kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PlannedStep {
+    pub(super) at: Time,
+    /// Whether it begins a fault. Otherwise it ends one.
+    pub(super) injects: bool,
+}
+
 /// A way to decide which faults are injected when. All times count from the start of the run.
 pub(super) trait Strategy: Debug {
     fn observe(&mut self, now: Time, observation: Observation<'_>, rng: &mut Rng);
@@ -98,6 +106,11 @@ pub(super) trait Strategy: Debug {
 
     /// The commands that are due at `now`, in order.
     fn due(&mut self, now: Time, cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<FaultCommand>;
+
+    /// The next command that postpones the rest of the plan if it is late.
+    fn next_step(&self) -> Option<PlannedStep> {
+        None
+    }
 
     /// Reserves a fault id. Returns `None` for recorded faults, which already have their ids.
     fn take_id(&mut self) -> Option<FaultId>;

@@ -549,3 +549,43 @@ fn the_adaptive_nemesis_restarts_every_node_whose_disk_has_failed_before_the_run
         assert!(failures >= 2 && broken.is_empty(), "{seconds} s: {failures} failures left {broken:?}");
     }
 }
+
+#[test]
+fn a_step_that_misses_its_heal_while_it_waits_for_a_leader_keeps_its_length() {
+    let mut scheduler = script(
+        r#"[{"name": "cut", "at": "1s", "do": {"fault": "partition", "shape": "leader"}},
+            {"at": "2s", "heal": ["cut"]}]"#,
+    );
+    while let Some(now) = scheduler.next_due().filter(|due| *due < secs(3)) {
+        assert!(scheduler.due(now, &Cluster { leader: None, ..cluster() }).is_empty());
+    }
+    let times: Vec<Time> = commands(&mut scheduler, RUN).iter().map(|(time, _)| *time).collect();
+    assert_eq!(times, [secs(3), secs(4)]);
+}
+
+#[test]
+fn the_smaller_side_has_no_node_that_reaches_all_others() {
+    for (shape, size) in [("n1 | n2", 1), ("bridge", 2), ("majority-ring", 1), ("one | leader", 1)] {
+        let mut scheduler = script(&format!(
+            r#"[{{"at": "1s", "do": {{"fault": "partition", "shape": "{shape}"}}}},
+                {{"at": "1s", "do": {{"fault": "kill", "target": "smaller-side"}}}}]"#
+        ));
+        let (_, FaultCommand::Inject { disruption, .. }) = &commands(&mut scheduler, RUN)[1] else {
+            panic!()
+        };
+        assert_eq!(disruption.nodes().len(), size, "{shape}");
+    }
+}
+
+#[test]
+fn a_step_says_if_it_finds_fewer_nodes_than_it_asks_for() {
+    let mut scheduler = script(
+        r#"[{"at": "1s", "do": {"fault": "pause", "target": "majority one leader"}},
+            {"at": "1s", "do": {"fault": "kill", "target": "majority majority"}}]"#,
+    );
+    commands(&mut scheduler, RUN);
+    assert_eq!(
+        scheduler.deviations(),
+        ["step 2 of the script, `kill majority majority`, found only 5 of its 6 nodes"]
+    );
+}

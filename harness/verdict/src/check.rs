@@ -25,6 +25,8 @@ use crate::{Facts, MAX_MATCHED, Rules, Threads};
 pub struct Limits {
     /// Time for all checkers together.
     pub time: Duration,
+    /// When checkers of a history in memory give up, even if they have time left.
+    pub deadline: Option<Instant>,
     /// Memory for each checker, in bytes.
     pub bytes: usize,
     /// Maximum file size in bytes of a history that is checked in memory. Longer histories are streamed.
@@ -39,6 +41,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             time: Duration::from_mins(1),
+            deadline: None,
             bytes: 2 << 30,
             in_memory: 64 << 20,
             described: Budget::unlimited().described,
@@ -159,6 +162,7 @@ pub fn ask(
     limits: Limits,
 ) -> Vec<Verdict> {
     let end = Instant::now() + limits.time;
+    let end = limits.deadline.map_or(end, |deadline| deadline.min(end));
     let expired = || Instant::now() >= end;
     let budget = Budget { described: limits.described, ..Budget::new(limits.bytes, &expired) };
     let budget = if limits.is_parallel { budget.with_workers(&Threads) } else { budget };

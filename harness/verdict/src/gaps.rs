@@ -51,7 +51,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     let all_idle = all_idle.then(|| "none of the requested faults had an effect".to_owned());
     let has_untested = faults().any(|fault| fault.took_effect == 0 && !fault.idle);
     let stalled = (record.ended == Ended::Budget && is_starved && has_untested)
-        .then(|| "stalls of the machine used up the --budget before all faults were tried".to_owned());
+        .then(|| "the machine was so busy that not all faults fitted into the --budget".to_owned());
     stalled
         .into_iter()
         .chain(all_idle)

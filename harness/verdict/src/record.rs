@@ -23,6 +23,8 @@ pub const MAX_KEPT: usize = 20;
 /// Maximum number of runs of a command that repeats a failure. A failure that shows in every third run is
 /// then missed less than 2% of the time.
 pub const MAX_TRIES: u32 = 10;
+/// The flags that change how a run ends, and are no part of its plan.
+const JUDGING_FLAGS: [&str; 2] = ["--no-known", "--full-length"];
 
 /// Everything that the verdict on a run depends on, apart from the history, the samples of recoveries and the
 /// logs of the nodes.
@@ -70,7 +72,10 @@ impl Facts {
         let once = match self.retry? {
             Retry::SameCommand => command.to_owned(),
             Retry::Replay => {
-                format!("{} test --replay {}", command.split(' ').next()?, shlex::try_quote(folder).ok()?)
+                let mut words = command.split(' ');
+                let replay = [words.next()?, "test", "--replay", &shlex::try_quote(folder).ok()?].join(" ");
+                let flags = words.filter(|word| JUDGING_FLAGS.contains(word));
+                flags.fold(replay, |replay, flag| format!("{replay} {flag}"))
             }
         };
         Some(format!("{once} --times {MAX_TRIES} --until-failure"))

@@ -342,7 +342,8 @@ impl Target {
             Target::Nodes(nodes) => among(nodes),
             Target::List(parts) => {
                 let mut nodes = Vec::new();
-                for part in parts {
+                let (random, fixed): (Vec<_>, Vec<_>) = parts.iter().partition(|part| part.is_random());
+                for part in fixed.into_iter().chain(random) {
                     nodes.extend(part.pick_of(targets, cluster, from, &[taken, &nodes].concat(), rng));
                 }
                 nodes.sort_unstable();
@@ -413,8 +414,13 @@ fn between(sides: &[Target], cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> 
     let targets = cluster.roles.fault_targets();
     let mut ends = [cluster.nodes, &[NodeId::CLIENTS]].concat();
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
+    let fixed = sides.iter().flat_map(Target::parts).filter(|part| !part.is_random());
+    let mut taken: Vec<NodeId> =
+        fixed.flat_map(|part| part.pick_of(&targets, cluster, &ends, &[], rng)).collect();
     for side in sides {
-        groups.push(side.pick_of(&targets, cluster, &ends, &groups.concat(), rng));
+        let group = side.pick_of(&targets, cluster, &ends, &taken, rng);
+        taken.extend(&group);
+        groups.push(group);
     }
     if groups.is_empty() || groups.iter().any(Vec::is_empty) {
         return Vec::new();
@@ -432,14 +438,17 @@ fn between(sides: &[Target], cluster: &Cluster<'_>, rng: &mut Rng) -> Vec<Link> 
     outside(&ends, &groups)
 }
 
-/// The smallest group that one of the `nodes` reaches in both directions, and all other nodes. Both are empty
-/// if every node reaches all others.
+/// The smallest group of `nodes` that are cut off from the same nodes, in either direction, and all other
+/// nodes. Both are empty if every node reaches all others.
 fn sides(nodes: &[NodeId], cut: &[Link]) -> (Vec<NodeId>, Vec<NodeId>) {
     let is_cut = |from, to| cut.contains(&Link { from, to }) || cut.contains(&Link { from: to, to: from });
-    let split = |node: &NodeId| -> (Vec<NodeId>, Vec<NodeId>) {
-        nodes.iter().partition(|other| !is_cut(*node, **other))
+    let unreachable = |node: NodeId| -> Vec<NodeId> {
+        nodes.iter().copied().filter(|other| is_cut(node, *other)).collect()
     };
-    let splits = nodes.iter().map(split).filter(|(_, rest)| !rest.is_empty());
+    let split = |lost: Vec<NodeId>| -> (Vec<NodeId>, Vec<NodeId>) {
+        nodes.iter().partition(|other| unreachable(**other) == lost)
+    };
+    let splits = nodes.iter().map(|node| unreachable(*node)).filter(|lost| !lost.is_empty()).map(split);
     splits.min_by_key(|(side, _)| side.len()).unwrap_or_default()
 }
 

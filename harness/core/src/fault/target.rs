@@ -6,6 +6,7 @@
 //! share  = "one" | number | "minority" | "majority" | "all"
 //! ```
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -126,7 +127,10 @@ impl Target {
             _ => None,
         };
         let nodes: Option<Vec<Vec<NodeId>>> = parts.iter().map(ids).collect();
-        nodes.map_or(Target::List(parts), |nodes| Target::Nodes(nodes.concat()))
+        let Some(mut nodes) = nodes.map(|nodes| nodes.concat()) else { return Target::List(parts) };
+        let mut seen = BTreeSet::new();
+        nodes.retain(|node| seen.insert(*node));
+        Target::Nodes(nodes)
     }
 
     /// The targets of a list, or else this one.
@@ -137,6 +141,27 @@ impl Target {
     /// Replaces each of the [parts](Self::parts).
     pub(super) fn map(&self, replace: &impl Fn(&Target) -> Target) -> Target {
         Target::list(self.parts().iter().map(replace).collect())
+    }
+
+    /// How many nodes the target asks for. A whole role or side counts as none, since it has no fixed number.
+    pub fn size(&self, roles: &Roles) -> usize {
+        match self {
+            Target::One | Target::Leader | Target::Follower | Target::Source => 1,
+            Target::Minority => Share::Minority.of(roles.fault_targets().len()),
+            Target::Majority => Share::Majority.of(roles.fault_targets().len()),
+            Target::Part(share, role) => share.of(roles.nodes(role).len()),
+            Target::Nodes(nodes) => nodes.len(),
+            Target::List(parts) => parts.iter().map(|part| part.size(roles)).sum(),
+            Target::All | Target::Clients | Target::SmallerSide | Target::LargerSide | Target::Role(_) => 0,
+        }
+    }
+
+    /// Whether the target chooses its nodes at random.
+    pub(super) fn is_random(&self) -> bool {
+        matches!(
+            self,
+            Target::One | Target::Minority | Target::Majority | Target::Follower | Target::Part(..)
+        )
     }
 
     /// The role whose nodes this target names or chooses from.
@@ -171,7 +196,8 @@ impl Target {
                         "there is no `{name}`: the last node of that role is `{role}-{count}`"
                     ));
                 }
-                let keywords = Target::KEYWORDS.into_iter().map(|(_, word)| word).filter(|_| is_single_word);
+                let keywords = Target::KEYWORDS.into_iter().map(|(_, word)| word);
+                let keywords = keywords.filter(|word| is_single_word && *word != name);
                 return Err(unknown("target", name, names().chain(keywords)));
             };
             if matches!(part, Target::Part(share, _) if share.of(nodes.len()) > nodes.len()) {

@@ -269,8 +269,10 @@ impl Agenda {
             self.queue.retain(|trial| *trial != LAST);
             return Some(LAST);
         }
+        // In a search, those come first that its other runs have not tried.
+        let first_trials = self.queue.iter().enumerate().filter(|(_, trial)| self.is_first_of_named(trial));
         if self.last.is_some()
-            && let Some(position) = self.queue.iter().position(|trial| self.is_first_of_named(trial))
+            && let Some((position, _)) = first_trials.min_by_key(|(_, trial)| self.count(trial) > 0)
         {
             return Some(self.queue.remove(position));
         }

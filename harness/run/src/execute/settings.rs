@@ -72,7 +72,11 @@ impl Settings {
         let once = self.command_for(&[trial.to_owned()]).or_else(|| {
             let program = self.command.split(' ').next()?;
             let file = folder.plan_file();
-            shlex::try_join([program, "test", "--plan", file.to_str()?, "--only", trial]).ok()
+            let words = [program, "test", "--plan", file.to_str()?, "--only", trial];
+            shlex::try_join(
+                words.into_iter().chain(self.command.split(' ').find(|word| *word == "--no-known")),
+            )
+            .ok()
         })?;
         Some(format!("{once} --seeds {MAX_TRIES} --until-failure"))
     }

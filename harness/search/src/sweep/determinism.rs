@@ -5,13 +5,14 @@
 
 use std::fmt;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use rashomon_core::{Cause, Validity, WorldError};
 use rashomon_plan::Plan;
 use rashomon_results::store::HistoryWriter;
-use rashomon_results::{Finding, Note, NoteKind, RunVerdict, StoreError};
+use rashomon_results::{Ended, Finding, Note, NoteKind, RunVerdict, StoreError};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FinishedRun, SimulatedRun, Source, simulate};
+use rashomon_run::{FinishedRun, SimulatedRun, Source, TimeBudget, simulate};
 use rashomon_verdict::check::Limits;
 use serde::Serialize;
 use serde_json::json;
@@ -98,10 +99,20 @@ pub(super) fn run(plan: &Plan, is_traced: bool) -> Result<SimulatedRun, WorldErr
     simulate(Source::Plan(plan), Limits::default(), is_traced, &mut NoObserver, &AtomicBool::new(false))
 }
 
-/// Like [`run`], but returns `None` if `stop` is set before the run has ended or shown a violation.
-pub(super) fn run_unless(stop: &AtomicBool, plan: &Plan) -> Option<Result<SimulatedRun, WorldError>> {
-    match simulate(Source::Plan(plan), Limits::default(), false, &mut NoObserver, stop) {
-        Ok(part) if part.verdict.ended == rashomon_results::Ended::Interrupted => {
+/// Like [`run`], but returns `None` if `stop` is set before the run has been checked or has shown a
+/// violation. `stop` must be set when the `budget` has no more time for simulations.
+pub(super) fn run_unless(
+    stop: &AtomicBool,
+    budget: &TimeBudget,
+    plan: &Plan,
+) -> Option<Result<SimulatedRun, WorldError>> {
+    let deadline = budget.left_for_simulations().and_then(|time| Instant::now().checked_add(time));
+    let limits = Limits { deadline, ..Limits::default() };
+    let is_cut_short = |run: &SimulatedRun| {
+        run.verdict.ended == Ended::Interrupted || deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    };
+    match simulate(Source::Plan(plan), limits, false, &mut NoObserver, stop) {
+        Ok(part) if is_cut_short(&part) => {
             (part.verdict.valid == Validity::Invalid).then(|| run(plan, false))
         }
         whole => Some(whole),

@@ -13,7 +13,7 @@ use rashomon_plan::Plan;
 use rashomon_plan::draw::describe;
 use rashomon_results::{Case, Coverage, Note, NoteKind, RunInfo, RunVerdict, Shard, Status, Suite};
 use rashomon_run::progress::NoObserver;
-use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, info, not_run, simulated};
+use rashomon_run::{FinishedRun, RunError, Settings, SimulatedRun, TimeBudget, info, not_run, simulated};
 use serde_json::json;
 
 use crate::shrink::sim::{Kept, NotShrunk};
@@ -65,13 +65,21 @@ impl SeedRun {
     /// Simulates a plan. Failing seeds and the first seed of a sweep run twice, to check determinism. The
     /// worse of the two verdicts counts.
     pub fn new(plan: Plan, settings: Settings, is_first: bool) -> SeedRun {
-        SeedRun::unless(&AtomicBool::new(false), plan, settings, is_first).expect("nothing stops the seed")
+        SeedRun::unless(&AtomicBool::new(false), &TimeBudget::default(), plan, settings, is_first)
+            .expect("nothing stops the seed")
     }
 
-    /// Like [`SeedRun::new`], but gives the seed up when `stop` is set, unless it has a violation by then.
-    pub fn unless(stop: &AtomicBool, plan: Plan, settings: Settings, is_first: bool) -> Option<SeedRun> {
+    /// Like [`SeedRun::new`], but gives the seed up when `stop` is set at the end of the `budget`, unless it
+    /// has a violation by then.
+    pub fn unless(
+        stop: &AtomicBool,
+        budget: &TimeBudget,
+        plan: Plan,
+        settings: Settings,
+        is_first: bool,
+    ) -> Option<SeedRun> {
         let begun = Instant::now();
-        let result = determinism::run_unless(stop, &plan)?;
+        let result = determinism::run_unless(stop, budget, &plan)?;
         let info = RunInfo {
             command: Some(settings.command.clone()),
             system_version: Some(settings.system_version.clone()),
@@ -96,7 +104,7 @@ impl SeedRun {
             let rerun = if is_failure(&run.verdict) {
                 determinism::run(&plan, false)
             } else {
-                determinism::run_unless(stop, &plan)?
+                determinism::run_unless(stop, budget, &plan)?
             };
             match rerun {
                 Ok(rerun) => {

@@ -13,7 +13,7 @@ use crate::cases::cases;
 use crate::disturbance::Disturbance;
 use crate::draw::{self, script_text, step};
 use crate::outcome::Outcome;
-use crate::program::{Flaw, Layout, Program, seconds};
+use crate::program::{Flaw, Layout, Program, millis, seconds};
 use crate::scenario::Scenario;
 
 const BUSY: Disturbance = Disturbance::Busy { at: seconds(0), length: seconds(5000), factor: 8 };
@@ -71,6 +71,27 @@ proptest! {
             let is_right = is_cut_short || is_kept_or_reported(run, &[kind, "lasted"], lasted, length);
             prop_assert!(is_right, "{}", outcome.screen());
         }
+    }
+}
+
+#[test]
+fn a_freeze_shortens_neither_a_fault_nor_the_time_to_recover_from_it() {
+    let script = "time-limit = '18s'\nnemesis.script = [
+        { at = '1s', for = '1s', do = { fault = 'kill', target = 'api' } },
+        { name = 'second', at = '6s', do = { fault = 'pause', target = 'db' } },
+        { at = '9s', heal = ['second'] },
+    ]";
+    let scenario = Scenario::new(Program::default(), script);
+    let start = scenario.run().verdict().totals.start.since(Time::ZERO);
+    for (at, length) in (1..18).flat_map(|at| [(at, 2), (at, 3), (at, 7)]) {
+        let (at, length) = (millis(at * 500 + 250), seconds(length));
+        let disturbance = Some(Disturbance::Freeze { at: start + at, length });
+        let outcome = Scenario { disturbance, ..scenario.clone() }.run();
+        let [(_, healed), (paused, resumed)] =
+            ["kill", "pause"].map(|kind| real_times(&outcome.runs[0], kind).unwrap());
+        let frozen = (at + length).min(paused).saturating_sub(at.max(healed));
+        assert!(paused + TIME_TOLERANCE >= healed + frozen + seconds(4), "{}", outcome.screen());
+        assert!(resumed + TIME_TOLERANCE >= paused + seconds(3), "{}", outcome.screen());
     }
 }
 

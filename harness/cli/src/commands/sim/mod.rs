@@ -164,7 +164,7 @@ fn run_seeds(
     let execute = |(count, seed)| {
         let plan = request.drawn(seed).expect("what is right for one seed is right for all");
         let settings = driver.settings(&plan, &seed_command(arguments, &plan));
-        (count, SeedRun::unless(&is_late, plan, settings, count == 0))
+        (count, SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, count == 0))
     };
     let mut results = SeedResults::default();
     let mut has_failure = false;

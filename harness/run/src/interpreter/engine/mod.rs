@@ -17,7 +17,7 @@ mod tests;
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Receiver;
 
-use rashomon_core::{ActiveClock, AnyProbe, Invariant, NodeId, Roles, Time, World};
+use rashomon_core::{AnyProbe, Invariant, NodeId, Roles, Time, World};
 use rashomon_nemesis::{FaultCommand, FaultScheduler, Timeouts};
 use rashomon_plan::Plan;
 use rashomon_verdict::Rules;
@@ -109,8 +109,12 @@ impl<'a> Interpreter<'a> {
         };
         let clock = world.active_clock();
         let scheduler =
-            FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng())
-                .with_clock(if plan.stretches_faults() { clock.clone() } else { ActiveClock::default() });
+            FaultScheduler::observing(&plan.nemesis, &roles, timeouts, plan.seed.split("nemesis").rng());
+        let scheduler = if plan.stretches_faults() {
+            scheduler.with_clock(clock.clone())
+        } else {
+            scheduler.with_stalls(clock.clone())
+        };
         Interpreter {
             plan,
             policy: Policy::new(plan, options.is_by_hand),

@@ -31,12 +31,10 @@ impl Shell {
             return Ok(self.follow_attempt(run)?);
         }
         let Some(disruption) = run.resolve(fault) else {
-            return Err(
-                "the fault finds nothing to hit: its nodes are down, paused or spared, or it names a \
-                side and no partition is active"
-                    .to_owned()
-                    .into(),
-            );
+            return Err("the fault finds nothing to hit: its nodes are down, paused or spared, it names a \
+                side and no partition is active, or it names the `source` and waits for no message"
+                .to_owned()
+                .into());
         };
         let id = run.inject(fault.clone(), disruption)?;
         self.target = target(run, id).or(self.target);
