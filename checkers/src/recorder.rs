@@ -21,6 +21,9 @@ pub(crate) trait Recorder: Send {
     /// Reserves memory for this many operations, or for as many as fit into `bytes`.
     fn reserve(&mut self, _operations: usize, _bytes: usize) {}
 
+    /// Handles an event of the nemesis.
+    fn fault(&mut self) {}
+
     /// Handles an invocation. Returns a number that is passed to `record` when the operation ends.
     fn invoke(&mut self, _invoke: &Op) -> usize {
         0
@@ -56,8 +59,10 @@ pub(crate) fn record(
     budget: &Budget<'_>,
 ) -> Result<(), Undecided> {
     let (mut open, mut step) = (FxHashMap::default(), 0_u64);
-    for op in history.ops().iter().filter(|op| op.process != Process::Nemesis) {
-        if op.kind == Kind::Invoke {
+    for op in history.ops() {
+        if op.process == Process::Nemesis {
+            recorder.fault();
+        } else if op.kind == Kind::Invoke {
             open.insert(op.process, recorder.invoke(op));
         } else if let (Some(invoke), Some(number)) = (history.partner_of(op), open.remove(&op.process)) {
             recorder.record(number, &Pair { invoke, completion: Some(op) })?;
@@ -92,7 +97,10 @@ impl<'r> RecorderStream<'r> {
 
     /// Takes the next event. The error says why it cannot follow the events before it.
     fn take(&mut self, op: &mut Op) -> Result<(), String> {
-        let Process::Client(process) = op.process else { return Ok(()) };
+        let Process::Client(process) = op.process else {
+            self.recorder.fault();
+            return Ok(());
+        };
         if op.index > MAX_INDEX {
             return Err("the history has too many events".to_owned());
         }

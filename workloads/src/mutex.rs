@@ -8,6 +8,7 @@ use rand::seq::IndexedRandom;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Time, Value};
+use serde_json::json;
 
 use crate::Field;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
@@ -22,6 +23,9 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// release, or an acquire with an unknown outcome, a lock may stay taken forever. So a new key replaces it
 /// after several unsuccessful operations. The key is not replaced at once, because a lost lock shows only
 /// when another client acquires it.
+///
+/// Some clients send a *foreign release*, for a lock that another client holds. Its reply is not checked. If
+/// it frees the lock, a second holder shows that.
 #[derive(Debug)]
 pub struct Mutex {
     keys: Keys,
@@ -48,6 +52,8 @@ struct Lock {
 /// once.
 const LONGEST_HOLD: Duration = Duration::from_millis(500);
 const HELD_ONE_IN: u32 = 2;
+/// One in this many clients that choose a lock which is taken sends a foreign release.
+const FOREIGN_ONE_IN: u32 = 5;
 
 /// How many locks are in use at a time: few, so that clients compete for them.
 const ACTIVE_KEYS: usize = 3;
@@ -60,10 +66,9 @@ impl Mutex {
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "mutex",
         summary: "acquire and release locks, which at most one client holds",
-        notes: "If the lock is taken, `acquire` may wait, or fail with an error such as 11. Only the \
-                `owner` that acquired a lock may release it. If your locks have leases, make them longer \
-                than the run. An expired lease would give the lock to a second client, which the checker \
-                reports as a violation.\n\n\
+        notes: "If the lock is taken, `acquire` may wait, or fail with error 11 or 22. A free lock must not \
+                cause error 22. A `release` by another `owner`, which clients also send, must have no \
+                effect. If your locks have leases, make them longer than the run.\n\n\
                 A lock must stay taken when its node crashes. If your locks end with the process that \
                 holds them, as those of `flock` do, set `locks-end-with-node = true` in the system file. \
                 [Another client may then get a lock](checkers.md#ephemeral-mutex) once a fault has ended \
@@ -79,7 +84,7 @@ impl Mutex {
                 reply: r#"{"type":"release_ok"}"#,
             },
         ],
-        checkers: &["linearizable-mutex", "stats", "availability"],
+        checkers: &["linearizable-mutex", "free-locks", "stats", "availability"],
         make: || Box::new(Mutex::new(false)),
         fields: &[Field::of_client("owner")],
         ..WorkloadInfo::DEFAULT
@@ -101,7 +106,7 @@ impl Mutex {
                 reply: r#"{"type":"release_ok"}"#,
             },
         ],
-        checkers: &["linearizable-fenced-mutex", "stats", "availability"],
+        checkers: &["linearizable-fenced-mutex", "free-locks", "stats", "availability"],
         make: || Box::new(Mutex::new(true)),
         ..Mutex::INFO
     };
@@ -110,6 +115,15 @@ impl Mutex {
         let keys = Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS);
         Mutex { keys, last_owner: 0, held: BTreeMap::new(), has_tokens }
     }
+
+    fn is_taken(&self, key: &str) -> bool {
+        self.held.values().any(|lock| lock.is_acquired && lock.key == key)
+    }
+}
+
+/// Whether this is the value of a foreign release.
+fn is_foreign(value: &Value) -> bool {
+    value["holds"] == false
 }
 
 impl Generator<Invocation> for Mutex {
@@ -126,6 +140,12 @@ impl Generator<Invocation> for Mutex {
         }
         self.last_owner += 1;
         let (key, owner) = (self.keys.draw(context.rng), Value::from(self.last_owner));
+        if self.is_taken(&key) && context.rng.random_ratio(1, FOREIGN_ONE_IN) {
+            return Next::Do(
+                thread,
+                Invocation::new("release", key, json!({"owner": owner, "holds": false})),
+            );
+        }
         let longest = if context.rng.random_ratio(1, HELD_ONE_IN) { LONGEST_HOLD } else { Duration::ZERO };
         let until = context.now + context.rng.random_range(Duration::ZERO..=longest);
         self.held.insert(
@@ -136,7 +156,7 @@ impl Generator<Invocation> for Mutex {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
-        let Some(key) = &op.key else { return };
+        let Some(key) = op.key.as_ref().filter(|_| !is_foreign(&op.value)) else { return };
         match (op.kind, op.f.as_str()) {
             (Kind::Ok, "release") => drop(self.held.remove(&thread)),
             (Kind::Ok, "acquire") => {
@@ -146,9 +166,7 @@ impl Generator<Invocation> for Mutex {
                 }
             }
             // Another client holds the lock, and will release it.
-            (Kind::Fail, "acquire")
-                if self.held.values().any(|lock| lock.is_acquired && lock.key == *key) =>
-            {
+            (Kind::Fail, "acquire") if self.is_taken(key) => {
                 self.held.remove(&thread);
             }
             (Kind::Info | Kind::Fail, _) => {
@@ -162,7 +180,8 @@ impl Generator<Invocation> for Mutex {
 
 impl Workload for Mutex {
     fn request(&self, invocation: &Invocation) -> Request {
-        let fields = [("key", invocation.key.clone().into()), ("owner", invocation.value.clone())];
+        let owner = invocation.value.get("owner").unwrap_or(&invocation.value);
+        let fields = [("key", invocation.key.clone().into()), ("owner", owner.clone())];
         Request::new(&invocation.f, fields)
     }
 
@@ -182,7 +201,7 @@ impl Workload for Mutex {
     }
 
     fn may_block(&self, invocation: &Invocation) -> bool {
-        invocation.f == "acquire"
+        invocation.f == "acquire" || is_foreign(&invocation.value)
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {

@@ -13,6 +13,7 @@ use crate::coordination::atomic_commitment::AtomicCommitment;
 use crate::coordination::consensus::Consensus;
 use crate::coordination::critical_sections::CriticalSections;
 use crate::coordination::ephemeral_mutex::EphemeralMutex;
+use crate::coordination::free_locks::FreeLocks;
 use crate::coordination::lookups::LookupAgreement;
 use crate::coordination::unique_ids::UniqueIds;
 use crate::coordination::znodes::{Election, Znodes};
@@ -187,6 +188,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
         is_by_key: true,
         ..CheckerEntry::new("critical-sections", |_| Box::new(CriticalSections)).of("lock")
     },
+    CheckerEntry::new("free-locks", |_| Box::new(FreeLocks)).provisional(&["stuck-lock"]).of("lock"),
     // Transactions.
     CheckerEntry {
         has_levels: true,

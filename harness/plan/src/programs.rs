@@ -55,11 +55,11 @@ impl Plan {
     pub fn lock_checkers(&self, names: &[&str]) -> Option<&'static [&'static str]> {
         match names {
             _ if !self.system.kind.external()?.locks_end_with_node() => None,
-            ["linearizable-mutex", "stats", "availability"] => {
-                Some(&["ephemeral-mutex", "stats", "availability"])
+            ["linearizable-mutex", "free-locks", "stats", "availability"] => {
+                Some(&["ephemeral-mutex", "free-locks", "stats", "availability"])
             }
-            ["linearizable-fenced-mutex", "stats", "availability"] => {
-                Some(&["ephemeral-fenced-mutex", "stats", "availability"])
+            ["linearizable-fenced-mutex", "free-locks", "stats", "availability"] => {
+                Some(&["ephemeral-fenced-mutex", "free-locks", "stats", "availability"])
             }
             _ => None,
         }

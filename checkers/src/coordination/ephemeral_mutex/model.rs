@@ -10,6 +10,7 @@ use super::EphemeralMutex;
 use super::crashes::Crashes;
 use crate::Checker;
 use crate::anomalies::{completed, wrong};
+use crate::coordination::free_locks::is_foreign_release;
 use crate::describe::{node, returned};
 use crate::linearizable::{DataType, LockOp};
 
@@ -78,6 +79,7 @@ impl ExpiringMutex {
                     locks.insert(client, None);
                     continue;
                 }
+                ("release", _) if is_foreign_release(pair.invoke) => continue,
                 ("release", _) => match locks.get(&client) {
                     Some(Some(lock)) => (Request::Release, *lock),
                     Some(None) => continue,

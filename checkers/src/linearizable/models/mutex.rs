@@ -3,6 +3,7 @@
 use rashomon_core::history::Pair;
 use rashomon_core::{Process, Value};
 
+use crate::coordination::free_locks::is_foreign_release;
 use crate::describe::returned;
 use crate::linearizable::{DataType, Effect, LockOp};
 
@@ -80,6 +81,7 @@ impl DataType for Mutex {
                 None => Err(format!("an acquire returns its fencing token, a number, not {token}")),
             },
             ("acquire", _) => Ok(Some(MutexAction::Acquire(process))),
+            ("release", _) if is_foreign_release(pair.invoke) => Ok(None),
             ("release", _) => Ok(Some(MutexAction::Release(process))),
             (other, _) => Err(format!("the model {} has no operation `{other}`", self.name())),
         }

@@ -36,4 +36,14 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             wrong-answer, out-of-order.",
         source: "Kleppmann, *How to do distributed locking*.",
     },
+    Description {
+        checker: "free-locks",
+        summary: "until the first fault, a free lock can be acquired",
+        notes: "",
+        operations: "as for `linearizable-mutex`.",
+        indeterminate: "the lock may stay taken.",
+        anomalies: "refused-free-lock, after error 22 three times in a row; stuck-lock, if six released \
+            locks were not granted, and none ever was.",
+        source: "deadlock freedom.",
+    },
 ];

@@ -104,8 +104,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         checker: "linearizable-mutex",
         summary: "the acquires and releases of a mutex are linearizable",
         notes: "Only the process that acquired a mutex may release it. In a history from Jepsen, any \
-            process may release it, because Jepsen's checker Knossos allows that.",
-        operations: "`acquire`; `release`.",
+            process may release it, as in Knossos.",
+        operations: "`acquire`; `release`, which must have no effect if its value has `\"holds\":false`.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "two-holders, shown as the two acquires; nonlinearizable.",
         source: "Herlihy and Wing 1990.",
@@ -113,8 +113,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
     Description {
         checker: "linearizable-fenced-mutex",
         summary: "the acquires and releases of a mutex are linearizable, and its fencing tokens increase",
-        notes: "A fencing token is a number that comes with the lock. A resource uses it to reject the \
-            requests of an earlier holder.",
+        notes: "A resource uses the token to reject an earlier holder.",
         operations: "`acquire` -> token; `release`.",
         indeterminate: "as for `linearizable-register`.",
         anomalies: "two-holders, nonlinearizable.",
