@@ -14,3 +14,8 @@ pub(crate) fn actions(history: &History) -> impl Iterator<Item = (&Op, u64)> {
         Some((first, last.unwrap_or(first).index))
     })
 }
+
+/// The index of the first event of the nemesis, or `u64::MAX` in a history without faults.
+pub(crate) fn first_fault(history: &History) -> u64 {
+    actions(history).next().map_or(u64::MAX, |(op, _)| op.index)
+}

@@ -34,11 +34,11 @@ impl AckQueue {
                 or an integer, back in its `ack`. If your queue has no receipts, return the element as the \
                 receipt.\n\n\
                 An element without an `ack` must become visible again, even if its client stays connected. \
-                The key `settle` of the system file says how long that may take, so this workload requires \
-                that key.\n\n\
-                Elements may come in any order and more than once, even after their `ack`. At the end of \
-                the run, clients receive through each node until it returns `null`. An element that has \
-                no `ack` and has not come out by then is lost.",
+                The required key `settle` says how long that may take.\n\n\
+                Elements may come in any order and more than once, even after their `ack`. But without \
+                faults, a queue whose elements all have an `ack` must run empty. In the end, clients \
+                receive through each node until it returns `null`. An element that has no `ack` and has \
+                not come out is lost.",
         ops: &["enqueue", "receive", "ack"],
         requests: &[
             RequestExample {

@@ -72,7 +72,8 @@ impl Queue {
     pub const AT_LEAST_ONCE: WorkloadInfo = WorkloadInfo {
         name: "at-least-once-queue",
         summary: "put unique elements into queues, and take each out at least once, in any order",
-        notes: "The rules of `queue` apply, except that an element may be returned more than once.",
+        notes: "The rules of `queue` apply, except that an element may be returned more than once, but not \
+                forever.",
         checkers: &["total-queue", "stats", "availability"],
         ..Queue::INFO
     };

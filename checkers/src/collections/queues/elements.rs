@@ -20,8 +20,8 @@ pub(super) struct Queue<'h> {
     pub(super) open_dequeues: Vec<u64>,
     /// The invocation indices of indeterminate drains. Each may have taken any number of elements.
     pub(super) open_drains: Vec<u64>,
-    /// Whether the final receives have begun, which empty the queue at the end of the run.
-    is_draining: bool,
+    /// The invocation index of the first of the final receives, which empty the queue at the end of the run.
+    pub(super) first_final: Option<u64>,
 }
 
 /// All equal elements of a queue.
@@ -35,6 +35,8 @@ pub(super) struct Element<'h> {
     pub(super) dequeues: Vec<Pair<'h>>,
     /// Number of operations that may have removed the element from the queue.
     removals: usize,
+    /// The successful operations that should have removed the element, in the order in which they began.
+    pub(super) confirmed_removals: Vec<Pair<'h>>,
 }
 
 /// Why an element cannot have been dequeued.
@@ -70,7 +72,11 @@ impl<'h> Queue<'h> {
             ("dequeue", Kind::Fail, _) if is_empty_error(&pair) => self.found_empty.push(pair),
             ("dequeue" | "drain", Kind::Fail, _) => {}
             ("dequeue", Kind::Ok, None | Some(Value::Null)) => self.found_empty.push(pair),
-            ("dequeue", Kind::Ok, Some(value)) => self.element(value, values).dequeue(pair),
+            ("dequeue", Kind::Ok, Some(value)) => {
+                let element = self.element(value, values);
+                element.dequeue(pair);
+                element.confirmed_removals.push(pair);
+            }
             ("drain", Kind::Ok, Some(Value::Array(list))) => {
                 for value in list {
                     self.element(value, values).dequeue(pair);
@@ -89,15 +95,18 @@ impl<'h> Queue<'h> {
     pub(super) fn add_with_acks(&mut self, pair: Pair<'h>, values: &mut ValueTable) -> Result<usize, String> {
         let element = |delivery: &'h Value| delivery.get("value").unwrap_or(delivery);
         let is_final = pair.invoke.f == "receive" && pair.invoke.phase() == Phase::Final;
-        self.is_draining |= is_final;
+        self.first_final = self.first_final.or(is_final.then_some(pair.invoke.index));
+        let is_draining = self.first_final.is_some();
         match (pair.invoke.f.as_str(), pair.outcome(), returned(&pair).map(element)) {
             ("enqueue", ..) => return self.add(pair, values),
-            ("ack", Kind::Ok | Kind::Info, _) => {
-                self.element(element(&pair.invoke.value), values).removals += 1;
+            ("ack", outcome @ (Kind::Ok | Kind::Info), _) => {
+                let element = self.element(element(&pair.invoke.value), values);
+                element.removals += 1;
+                element.confirmed_removals.extend((outcome == Kind::Ok).then_some(pair));
             }
-            ("receive", Kind::Info, _) if self.is_draining => self.open_dequeues.push(pair.invoke.index),
+            ("receive", Kind::Info, _) if is_draining => self.open_dequeues.push(pair.invoke.index),
             ("receive", _, Some(Value::Null)) => self.found_empty.extend(is_final.then_some(pair)),
-            ("receive", _, Some(value)) if self.is_draining => self.element(value, values).dequeue(pair),
+            ("receive", _, Some(value)) if is_draining => self.element(value, values).dequeue(pair),
             ("receive", _, Some(value)) => self.element(value, values).dequeues.push(pair),
             ("ack" | "receive", ..) => {}
             (other, ..) => return Err(wrong(&pair, format!("this queue has no operation `{other}`"))),

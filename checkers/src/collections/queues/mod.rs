@@ -5,16 +5,19 @@
 //! dequeued. [`models::Queue`](crate::linearizable::models::Queue) is for queues with an order.
 
 mod elements;
+mod stuck;
 
 use rashomon_core::history::Pair;
 use rashomon_core::{Anomaly, Cause, History, Verdict};
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, anomaly, by_key, completed};
+use crate::nemesis::first_fault;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::values::ValueTable;
 use elements::{Element, Fault, Queue};
+use stuck::{STUCK, Stuck};
 
 /// Checks a queue that returns its elements in any order, as Jepsen's `queue` with an unordered model does:
 /// every dequeue needs an enqueue of its own.
@@ -88,6 +91,7 @@ fn queues<'h>(
 ///
 /// - *lost element*: its enqueue was acknowledged, a later operation found the queue empty, and it was never
 ///   dequeued;
+/// - *stuck element*: it does not leave its queue, although there was no fault;
 /// - *phantom*, *aborted* and *future dequeue*: as for [`UnorderedQueue`].
 ///
 /// Each is *invalid*. Duplicate dequeues are only counted, since a queue may deliver an element more than
@@ -128,7 +132,8 @@ impl TotalQueue {
 }
 
 /// The anomalies of [`TotalQueue`], the worst first.
-const TOTAL_ORDER: [&str; 4] = ["lost-element", "phantom-dequeue", "aborted-dequeue", "future-dequeue"];
+const TOTAL_ORDER: [&str; 5] =
+    ["lost-element", STUCK, "phantom-dequeue", "aborted-dequeue", "future-dequeue"];
 
 impl Decide for TotalQueue {
     fn name(&self) -> &'static str {
@@ -151,8 +156,20 @@ impl Decide for TotalQueue {
         }
         let mut unknown = Vec::new();
         let (mut lost, mut remaining, mut unanswered) = (0, 0, 0);
+        let first_fault = first_fault(history);
         for (queue, step) in queues.iter().zip(0..) {
             budget.check(step, 0)?;
+            match stuck::find(queue, first_fault) {
+                // The missing elements of this queue may wait behind the stuck ones, so they are not lost.
+                Some(Stuck::Proven(anomaly)) => {
+                    anomalies.add(STUCK, || anomaly);
+                    continue;
+                }
+                Some(Stuck::Unproven) => {
+                    unknown.push("no ack removed an element of a queue, but the acks were slow".to_owned());
+                }
+                None => {}
+            }
             let missing = Missing::of(queue);
             remaining += missing.total - missing.lost.len();
             if missing.lost.len() > missing.unseen {
@@ -169,6 +186,7 @@ impl Decide for TotalQueue {
                 unanswered += missing.lost.len();
             }
         }
+        unknown.dedup();
         if remaining > 0 {
             unknown.push(format!(
                 "{remaining} acknowledged elements were never dequeued, and the queue was not found empty later"

@@ -71,24 +71,21 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         operations: "as for `unordered-queue`.",
         indeterminate: "the element of an `enqueue` may be missing. Each `dequeue` may have taken one \
             element, so that many elements may be missing; the verdict counts them as unaccounted for. A \
-            `drain` may have taken any number of elements, so the checker cannot tell whether missing \
-            elements were lost.",
-        anomalies: "lost-element, phantom-dequeue, aborted-dequeue, future-dequeue. Duplicates are counted, \
-            but are no violation.",
+            `drain` may have taken any number of elements, so a loss is unknown.",
+        anomalies: "lost-element, phantom-dequeue, aborted-dequeue, future-dequeue; stuck-element, after \
+            100 removals without a fault. Other duplicates are only counted.",
         source: "Jepsen's `total-queue`.",
     },
     Description {
         checker: "ack-queue",
         summary: "every enqueued element stays in its queue until a consumer acknowledges it",
-        notes: "A `receive` does not remove an element, but only hides it for a while. The final receives \
-            begin when all hidden elements are visible again, and continue until the queue is empty.",
+        notes: "A `receive` only hides an element. The final receives begin when all are visible again.",
         operations: "`enqueue` element; `receive` null or `\"final\"` -> delivery, or null if there is \
             none; `ack` delivery. A delivery is the element, or an object that has it as `value`.",
         indeterminate: "the element of an `enqueue` or `ack` may be missing. A final `receive` may have \
-            hidden one element, which the verdict counts as unaccounted for. An earlier `receive` cannot \
-            explain a missing element, since that element has become visible again.",
-        anomalies: "lost-element, phantom-dequeue, aborted-dequeue, future-dequeue. Repeated deliveries are \
-            counted, but are no violation.",
+            hidden one element, which the verdict counts as unaccounted for. An earlier `receive` explains \
+            no loss.",
+        anomalies: "as for `total-queue`. Elements are also stuck if no `ack` removes any.",
         source: "at-least-once delivery, as with the visibility timeout of Amazon SQS.",
     },
     Description {
