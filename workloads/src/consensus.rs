@@ -37,8 +37,7 @@ impl Consensus {
         summary: "propose values for keys and learn which value is decided",
         notes: "Each key is one decision. `propose` returns the decided value, which may be that of \
                 another client. All replies for a key must have the same value, from a proposal that did \
-                not fail. `learn` returns `null` if its node knows no decision, even if another node \
-                does.",
+                not fail. `learn` returns `null` if its node knows no decision yet.",
         ops: &["propose", "learn"],
         requests: &[
             RequestExample {

@@ -8,6 +8,7 @@ use rashomon_core::{History, Kind, Verdict};
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, wrong};
 use crate::describe::{node, returned};
+use crate::nemesis::first_fault;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use crate::values::{ValueId, ValueTable};
@@ -27,6 +28,9 @@ use crate::values::{ValueId, ValueTable};
 ///   the answer came. A proposal that ended `fail` did not happen, so its value must not be decided. One that
 ///   ended `info`, or not at all, may have reached a node, so its value may be decided.
 ///
+/// It is also *invalid* (*never-learned*) if no `learn` ever returns a decision, although many ask a node
+/// that has returned it before. Only those before the first fault count.
+///
 /// Not required:
 ///
 /// - that a proposer gets its own value;
@@ -41,7 +45,10 @@ use crate::values::{ValueId, ValueTable};
 pub struct Consensus;
 
 /// Its anomalies, the worst first.
-const ORDER: [&str; 3] = ["agreement", "integrity", "validity"];
+const ORDER: [&str; 4] = ["agreement", "integrity", "validity", "never-learned"];
+
+/// This many learns must miss a decision that their node has returned, since a few may only be early.
+const MIN_MISSED: usize = 10;
 
 impl Decide for Consensus {
     fn name(&self) -> &'static str {
@@ -57,6 +64,7 @@ impl Decide for Consensus {
             decision.check_agreement(&values, &mut anomalies);
             decision.check_validity(&values, &mut anomalies);
         }
+        check_learning(&keys, first_fault(history), &mut anomalies);
         let sum = |count: fn(&Decision<'_>) -> usize| keys.iter().map(count).sum::<usize>();
         let decided = sum(|decision| usize::from(!decision.answers.is_empty()));
         let answers = sum(|decision| decision.answers.len());
@@ -77,14 +85,35 @@ impl Decide for Consensus {
     }
 }
 
+/// Reports a system whose learns never return a decision.
+fn check_learning(keys: &[Decision<'_>], first_fault: u64, anomalies: &mut Anomalies) {
+    if keys.iter().flat_map(|key| &key.answers).any(|(_, answer)| answer.invoke.f == "learn") {
+        return;
+    }
+    let missed = keys.iter().flat_map(Decision::missed_decisions);
+    let missed: Vec<[Pair<'_>; 2]> = missed.filter(|[_, learn]| completed(learn) < first_fault).collect();
+    if missed.len() >= MIN_MISSED {
+        let [answer, learn] = missed[0];
+        anomalies.report("never-learned", [answer, learn], || {
+            format!(
+                "no learn ever returned a decision, although {} of them, such as op {}, asked a node that had \
+                 returned it before (op {})",
+                missed.len(),
+                learn.invoke.index,
+                answer.invoke.index
+            )
+        });
+    }
+}
+
 /// The operations on one key.
 #[derive(Debug, Default)]
 struct Decision<'h> {
     proposals: Vec<(ValueId, Pair<'h>)>,
     /// The operations that returned a decision. Sorted by completion after all are collected.
     answers: Vec<(ValueId, Pair<'h>)>,
-    /// The invocation indices of the learns that returned nil.
-    nils: Vec<u64>,
+    /// The learns that returned nil.
+    nils: Vec<Pair<'h>>,
 }
 
 impl<'h> Decision<'h> {
@@ -106,7 +135,7 @@ impl<'h> Decision<'h> {
                     completed(&pair)
                 ));
             }
-            Some(_) => self.nils.push(pair.invoke.index),
+            Some(_) => self.nils.push(pair),
             None => {}
         }
         Ok(0)
@@ -115,7 +144,16 @@ impl<'h> Decision<'h> {
     /// How many learns returned nil although they began after the first answer.
     fn late_nils(&self) -> usize {
         let known = self.answers.first().map_or(u64::MAX, |(_, answer)| completed(answer));
-        self.nils.iter().filter(|began| **began > known).count()
+        self.nils.iter().filter(|learn| learn.invoke.index > known).count()
+    }
+
+    /// The learns that returned nil, each after an earlier answer of the same node.
+    fn missed_decisions(&self) -> impl Iterator<Item = [Pair<'h>; 2]> {
+        self.nils.iter().filter_map(|learn| {
+            let asked = node(learn)?;
+            let (_, answer) = self.answers.iter().find(|(_, answer)| node(answer) == Some(asked))?;
+            (completed(answer) < learn.invoke.index).then_some([*answer, *learn])
+        })
     }
 
     /// Reports the first answer that differs from the earliest answer, and the first that differs from an

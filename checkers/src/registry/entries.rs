@@ -178,7 +178,10 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("write-once", |_| Box::new(WriteOnce)).provisional(&["lost-write"]).on(Data::Registers),
     CheckerEntry::new("echo", |_| Box::new(Echo)),
     // Agreement.
-    CheckerEntry { is_by_key: true, ..CheckerEntry::new("consensus", |_| Box::new(Consensus)) },
+    CheckerEntry {
+        is_by_key: true,
+        ..CheckerEntry::new("consensus", |_| Box::new(Consensus)).provisional(&["never-learned"])
+    },
     CheckerEntry::new("lookup-agreement", |_| Box::new(LookupAgreement)).provisional(&[
         "wrong-owner",
         "divergent-lookups",

@@ -9,7 +9,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         notes: "",
         operations: "`propose` value -> the value decided; `learn` -> the value decided, or null.",
         indeterminate: "the value of a `propose` may be decided.",
-        anomalies: "agreement, integrity, validity.",
+        anomalies: "agreement, integrity, validity; never-learned, if every `learn` returns null.",
         source: "the properties of single-decree consensus (Lamport, *Paxos Made Simple*).",
     },
     Description {
