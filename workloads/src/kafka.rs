@@ -56,8 +56,8 @@ impl Kafka {
                 leave out a key that has no messages, or no committed offset.\n\n\
                 Each message has exactly one offset. Offsets are not negative and may have gaps. The \
                 messages that one client sends to a log must get increasing offsets. \
-                `list_committed_offsets` may be stale, but must return either 0 or an offset that a \
-                client has committed.\n\n\
+                `list_committed_offsets` may be stale, but not forever. It returns 0 or a committed \
+                offset.\n\n\
                 A `poll` must return only the logs that it asks for. The final polls end at the first \
                 empty reply, and must have returned every acknowledged message by then.",
         ops: &["assign", "send", "poll", "commit"],

@@ -234,7 +234,9 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     session("writes-follow-reads", |setup| only(Guarantee::WritesFollowReads, setup)),
     CheckerEntry::new("causal", |_| Box::new(Causal)),
     // Logs.
-    CheckerEntry::new("kafka", |_| Box::new(Kafka)).provisional(&["lost-write"]).on(Data::Logs),
+    CheckerEntry::new("kafka", |_| Box::new(Kafka))
+        .provisional(&["lost-write", "lost-commit"])
+        .on(Data::Logs),
     CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)).provisional(&["never-processed"]),
     CheckerEntry::new("watch", |_| Box::new(Watch)),
     CheckerEntry::new("files", |_| Box::new(Files)).of("file"),

@@ -3,6 +3,7 @@
 mod cycles;
 mod logs;
 mod offsets;
+mod progress;
 mod transactions;
 
 use rashomon_core::history::Pair;
@@ -35,7 +36,9 @@ use transactions::{Entry, Transactions};
 /// - *inconsistent-offsets*: two messages have the same offset; *duplicate*: one message has two offsets;
 /// - *garbage-read*, *G1a*: a poll returns a message that was never sent, or whose transaction failed;
 ///   *precommitted-read*: a poll returns a message that its own transaction sent;
-/// - *lost-write*: a message was sent and never polled, although a later one was;
+/// - *lost-write*: a message was sent and never polled, although a later one was. Without faults, also
+///   if not even the final polls return any message;
+/// - *lost-commit*: without faults, not even the final `assign` returns any committed offset;
 /// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
 ///   does not increase. This also applies to the first poll after a seek to the beginning, and to a poll that
 ///   is invoked with its offsets, as `["poll", null, {key: offset}]`. *int-poll-skip*,
@@ -61,7 +64,7 @@ pub struct Kafka;
 const NAME: &str = "kafka";
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 17] = [
+const ORDER: [&str; 18] = [
     "garbage-read",
     "inconsistent-offsets",
     "lost-write",
@@ -78,34 +81,46 @@ const ORDER: [&str; 17] = [
     "G1c-process",
     "G1c-realtime",
     "invented-offset",
+    "lost-commit",
     "unseen",
 ];
 
 /// The data recorded from a history for checking.
 #[derive(Debug, Default)]
-struct KafkaRecorder(Transactions);
+struct KafkaRecorder {
+    transactions: Transactions,
+    has_fault: bool,
+}
 
 impl Recorder for KafkaRecorder {
     fn name(&self) -> &'static str {
         NAME
     }
 
+    fn fault(&mut self) {
+        self.has_fault = true;
+    }
+
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
-        self.0.add(pair).map_err(|reason| format!("op {}: {reason}", pair.invoke.index))
+        self.transactions.add(pair).map_err(|reason| format!("op {}: {reason}", pair.invoke.index))
     }
 
     fn bytes(&self) -> usize {
-        self.0.bytes()
+        self.transactions.bytes()
     }
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let KafkaRecorder(transactions) = *self;
+        let KafkaRecorder { transactions, has_fault } = *self;
         let logs = Logs::new(&transactions);
         budget.check(0, transactions.bytes())?;
         let mut findings = Findings::within(budget);
         logs.check_messages(&transactions, &mut findings);
         let skipped = offsets::check(&transactions, &logs, &mut findings, budget)?;
         offsets::check_commits(&transactions, &mut findings);
+        if !has_fault {
+            progress::check_commits(&transactions, &mut findings);
+            progress::check_polls(&transactions, &mut findings);
+        }
         let possibly_lost = logs.find_lost(&transactions, &skipped, &mut findings);
         cycles::find_cycles(&transactions, &mut findings, budget)?;
 

@@ -7,7 +7,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         checker: "kafka",
         summary: "logs keep every message at one offset, and consumers see the messages in order and \
             without gaps",
-        notes: "Kafka allows the sends of concurrent transactions to interleave. So the checker reports \
+        notes: "Sends of concurrent transactions may interleave. So the checker reports \
             neither write cycles (G0) nor gaps between the sends of one transaction. As in Jepsen, \
             `nonmonotonic-send` compares only the sends of one process, and a poll may return logs that it \
             did not ask for.",
@@ -21,8 +21,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             have taken any message, so a loss is certain only where a consumer skipped the message.",
         anomalies: "inconsistent-offsets, duplicate, lost-write, garbage-read, G1a, precommitted-read, \
             poll-skip, nonmonotonic-poll, nonmonotonic-send, G1c, G1c-process, G1c-realtime, \
-            invented-offset. The prefix `int-` marks a skip or a wrong order within one operation. If no \
-            poll has returned some acknowledged message, the verdict is unknown.",
+            invented-offset, lost-commit. The prefix `int-` marks a skip or a wrong order within one \
+            operation. If no poll has returned some acknowledged message, the verdict is unknown.",
         source: "Jepsen's and Maelstrom's `kafka`.",
     },
     Description {
