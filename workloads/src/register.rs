@@ -16,8 +16,9 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// The register workload.
 ///
 /// Written values are unique, so a read identifies the write that it saw. A `cas` expects the last value that
-/// the generator saw on its key, so that many of them succeed. Keys are regularly replaced by new ones, which
-/// limits how many operations with an unknown outcome a checker must consider per key.
+/// the generator saw on its key, so that many of them succeed. A fast program may then never see a conflict,
+/// so for programs, some expect a value that the key does not have. Keys are regularly replaced by new
+/// ones, which limits how many operations with an unknown outcome a checker must consider per key.
 #[derive(Debug)]
 pub struct Register {
     keys: Keys,
@@ -29,12 +30,16 @@ pub struct Register {
     latest: Option<LatestWrites>,
     may_be_stale: bool,
     has_cas: bool,
+    /// For a program, the number of `cas` operations on keys with a known value.
+    cas_count: Option<u64>,
     /// Whether requests have integers as keys, as Maelstrom's do.
     has_integer_keys: bool,
 }
 
 /// How many keys are in use at a time.
 const ACTIVE_KEYS: usize = 5;
+/// One in this many `cas` operations of a program has to fail.
+const FAILING_CAS_ONE_IN: u64 = 4;
 
 impl Register {
     /// The name, the requests and the checkers of this workload.
@@ -46,9 +51,9 @@ impl Register {
                 A `cas` must fail with error 22 if the register does not hold the value `from`. These \
                 failures are checked too: error 22 is a violation if the register held `from` throughout \
                 the operation.\n\n\
-                A register that was never written has the value `null`. A read of such a register returns \
-                `null`, and a `cas` with `from: null` expects that value. Such a `cas` may still fail \
-                with error 22, because many systems do not treat a missing value as `null`.",
+                A register that was never written reads as `null`, which a `cas` can expect with \
+                `from: null`. Such a `cas` may still fail with error 22, because many systems do not \
+                treat a missing value as `null`.",
         ops: &["read", "write", "cas"],
         requests: &[
             RequestExample {
@@ -136,6 +141,7 @@ impl Register {
             latest: None,
             may_be_stale: false,
             has_cas: true,
+            cas_count: None,
             has_integer_keys: false,
         }
     }
@@ -144,6 +150,13 @@ impl Register {
     /// nothing else.
     pub fn with_integer_keys() -> Register {
         Register { has_integer_keys: true, ..Register::new() }
+    }
+
+    /// Counts a `cas` on a key with a known value, and decides whether it expects another value.
+    fn must_cas_fail(&mut self) -> bool {
+        let Some(count) = &mut self.cas_count else { return false };
+        *count += 1;
+        *count % FAILING_CAS_ONE_IN == 1
     }
 
     /// The request for an operation on the register `key`.
@@ -196,9 +209,9 @@ impl Generator<Invocation> for Register {
         let invocation = match choice {
             0..5 => Invocation::new("read", key, Value::Null),
             8.. if may_cas => {
-                let from = self.seen.get(&key).cloned().unwrap_or_default();
-                let to = self.numbers.draw_after(old, context.rng).into();
-                Invocation::new("cas", key, vec![from, to])
+                let to = self.numbers.draw_after(old, context.rng);
+                let from = old.map(|old| if self.must_cas_fail() { to + 1 } else { old });
+                Invocation::new("cas", key, vec![Value::from(from), to.into()])
             }
             _ => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
         };
@@ -250,6 +263,7 @@ impl Workload for Register {
 
     fn test_storage(&mut self) {
         self.numbers.has_mixed_lengths = true;
+        self.cas_count = Some(0);
         self.guard = Some(OverwriteGuard::default());
         self.latest = (!self.may_be_stale).then(LatestWrites::default);
     }
@@ -380,6 +394,17 @@ mod tests {
         ok.value = 1.into();
         register.update(0, &ok);
         assert_eq!(register.seen[&key], 9, "a failed op saw nothing");
+    }
+
+    #[test]
+    fn a_program_gets_a_cas_that_has_to_fail() {
+        let mut register = Register::new();
+        register.test_storage();
+        register.seen = (0..100).map(|key| (key.to_string(), Value::from(-1))).collect();
+        let asked = asked_of(&mut register, 500);
+        let (right, wrong): (Vec<_>, Vec<_>) =
+            asked.iter().filter(|one| one.f == "cas").partition(|cas| cas.value[0] == -1);
+        assert!(!wrong.is_empty() && wrong.len() < right.len(), "{wrong:?}");
     }
 
     #[test]
