@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
-use rashomon_core::rpc::{Body, MISSING, PENDING};
+use rashomon_core::rpc::{Body, MISSING, Meaning, PENDING};
 use rashomon_core::{Kind, Op, Time, Value};
 use serde_json::json;
 
@@ -16,6 +16,8 @@ use crate::{Backlog, Field, Register};
 const FIRST: i64 = 1000;
 /// Number of the latest records that are fetched again after a crash.
 const RECENT: usize = 8;
+/// Maximum number of keys that are read although their write was aborted.
+const MAX_ABORTED: usize = 16;
 /// A write-once key gets a value that is larger by this much, so that no value is also a key.
 const VALUE_OFFSET: i64 = 70_000_000;
 
@@ -32,6 +34,8 @@ pub struct Records {
     /// The records that were not seen complete yet, in the order in which clients fetch them.
     due: VecDeque<i64>,
     backlog: Backlog,
+    /// The first write-once keys whose write was aborted. The final reads must not find them.
+    aborted: Vec<i64>,
 }
 
 #[derive(Debug)]
@@ -147,7 +151,15 @@ impl Generator<Invocation> for Records {
     }
 
     fn update(&mut self, _thread: usize, op: &Op) {
-        let Some(number) = number(op.key.as_ref()).filter(|_| op.kind == Kind::Ok) else { return };
+        let Some(number) = number(op.key.as_ref()) else { return };
+        let is_aborted =
+            op.kind == Kind::Fail && op.error_code().is_some_and(|code| code.meaning() == Meaning::Answered);
+        if op.f == "write" && is_aborted && self.aborted.len() < MAX_ABORTED {
+            self.aborted.push(number);
+        }
+        if op.kind != Kind::Ok {
+            return;
+        }
         if op.f == self.write_operation() {
             self.by_value
                 .insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
@@ -224,11 +236,13 @@ impl Workload for Records {
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
-        self.by_value.keys().map(|number| self.fetch(*number)).collect()
+        self.by_value.keys().chain(&self.aborted).map(|number| self.fetch(*number)).collect()
     }
 
     fn is_behind(&self, completion: &Op) -> bool {
-        !is_complete(&completion.value)
+        let is_acknowledged =
+            number(completion.key.as_ref()).is_some_and(|key| self.by_value.contains_key(&key));
+        is_acknowledged && !is_complete(&completion.value)
     }
 
     fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {

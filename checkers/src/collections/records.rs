@@ -37,7 +37,8 @@ pub struct Records {
 /// node. A *final* read is invoked with [`Phase::Final`], when the system has had time to catch up.
 ///
 /// - *lost write*: `null` in a final read;
-/// - *wrong value*: any read returned another value.
+/// - *wrong value*: any read returned another value;
+/// - *G1a*: a read returned the value of a write that failed.
 ///
 /// Each is *invalid*. Otherwise the verdict is *unknown* unless there are acknowledged writes, and the last
 /// read of each has found it.
@@ -47,12 +48,16 @@ pub struct WriteOnce;
 /// The anomalies, the worst first.
 const ORDER: [&str; 4] = ["lost-record", "duplicate-id", "wrong-value", "unfinished-job"];
 
-/// The successful operations of one key.
+/// The operations of one key.
 #[derive(Default)]
 struct Record<'h> {
     create: Option<Pair<'h>>,
     /// The fetches that began after the creation of the record was acknowledged.
     fetches: Vec<Pair<'h>>,
+    /// All attempts to create the record.
+    attempts: Vec<Pair<'h>>,
+    /// The last fetch that succeeded although no creation was acknowledged before it.
+    early_fetch: Option<Pair<'h>>,
 }
 
 fn result<'h>(pair: &Pair<'h>) -> &'h Value {
@@ -74,6 +79,9 @@ fn text(value: &Value) -> String {
 impl<'h> Record<'h> {
     /// Adds an operation, which must have the name of the `write` or of the `read`.
     fn add(&mut self, pair: Pair<'h>, [write, read]: [&str; 2]) -> Result<usize, String> {
+        if pair.invoke.f == write {
+            self.attempts.push(pair);
+        }
         match (pair.invoke.f.as_str(), self.create) {
             (f, _) if f != write && f != read => {
                 return Err(wrong(&pair, format!("records have no operation `{f}`")));
@@ -84,9 +92,16 @@ impl<'h> Record<'h> {
             }
             (f, None) if f == write => self.create = Some(pair),
             (_, Some(create)) if pair.invoke.index > completed(&create) => self.fetches.push(pair),
-            _ => {}
+            _ => self.early_fetch = Some(pair),
         }
         Ok(size_of::<Record<'_>>() * 2)
+    }
+
+    /// A write and a read of its value, if all writes of this key have failed.
+    fn aborted_read(&self) -> Option<(Pair<'h>, Pair<'h>)> {
+        let read = self.early_fetch?;
+        let write = self.attempts.iter().find(|write| write.invoke.value == *result(&read))?;
+        self.attempts.iter().all(|write| write.outcome() == Kind::Fail).then_some((*write, read))
     }
 }
 
@@ -156,6 +171,12 @@ impl Decide for WriteOnce {
         let keys =
             by_key(history, budget, |record: &mut Record<'_>, pair| record.add(pair, ["write", "read"]))?;
         let mut anomalies = Anomalies::within(budget);
+        for (write, read) in keys.iter().filter_map(Record::aborted_read) {
+            anomalies.report("G1a", [write, read], || {
+                let (value, write, read) = (&write.invoke.value, write.invoke.index, read.invoke.index);
+                format!("write {value} (op {write}) failed, but a read (op {read}) returned its value")
+            });
+        }
         let (mut written, mut found, mut late) = (0, 0, 0);
         let is_missing = |read: &Pair<'_>| result(read).is_null();
         for (write, reads) in keys.iter().filter_map(|key| Some((key.create?, &key.fetches))) {
@@ -193,7 +214,7 @@ impl Decide for WriteOnce {
             _ => Ok(""),
         };
         let counts = [("writes", written), ("found", found), ("late", late)];
-        Ok(anomalies.conclude(self.name(), &["lost-write", "wrong-value"], &facts, tested, &counts))
+        Ok(anomalies.conclude(self.name(), &["lost-write", "wrong-value", "G1a"], &facts, tested, &counts))
     }
 }
 

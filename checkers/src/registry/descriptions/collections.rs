@@ -145,10 +145,10 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         checker: "write-once",
         summary: "no acknowledged write is lost, and no read has a wrong value",
         notes: "Each key is written once. A read may lag, so only a read that is invoked with `\"final\"` must \
-            find the write. The summary counts the writes that were missing for a while.",
+            find the write.",
         operations: "`write` value; `read` -> the value, or `null`.",
         indeterminate: "a `write` is ignored.",
-        anomalies: "lost-write, wrong-value.",
+        anomalies: "lost-write, wrong-value, G1a.",
         source: "this project.",
     },
     Description {
