@@ -44,6 +44,7 @@ mod outages;
 mod lookups;
 mod monitors;
 mod oracle;
+mod progress;
 mod queues;
 mod records;
 mod recovery;
