@@ -57,7 +57,10 @@ pub use live::shell;
 #[cfg(feature = "live")]
 pub use maelstrom::{MaelstromTest, maelstrom};
 pub use settings::Settings;
-pub use simulated::{SimulatedRun, in_memory, scheduled, scheduled_in, seeded, simulate, simulated};
+pub use simulated::{
+    SimulatedRun, in_memory, in_wrapped_simulation, scheduled, scheduled_in, seeded, simulate, simulated,
+    start_simulation,
+};
 pub use world::{Finished, RunWorld};
 
 /// The result of a run.

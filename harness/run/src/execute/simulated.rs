@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use rashomon_core::client::Policy;
-use rashomon_core::{History, Op, Trace, WorldError};
+use rashomon_core::{History, Op, Trace, World, WorldError};
 #[cfg(feature = "seeded-entropy")]
 pub use rashomon_entropy::seeded;
 use rashomon_plan::Plan;
 use rashomon_plan::schedule::Schedule;
 use rashomon_results::{Network, RunFolder, RunVerdict, ScheduleEntry, StoreError};
-use rashomon_sim::Config;
+use rashomon_sim::{Config, SimWorld};
 use rashomon_verdict::check::Limits;
 use rashomon_verdict::{CheckedRun, Facts, Rules, judge};
 
@@ -141,27 +141,52 @@ fn simulate_in_this_thread(
     observer: &mut (dyn Observer + Send),
     interrupted: &AtomicBool,
 ) -> Result<SimulatedRun, WorldError> {
+    let trace = if is_traced { MAX_TRACE_EVENTS } else { 0 };
+    let mut world = source.plan().system.simulate(Config { trace, ..config(source) })?;
+    let (run, schedule) = run_in_memory(source, &mut world, limits, observer, interrupted);
+    let trace = world.take_trace();
+    let network = world.finish()?.network;
+    let verdict = judge(&run, None);
+    let (facts, history) = run.into_parts();
+    Ok(SimulatedRun { verdict, history, schedule, trace, network, facts })
+}
+
+/// Starts the simulated cluster of a plan, for a test that wraps it in another world.
+#[doc(hidden)]
+pub fn start_simulation(plan: &Plan) -> Result<SimWorld, WorldError> {
+    plan.system.simulate(config(Source::Plan(plan)))
+}
+
+/// Like [`in_memory`], in a world that wraps the result of [`start_simulation`].
+#[doc(hidden)]
+pub fn in_wrapped_simulation(plan: &Plan, world: &mut dyn World) -> RunVerdict {
+    let never = AtomicBool::new(false);
+    let (run, _) = run_in_memory(Source::Plan(plan), world, Limits::default(), &mut NoObserver, &never);
+    judge(&run, None)
+}
+
+/// Runs `source` in a simulated world, and checks its history. Also returns the injected faults.
+fn run_in_memory(
+    source: Source<'_>,
+    world: &mut dyn World,
+    limits: Limits,
+    observer: &mut (dyn Observer + Send),
+    interrupted: &AtomicBool,
+) -> (CheckedRun, Vec<ScheduleEntry>) {
     let plan = source.interpreter_plan();
     let Subject { invariants, clients, checkers, .. } = Subject::of(&plan, true);
-    let trace = if is_traced { MAX_TRACE_EVENTS } else { 0 };
-    let mut world = plan.system.simulate(Config { trace, ..config(source) })?;
     let rules = Rules::of(&plan, checkers, &invariants);
     let mut clients = source.workload(clients);
     let mut memory = Memory::for_plan(&plan);
     // The error can be ignored, since the record also lists it as an incident.
     let (record, _) = watch(&plan, observer, |observer| {
         let options = Options { invariants, replaying: source.replaying(), ..Options::default() };
-        Interpreter::new(&mut world, clients.as_mut(), &plan, &mut memory, observer, interrupted, options)
+        Interpreter::new(world, clients.as_mut(), &plan, &mut memory, observer, interrupted, options)
             .run(None)
     });
-    let trace = world.take_trace();
-    let network = world.finish()?.network;
     let history = History::new(memory.ops).expect("the interpreter pairs its ops");
     let facts = Facts { rules, record, ..Facts::default() };
-    let run = CheckedRun::in_memory(facts, history, &plan.system.own_checkers, limits);
-    let verdict = judge(&run, None);
-    let (facts, history) = run.into_parts();
-    Ok(SimulatedRun { verdict, history, schedule: memory.schedule, trace, network, facts })
+    (CheckedRun::in_memory(facts, history, &plan.system.own_checkers, limits), memory.schedule)
 }
 
 /// Starts the world of a run that has a folder.
