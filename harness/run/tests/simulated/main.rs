@@ -2,6 +2,7 @@
 
 mod evidence;
 mod gossip;
+mod mutants;
 mod store;
 
 use std::sync::Once;
@@ -12,6 +13,7 @@ fn register_systems() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let systems = Extensions::default()
+            .systems(rashomon_systems::systems())
             .system::<evidence::Registers>()
             .system::<gossip::Gossip<true>>()
             .system::<gossip::Gossip<false>>()

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use rashomon_core::rpc::{Body, ErrorCode, RpcError};
 use rashomon_core::{
-    BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket,
+    BootError, BugInfo, Context, FoundIn, Node, NodeId, Protocol, Setup, System, SystemInfo, Ticket, Time,
     Validity, Value,
 };
 use rashomon_plan::{Faults, Plan, parse};
@@ -17,6 +18,9 @@ use serde_json::json;
 
 /// One durable node, whose log is the list of requests that changed something.
 pub(crate) struct Store;
+
+/// How long an element is hidden after a `receive`.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_millis(500);
 
 const EARLY_ANSWER: BugInfo = BugInfo {
     name: "early-answer",
@@ -47,11 +51,16 @@ impl System for Store {
                 "rw-register",
                 "queue",
                 "fifo-queue",
+                "at-least-once-queue",
+                "ack-queue",
+                "records",
+                "watch",
                 "kafka",
                 "mutex",
                 "fenced-mutex",
                 "unique-ids",
             ],
+            settle: 2 * VISIBILITY_TIMEOUT,
             bugs: &[EARLY_ANSWER],
             ..SystemInfo::DEFAULT
         }
@@ -60,7 +69,7 @@ impl System for Store {
     fn boot(_: &Setup, records: Vec<Body>) -> Result<Box<dyn Node<Self>>, BootError> {
         let mut state = State::default();
         for record in records {
-            state.apply(&record).expect("it was applied before");
+            state.apply(&record, Time::ZERO).expect("it was applied before");
         }
         Ok(Box::new(state))
     }
@@ -74,13 +83,17 @@ pub(crate) struct State {
     committed: BTreeMap<String, Value>,
     /// The last id or fencing token.
     last: u64,
+    /// Until when each received element is hidden.
+    hidden: BTreeMap<String, Time>,
+    /// The changes that a watch shows. The first has revision 1.
+    changes: Vec<Value>,
 }
 
 impl Node<Store> for State {
     fn on_message(&mut self, _: NodeId, (): (), _: &mut Context<'_, Store>) {}
 
     fn on_request(&mut self, ticket: Ticket, request: Body, cx: &mut Context<'_, Store>) {
-        let reply = match self.apply(&request) {
+        let reply = match self.apply(&request, cx.now()) {
             Ok(reply) => reply,
             Err(error) => return cx.refuse(ticket, error),
         };
@@ -100,7 +113,7 @@ impl State {
         self.values.entry(request["key"].to_string()).or_default()
     }
 
-    fn apply(&mut self, request: &Body) -> Result<Value, RpcError> {
+    fn apply(&mut self, request: &Body, now: Time) -> Result<Value, RpcError> {
         let field = |name: &str| request.get(name).cloned().unwrap_or_default();
         let list = |value: &mut Value| match value {
             Value::Array(list) => std::mem::take(list),
@@ -124,6 +137,19 @@ impl State {
                 *queue = elements.into();
                 json!({"type": "dequeue_ok", "value": first})
             }
+            "receive" => self.receive(request, now),
+            "ack" => {
+                let queue = self.value(request);
+                *queue = list(queue).into_iter().filter(|element| *element != field("value")).collect();
+                json!({"type": "ack_ok"})
+            }
+            "create" => {
+                self.last += 1;
+                self.values.insert(self.last.to_string(), field("value"));
+                json!({"type": "create_ok", "id": self.last})
+            }
+            "fetch" => json!({"type": "fetch_ok", "value": self.values.get(&field("id").to_string())}),
+            kind @ ("put" | "delete" | "range" | "watch" | "compact") => self.with_revisions(kind, request),
             "generate" => {
                 self.last += 1;
                 json!({"type": "generate_ok", "id": self.last})
@@ -131,7 +157,7 @@ impl State {
             "acquire" => {
                 let owner = self.value(request);
                 if !owner.is_null() {
-                    return Err(RpcError::new(ErrorCode::TemporarilyUnavailable, "it is taken"));
+                    return Err(RpcError::new(ErrorCode::PreconditionFailed, "it is taken"));
                 }
                 *owner = field("owner");
                 self.last += 1;
@@ -174,6 +200,39 @@ impl State {
             }
             _ => return Err(RpcError::new(ErrorCode::NotSupported, "unknown")),
         })
+    }
+
+    fn receive(&mut self, request: &Body, now: Time) -> Value {
+        let queue = self.value(request).as_array().cloned().unwrap_or_default();
+        let is_visible =
+            |element: &Value| self.hidden.get(&element.to_string()).is_none_or(|end| *end <= now);
+        let element = queue.into_iter().find(is_visible).unwrap_or_default();
+        self.hidden.insert(element.to_string(), now + VISIBILITY_TIMEOUT);
+        json!({"type": "receive_ok", "value": element})
+    }
+
+    /// Serves the requests of the workload `watch`.
+    fn with_revisions(&mut self, kind: &str, request: &Body) -> Value {
+        let key = request.get("key").and_then(Value::as_str).unwrap_or_default();
+        let next = self.changes.len() + 1;
+        match kind {
+            "put" => {
+                self.values.insert(key.to_owned(), json!([request["value"], next]));
+                self.changes.push(json!([next, "put", key, request["value"]]));
+                json!({"type": "put_ok", "revision": next})
+            }
+            "delete" => {
+                let revision = self.values.remove(key).map(|_| next);
+                self.changes.extend(revision.map(|revision| json!([revision, "delete", key])));
+                json!({"type": "delete_ok", "revision": revision})
+            }
+            "range" => json!({"type": "range_ok", "revision": next - 1, "kvs": self.values}),
+            "watch" => {
+                let is_asked = |change: &&Value| change[0].as_u64() >= request["revision"].as_u64();
+                json!({"type": "watch_ok", "events": self.changes.iter().filter(is_asked).collect::<Vec<_>>()})
+            }
+            _ => json!({"type": "compact_ok"}),
+        }
     }
 
     fn micro_op(&mut self, micro_op: &Value) -> Value {

@@ -1,0 +1,131 @@
+//! Every request matters: a system that mishandles one type of request is not valid.
+//!
+//! Each workload runs against the mutants of a correct system, without faults. A mutant must be invalid. One
+//! that refuses a request may be unknown instead, if its verdict names that request. `survivors.txt` lists
+//! the others.
+
+mod world;
+
+use std::collections::BTreeSet;
+
+use rashomon_core::{SystemInfo, Validity};
+use rashomon_plan::{Faults, Plan, System, parse, registry};
+use rashomon_results::RunVerdict;
+use rashomon_run::in_wrapped_simulation;
+use rashomon_workloads::{WorkloadInfo, all, by_name};
+
+use world::{Mutant, MutantWorld, Mutation};
+
+const SURVIVORS: &str = include_str!("survivors.txt");
+
+/// Each line of the list has the form `WORKLOADS | MUTATIONS | REQUESTS | REASON`.
+fn survivors() -> impl Iterator<Item = &'static str> {
+    SURVIVORS.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+fn is_listed_in(line: &str, workload: &str, mutant: &Mutant) -> bool {
+    let mutation = format!("{:?}", mutant.mutation).to_lowercase();
+    let columns: Vec<&str> = line.split('|').collect();
+    assert_eq!(columns.len(), 4, "{line}");
+    let has = |(column, name): (&&str, &str)| column.split(' ').any(|word| word == name || word == "*");
+    columns.iter().zip([workload, &mutation, &mutant.request]).all(has)
+}
+
+/// A plan for a correct system that serves the workload. It is the smallest reference system, if there is one.
+fn plan(workload: &str, faults: &str, seed: u64) -> Plan {
+    crate::register_systems();
+    let serves = |name: &String| name == workload || by_name(name).unwrap().implies.contains(&workload);
+    let systems = registry::systems().into_iter().map(System::from);
+    let serving = systems.filter(|system| system.flaw.is_none() && system.workloads.iter().any(serves));
+    let System { name, .. } = serving
+        .min_by_key(|system| (system.family == SystemInfo::DEFAULT.family, system.nodes))
+        .unwrap_or_else(|| panic!("no system serves `{workload}`; add its requests to store.rs"));
+    let text = format!(
+        r#"{{"version": 1, "system": "{name}", "workload": "{workload}", "time-limit": "6s", "rate": 50,
+            "concurrency": 6, "scenarios": ["none"], "nemesis": {{"kinds": {faults}, "interval": "1s"}}}}"#
+    );
+    Plan::assemble(parse("test", &text).unwrap(), None, None, Faults::default(), seed).unwrap()
+}
+
+fn verdict(plan: &Plan, mutant: &Mutant) -> RunVerdict {
+    in_wrapped_simulation(plan, &mut MutantWorld::start(plan, Some(mutant)))
+}
+
+/// Runs the correct system, and returns all its mutants that behave differently.
+fn mutants(workload: &WorkloadInfo, plan: &Plan) -> Vec<Mutant> {
+    let mut world = MutantWorld::start(plan, None);
+    let verdict = in_wrapped_simulation(plan, &mut world);
+    assert_eq!(verdict.valid, Validity::Valid, "{}: {}", workload.name, verdict.summary);
+    let applies = |mutant: &Mutant| {
+        let mut calls = world.calls().filter(|call| call.body["type"] == mutant.request).peekable();
+        assert!(calls.peek().is_some(), "{} never sends `{}`", workload.name, mutant.request);
+        match mutant.mutation {
+            Mutation::Refuses => true,
+            Mutation::Forgets => mutant.has_result(),
+            Mutation::Ignores | Mutation::Repeats | Mutation::Denies | Mutation::Trusts => {
+                calls.any(|call| !call.read_only)
+            }
+        }
+    };
+    let of_request = |example| Mutation::ALL.map(|mutation| Mutant::new(mutation, example));
+    workload.requests.iter().flat_map(of_request).filter(applies).collect()
+}
+
+fn is_caught(workload: &WorkloadInfo, mutant: &Mutant, verdict: &RunVerdict) -> bool {
+    // A verdict names the operation, such as `commit` for the request `commit_offsets`.
+    let is_named = |op: &&str| mutant.request.starts_with(op) && verdict.summary.contains(&format!("`{op}`"));
+    match verdict.valid {
+        Validity::Invalid => true,
+        Validity::Unknown => mutant.mutation == Mutation::Refuses && workload.ops.iter().any(is_named),
+        Validity::Valid => false,
+    }
+}
+
+#[test]
+fn only_the_listed_mutants_survive() {
+    let mut errors = Vec::new();
+    let mut unused: BTreeSet<&str> = survivors().collect();
+    for workload in all() {
+        let plan = plan(workload.name, "[]", 1);
+        for mutant in mutants(workload, &plan) {
+            let verdict = verdict(&plan, &mutant);
+            if is_caught(workload, &mutant, &verdict) {
+                continue;
+            }
+            if let Some(line) = survivors().find(|line| is_listed_in(line, workload.name, &mutant)) {
+                unused.remove(line);
+            } else {
+                let Mutant { mutation, request, .. } = mutant;
+                errors.push(format!(
+                    "{} | {mutation:?} | {request} is {:?}: {}",
+                    workload.name, verdict.valid, verdict.summary
+                ));
+            }
+        }
+    }
+    errors.extend(unused.iter().map(|line| format!("no mutant needs this line: {line}")));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
+
+/// Requires that a system stays valid if it mishandles one in five requests of a type, also under faults.
+fn assert_allowed(workload: &str, mutation: Mutation, request: &str) {
+    let mut mutants =
+        by_name(workload).unwrap().requests.iter().map(|example| Mutant::new(mutation, example));
+    let mutant = mutants.find(|mutant| mutant.request == request).unwrap().one_in(5);
+    for faults in ["[]", r#"["pause"]"#, r#"["kill"]"#, r#"["power-off"]"#] {
+        for seed in 0..5 {
+            let verdict = verdict(&plan(workload, faults, seed), &mutant);
+            assert_eq!(verdict.valid, Validity::Valid, "{faults}, seed {seed}: {}", verdict.summary);
+        }
+    }
+}
+
+#[test]
+fn a_lock_may_stay_taken_if_its_release_was_lost() {
+    assert_allowed("mutex", Mutation::Refuses, "release");
+}
+
+#[test]
+fn a_queue_may_sometimes_deliver_again_after_an_ack() {
+    assert_allowed("ack-queue", Mutation::Ignores, "ack");
+}
