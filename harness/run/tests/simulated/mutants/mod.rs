@@ -31,7 +31,8 @@ fn is_listed_in(line: &str, workload: &str, mutant: &Mutant) -> bool {
     columns.iter().zip([workload, &mutation, &mutant.request]).all(has)
 }
 
-/// A plan for a correct system that serves the workload. It is the smallest reference system, if there is one.
+/// A plan for a correct system that serves the workload. It is the smallest reference system, if there is
+/// one.
 fn plan(workload: &str, faults: &str, seed: u64) -> Plan {
     crate::register_systems();
     let serves = |name: &String| name == workload || by_name(name).unwrap().implies.contains(&workload);
