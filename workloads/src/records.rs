@@ -38,13 +38,17 @@ pub struct Records {
     aborted: Vec<i64>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Record {
     id: Value,
     acknowledged: Time,
     /// Whether a fetch has found the record complete. If not, the run is still waiting for it, or has given
     /// up.
     is_seen: bool,
+    /// Whether any fetch has found the record, even before a crash.
+    was_found: bool,
+    /// Since when fetches no longer find it. A crash begins this period anew.
+    missing_since: Option<Time>,
 }
 
 impl Records {
@@ -161,12 +165,18 @@ impl Generator<Invocation> for Records {
             return;
         }
         if op.f == self.write_operation() {
-            self.by_value
-                .insert(number, Record { id: op.value.clone(), acknowledged: op.time, is_seen: false });
+            let record = Record { id: op.value.clone(), acknowledged: op.time, ..Record::default() };
+            self.by_value.insert(number, record);
             self.backlog.add(op, number);
             self.due.push_back(number);
         } else if let Some(record) = self.by_value.get_mut(&number) {
             record.is_seen |= is_complete(&op.value);
+            if !op.value.is_null() && op.value.get(MISSING).is_none() {
+                record.was_found = true;
+                record.missing_since = None;
+            } else if record.was_found {
+                self.backlog.vanished = Some(*record.missing_since.get_or_insert(op.time)..op.time);
+            }
             self.backlog.read(op, |_| is_complete(&op.value));
         }
     }
@@ -227,6 +237,7 @@ impl Workload for Records {
 
     /// A crash most likely loses the latest records, so the next recovery check must fetch them again.
     fn observe_crash(&mut self) {
+        self.by_value.values_mut().for_each(|record| record.missing_since = None);
         for (number, record) in self.by_value.iter_mut().rev().take(RECENT) {
             if std::mem::take(&mut record.is_seen) {
                 self.backlog.insert(Some(number.to_string()), *number, record.acknowledged);

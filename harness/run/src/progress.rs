@@ -83,6 +83,11 @@ pub trait Observer {
     fn has_violation(&self) -> bool {
         false
     }
+
+    /// Checks the history so far, and returns the first operation of each anomaly that a later read may undo.
+    fn provisional_anomalies(&self) -> Vec<Op> {
+        Vec::new()
+    }
 }
 
 /// Ignores every event.

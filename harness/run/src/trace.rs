@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rashomon_core::{History, Map, NodeId, Time, TraceEvent, Value};
+use rashomon_core::{History, Map, NodeId, Op, Time, TraceEvent, Value};
 #[cfg(feature = "live")]
 use rashomon_live::{Tracer, logging::OrLog};
 use rashomon_results::store::TraceWriter;
@@ -210,5 +210,9 @@ impl Observer for ViolationMarker<'_> {
 
     fn has_violation(&self) -> bool {
         self.observer.has_violation()
+    }
+
+    fn provisional_anomalies(&self) -> Vec<Op> {
+        self.observer.provisional_anomalies()
     }
 }

@@ -182,9 +182,7 @@ pub(crate) fn checker(
     if let Some(checker) = own.iter().find(|checker| checker.name == name) {
         return Some((checker.make)());
     }
-    // Without `settle`, only a single server is known not to lag.
-    let never_lags = rules.settle.is_zero() && rules.has_one_server;
-    Some(find(name)?.checker_of_system(rules.isolation, never_lags))
+    Some(find(name)?.checker_of_system(rules.isolation, rules.never_lags()))
 }
 
 /// The result of a checker that this program does not have.

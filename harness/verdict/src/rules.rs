@@ -47,7 +47,7 @@ pub struct Rules {
     pub(crate) is_durable: bool,
     /// Whether a fault or a scenario may end a process.
     pub(crate) may_restart: bool,
-    pub(crate) has_one_server: bool,
+    has_one_server: bool,
     /// Whether the nodes are pods, or run on other hosts.
     pub(crate) has_remote_nodes: bool,
     pub(crate) has_clients: bool,
@@ -121,6 +121,11 @@ impl Rules {
             roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len() as u16)).collect(),
             names: system.names(),
         }
+    }
+
+    /// Whether reads are known not to lag. Without `settle`, that holds only for a single server.
+    pub fn never_lags(&self) -> bool {
+        self.settle.is_zero() && self.has_one_server
     }
 
     /// Adds the custom faults that were injected although the plan does not list them.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checkers::isolation::Level;
-use rashomon_checkers::registry::is_builtin;
-use rashomon_core::{History, Op, Process, Time, Validity};
+use rashomon_checkers::registry::{find, is_builtin};
+use rashomon_core::{History, Op, Process, Time, Validity, Verdict};
 use rashomon_verdict::check::{self, Limits};
 use rashomon_verdict::{Facts, provisional};
 
@@ -30,6 +31,7 @@ const LONGEST: Duration = Duration::from_secs(1);
 pub(crate) struct Follower<'a> {
     observer: &'a mut dyn Observer,
     history: Sender<Op>,
+    check: Arc<Mutex<PrefixCheck>>,
     checking: Checking,
     has_violation: bool,
 }
@@ -39,7 +41,7 @@ enum Checking {
     /// In a thread, which sends the first violation. In real time, clients must not wait for a check.
     Thread(Receiver<String>),
     /// Between two steps of a run in virtual time, so that it always ends at the same moment.
-    Inline { check: Box<PrefixCheck>, due: Time },
+    Inline { due: Time },
 }
 
 impl<'a> Follower<'a> {
@@ -51,25 +53,25 @@ impl<'a> Follower<'a> {
         host: &Host,
     ) -> Follower<'a> {
         let (history, received) = channel();
-        let check = PrefixCheck::new(received, checkers, isolation);
+        let check = Arc::new(Mutex::new(PrefixCheck::new(received, checkers, isolation)));
         let checking = if host.is_real() {
             let (report, violations) = channel();
-            // The thread ends soon after the run, when no more events can come.
-            thread::spawn(move || check.first_violation().map(|violation| report.send(violation)));
+            let check = Arc::downgrade(&check);
+            thread::spawn(move || first_violation(&check).map(|violation| report.send(violation)));
             Checking::Thread(violations)
         } else {
-            Checking::Inline { check: Box::new(check), due: Time::ZERO }
+            Checking::Inline { due: Time::ZERO }
         };
-        Follower { observer, history, checking, has_violation: false }
+        Follower { observer, history, check, checking, has_violation: false }
     }
 
     fn new_violation(&mut self, now: Time) -> Option<String> {
         match &mut self.checking {
             Checking::Thread(violations) => violations.try_recv().ok(),
-            Checking::Inline { due, .. } if now < *due || self.has_violation => None,
-            Checking::Inline { check, due } => {
+            Checking::Inline { due } if now < *due || self.has_violation => None,
+            Checking::Inline { due } => {
                 *due = now + PAUSE.max(now.since(Time::ZERO) / AGE_PER_PAUSE);
-                check.violation()
+                lock(&self.check).violation()
             }
         }
     }
@@ -101,6 +103,33 @@ impl Observer for Follower<'_> {
     fn has_violation(&self) -> bool {
         self.has_violation
     }
+
+    fn provisional_anomalies(&self) -> Vec<Op> {
+        lock(&self.check).provisional_anomalies()
+    }
+}
+
+fn lock(check: &Mutex<PrefixCheck>) -> MutexGuard<'_, PrefixCheck> {
+    check.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Checks again and again, until the events show a violation, a check takes too long, or the run has ended.
+fn first_violation(shared: &Weak<Mutex<PrefixCheck>>) -> Option<String> {
+    let mut pause = PAUSE;
+    loop {
+        thread::sleep(pause);
+        let shared = shared.upgrade()?;
+        let mut check = lock(&shared);
+        let begun = Instant::now();
+        let violation = check.violation();
+        let taken = begun.elapsed();
+        if violation.is_some() || check.checkers.is_empty() || taken >= LONGEST {
+            check.stop();
+            return violation;
+        }
+        // Leave most of the CPU time to the nodes.
+        pause = PAUSE.max(taken * 9);
+    }
 }
 
 /// Checks the events received so far.
@@ -122,19 +151,7 @@ impl PrefixCheck {
 
     /// Checks once, and returns the summary of a violation.
     fn violation(&mut self) -> Option<String> {
-        self.window.extend(self.received.try_iter());
-        if self.window.ops.len() > MAX_EVENTS {
-            self.window.forget_keys();
-            self.checkers.retain(|checker| check::is_by_key(checker));
-        }
-        if self.checkers.is_empty() {
-            return None;
-        }
-        let history = History::excerpt(self.window.ops.clone()).ok()?;
-        // The idle threads of a pool yield their CPU again and again. On a busy machine, they then wait for
-        // it most of the time, which would count as a stall of the run.
-        let limits = Limits { time: LONGEST, is_parallel: false, ..Limits::default() };
-        let verdicts = check::ask(&self.checkers, &[], &self.facts, &history, limits);
+        let (_, verdicts) = self.ask(|_| true)?;
         verdicts
             .into_iter()
             .map(provisional::firm_part)
@@ -142,19 +159,40 @@ impl PrefixCheck {
             .map(|verdict| verdict.summary)
     }
 
-    /// Checks again and again, until the events show a violation or no more can come.
-    fn first_violation(mut self) -> Option<String> {
-        loop {
-            self.window.extend(std::iter::once(self.received.recv().ok()?));
-            let begun = Instant::now();
-            let violation = self.violation();
-            let taken = begun.elapsed();
-            if violation.is_some() || self.checkers.is_empty() || taken >= LONGEST {
-                return violation;
-            }
-            // Leave most of the CPU time to the nodes.
-            thread::sleep(PAUSE.max(taken * 9));
+    /// See [`Observer::provisional_anomalies`].
+    fn provisional_anomalies(&mut self) -> Vec<Op> {
+        let names = |checker: &str| find(checker).map_or(&[][..], |entry| entry.provisional);
+        let Some((history, verdicts)) = self.ask(|checker| !names(checker).is_empty()) else {
+            return Vec::new();
+        };
+        let anomalies = verdicts.iter().flat_map(|verdict| {
+            verdict.anomalies.iter().filter(|anomaly| names(&verdict.checker).contains(&&*anomaly.name))
+        });
+        anomalies.filter_map(|anomaly| history.op(*anomaly.events.first()?).cloned()).collect()
+    }
+
+    /// The history so far, and the verdicts of the selected checkers on it. `None` if there is no such checker.
+    fn ask(&mut self, is_selected: impl Fn(&str) -> bool) -> Option<(History, Vec<Verdict>)> {
+        self.window.extend(self.received.try_iter());
+        if self.window.ops.len() > MAX_EVENTS {
+            self.window.forget_keys();
+            self.checkers.retain(|checker| check::is_by_key(checker));
         }
+        let checkers: Vec<_> = self.checkers.iter().copied().filter(|checker| is_selected(checker)).collect();
+        if checkers.is_empty() {
+            return None;
+        }
+        let history = History::excerpt(self.window.ops.clone()).ok()?;
+        // The idle threads of a pool yield their CPU again and again. On a busy machine, they then wait for
+        // it most of the time, which would count as a stall of the run.
+        let limits = Limits { time: LONGEST, is_parallel: false, ..Limits::default() };
+        let verdicts = check::ask(&checkers, &[], &self.facts, &history, limits);
+        Some((history, verdicts))
+    }
+
+    /// Drops the events, and accepts no more.
+    fn stop(&mut self) {
+        *self = PrefixCheck::new(channel().1, &[], None);
     }
 }
 
@@ -252,9 +290,8 @@ mod tests {
                 .ops()
                 .iter()
                 .for_each(|op| sender.send(op.clone()).unwrap());
-            drop(sender);
-            let check = PrefixCheck::new(received, &["process-crash-register"], None);
-            assert_eq!(check.first_violation().is_some(), is_violation);
+            let mut check = PrefixCheck::new(received, &["process-crash-register"], None);
+            assert_eq!(check.violation().is_some(), is_violation);
         }
     }
 

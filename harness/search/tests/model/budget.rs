@@ -4,8 +4,9 @@ use rashomon_results::{Ended, NoteKind, Status};
 
 use crate::disturbance::Disturbance;
 use crate::outcome::Outcome;
-use crate::program::{Flaw, Program, Traits, seconds};
+use crate::program::{Flaw, Layout, Program, Traits, Workload, seconds};
 use crate::scenario::Scenario;
+use crate::system_file::RECOVERY_TIMEOUT;
 
 const TRIALS: &str = "nemesis = { kinds = ['kill', 'pause'], implied = ['kill', 'pause'], adaptive = true }";
 const TIMED: &str = "nemesis = { kinds = ['kill'], interval = '2s' }";
@@ -65,4 +66,29 @@ fn a_time_limit_is_never_shortened_silently() {
     let outcome = within(30, Program::default(), &format!("time-limit = '1m'\n{TIMED}")).run();
     assert_eq!(outcome.verdict().ended, Ended::Budget);
     assert!(has_note(&outcome, NoteKind::Scope, "of its time limit of 60s"), "{outcome}");
+}
+
+#[test]
+fn a_loss_does_not_wait_for_the_end_of_the_budget() {
+    for (layout, workload, anomaly, limit) in [
+        (Layout::Tiers, Workload::Set, "lost-element", seconds(15)),
+        // Elements that no read has shown may still be queued, until the recovery timeout.
+        (Layout::Replicas, Workload::Set, "lost-element", RECOVERY_TIMEOUT + seconds(10)),
+        (Layout::Single, Workload::Records, "lost-record", seconds(15)),
+    ] {
+        let program = Program { layout, workload, ..Program::with_flaw(Flaw::LosesWrites) };
+        let outcome = within(600, program, TRIALS).run().assert_invalid(anomaly);
+        let verdict = outcome.verdict();
+        let loss = verdict.findings[0].blame.as_ref().unwrap().until;
+        let wait = verdict.totals.duration.since(loss);
+        assert!(wait < limit, "{layout:?}: {wait:?} after the loss\n{}", outcome.screen());
+    }
+}
+
+#[test]
+fn the_trials_go_on_if_a_missing_element_was_only_late() {
+    let traits = Traits { lag: seconds(2), ..Traits::default() };
+    let outcome =
+        within(200, Program { layout: Layout::Replicas, traits, ..Program::default() }, TRIALS).run();
+    assert!(outcome.runs.iter().all(|run| run.verdict.status == Status::Valid), "{outcome}");
 }

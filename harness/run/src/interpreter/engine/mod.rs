@@ -5,6 +5,7 @@ mod calls;
 mod nemesis;
 mod budget;
 mod recovery;
+mod losses;
 mod user_tests;
 mod phases;
 mod warm_up;

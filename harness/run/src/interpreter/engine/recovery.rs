@@ -21,8 +21,6 @@ use crate::interpreter::{Completed, Fallible, Halt, Report, Step, TICK, health};
 /// but no longer than [`REFILL_TIME`]. Otherwise no fault would hit a job in progress.
 const REFILL: usize = 3;
 const REFILL_TIME: Duration = Duration::from_millis(600);
-/// The anomalies that checkers report for missing work.
-const LOSSES: [&str; 3] = ["lost-element", "lost-record", "unfinished-job"];
 
 impl Interpreter<'_> {
     // Checks.
@@ -32,6 +30,9 @@ impl Interpreter<'_> {
     pub(super) fn check_between_trials(&mut self) -> Step {
         let start = self.now();
         self.check_trial()?;
+        if !self.faults.has_none_left() {
+            self.check_for_loss()?;
+        }
         if self.faults.has_none_left() {
             return Ok(());
         }
@@ -111,6 +112,7 @@ impl Interpreter<'_> {
 
     fn complete_check(&mut self) -> Step<bool> {
         while self.check_nodes().is_ok() {
+            self.check_for_vanished_record();
             match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
                 CheckStep::Next(commands) => self.execute(commands)?,
                 CheckStep::Passed => return Ok(true),
@@ -158,7 +160,7 @@ impl Interpreter<'_> {
         Ok(())
     }
 
-    fn call_and_wait(&mut self, request: Request) -> Step<Completed> {
+    pub(super) fn call_and_wait(&mut self, request: Request) -> Step<Completed> {
         let thread = request.thread;
         self.call(request)?;
         loop {
@@ -328,9 +330,8 @@ impl Interpreter<'_> {
             Outcome::Passed | Outcome::Consequence => {}
             Outcome::MissingWork(_) => {
                 // If the loss may be a known one, the remaining trials must still run.
-                let may_be_known = LOSSES.iter().any(|name| self.reporter.may_be_known(Some(name)));
-                if !may_be_known && !self.faults.is_stopped() && self.faults.scheduler.end_trials() {
-                    self.reporter.record.incidents.push((self.world.now(), Incident::EndedByMissingWork));
+                if !self.may_know_loss() {
+                    self.end_trials_for_missing_work();
                 }
             }
             Outcome::Inconclusive(_) | Outcome::Missed(_) => {

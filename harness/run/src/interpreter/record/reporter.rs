@@ -327,6 +327,11 @@ impl<'a> Reporter<'a> {
         self.rules.is_some_and(|rules| rules.may_be_known(anomaly, has_fault))
     }
 
+    /// See [`Rules::never_lags`].
+    pub(crate) fn never_lags(&self) -> bool {
+        self.rules.is_some_and(Rules::never_lags)
+    }
+
     /// Whether the run continues after a failure that is not tolerated.
     fn goes_on_after(&self, anomaly: &str, symptom: &Symptom) -> bool {
         self.may_be_known(Some(anomaly))

@@ -293,7 +293,8 @@ impl Recovery<'_> {
         Vec::new()
     }
 
-    fn own_request(
+    /// A request from the client that recovery checks use.
+    pub(crate) fn own_request(
         &mut self,
         invocation: Invocation,
         fallback: Fallback,

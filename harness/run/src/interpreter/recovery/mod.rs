@@ -215,9 +215,19 @@ impl<'a> Recovery<'a> {
         }
     }
 
+    /// Stops waiting for the work that is not visible yet.
+    pub(super) fn abandon_backlog(&mut self, clients: &mut Clients<'_>) {
+        self.backlog.abandon(clients);
+    }
+
     /// Whether the run has stopped waiting for some work. The final reads show whether it is lost.
     pub(super) fn has_abandoned_backlog(&self) -> bool {
         self.backlog.is_abandoned()
+    }
+
+    /// For how long a replica may lack a write.
+    pub(super) fn max_lag(&self) -> Duration {
+        self.stale.max_lag
     }
 
     /// Whether clients must send no new work.
