@@ -1,6 +1,6 @@
 //! Queues whose consumers receive an element, and then acknowledge it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
@@ -10,6 +10,11 @@ use serde_json::json;
 
 use crate::Field;
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
+
+/// Clients do not acknowledge the first delivery of one in this many elements, as if they had crashed.
+const DROPPED_ONE_IN: i64 = 10;
+/// The final receives give up on a queue once an element has come out in this many rounds.
+const MAX_ROUNDS: usize = 12;
 
 /// A queue workload that can prove the loss of a message, however many replies are lost.
 ///
@@ -22,6 +27,12 @@ pub struct AckQueue {
     /// The `ack` that each thread must send next, for the element that it has received. The same thread sends
     /// it, because a receipt may be valid only on the connection that got it.
     acks: BTreeMap<usize, Invocation>,
+    /// The elements that still get no `ack` for their first delivery.
+    to_drop: BTreeSet<i64>,
+    /// The queues and elements of the current round of final receives. `None` before the first.
+    delivered: Option<BTreeSet<(String, i64)>>,
+    /// In how many earlier rounds each element has come out.
+    rounds: BTreeMap<i64, usize>,
 }
 
 impl AckQueue {
@@ -37,8 +48,8 @@ impl AckQueue {
                 The required key `settle` says how long that may take.\n\n\
                 Elements may come in any order and more than once, even after their `ack`. But without \
                 faults, a queue whose elements all have an `ack` must run empty. In the end, clients \
-                receive through each node until it returns `null`. An element that has no `ack` and has \
-                not come out is lost.",
+                receive through each node until it still returns `null` after `settle`. An element that \
+                has no `ack` and has not come out is lost.",
         ops: &["enqueue", "receive", "ack"],
         requests: &[
             RequestExample {
@@ -55,13 +66,24 @@ impl AckQueue {
             },
         ],
         checkers: &["ack-queue", "stats", "availability"],
-        make: || Box::new(AckQueue { keys: Keys::new(3), last_enqueued: 0, acks: BTreeMap::new() }),
+        make: || Box::new(AckQueue::new()),
         // Without this wait, a message that is still hidden after a receive would count as lost.
         needs_settle: Some("a time after which a message without an ack is visible again"),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         fields: &[Field::unique("enqueue.value"), Field::of_client("value"), Field::of_client("receipt")],
         ..WorkloadInfo::DEFAULT
     };
+
+    fn new() -> AckQueue {
+        AckQueue {
+            keys: Keys::new(3),
+            last_enqueued: 0,
+            acks: BTreeMap::new(),
+            to_drop: BTreeSet::new(),
+            delivered: None,
+            rounds: BTreeMap::new(),
+        }
+    }
 }
 
 /// The `ack` that follows this event, if it delivered an element.
@@ -86,13 +108,24 @@ impl Generator<Invocation> for AckQueue {
             Invocation::new("receive", key, Value::Null)
         } else {
             self.last_enqueued += 1;
+            self.to_drop.extend(Some(self.last_enqueued).filter(|element| element % DROPPED_ONE_IN == 0));
             Invocation::new("enqueue", key, self.last_enqueued)
         };
         Next::Do(context.thread(), invocation)
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
-        self.acks.extend(ack(op).map(|ack| (thread, ack)));
+        if op.kind == Kind::Invoke && op.phase() == Phase::Final {
+            self.delivered.get_or_insert_default();
+        }
+        let Some(ack) = ack(op) else { return };
+        let element = ack.value["value"].as_i64().unwrap_or_default();
+        if let Some(delivered) = &mut self.delivered {
+            delivered.extend(ack.key.clone().map(|key| (key, element)));
+        }
+        if !self.to_drop.remove(&element) {
+            self.acks.insert(thread, ack);
+        }
     }
 }
 
@@ -141,6 +174,18 @@ impl Workload for AckQueue {
 
     fn final_reads(&self) -> Vec<Invocation> {
         self.keys.all().iter().map(final_receive).collect()
+    }
+
+    /// Empties each queue again that has returned an element. That element may only be hidden, and others may
+    /// wait behind it.
+    fn more_final_reads(&mut self) -> Vec<Invocation> {
+        let (mut keys, mut stuck) = (BTreeSet::new(), BTreeSet::new());
+        for (key, element) in self.delivered.take().unwrap_or_default() {
+            let rounds = self.rounds.entry(element).or_default();
+            *rounds += 1;
+            if *rounds < MAX_ROUNDS { &mut keys } else { &mut stuck }.insert(key);
+        }
+        keys.difference(&stuck).map(final_receive).collect()
     }
 
     /// Receives and acknowledges until the queue is empty.

@@ -24,6 +24,40 @@ pub struct Kafka {
     keys: Keys,
     last_sent: i64,
     consumers: BTreeMap<usize, Consumer>,
+    /// The highest acknowledged offset of each log.
+    sent: Offsets,
+    commits: Commits,
+}
+
+/// The offsets that must be listed in the end. Of two commits that overlap, either may win.
+#[derive(Debug, Default)]
+struct Commits {
+    /// The last commit of each log, unless another has overlapped it, or a crash has followed it.
+    last: Offsets,
+    /// For each log the event up to which a commit may have taken effect.
+    until: BTreeMap<String, u64>,
+    /// The event with which the latest commit of each thread began.
+    began: BTreeMap<usize, u64>,
+}
+
+impl Commits {
+    fn update(&mut self, thread: usize, op: &Op) {
+        match op.kind {
+            Kind::Invoke => drop(self.began.insert(thread, op.index)),
+            Kind::Fail => {}
+            Kind::Ok | Kind::Info => {
+                for (key, offset) in offsets(&op.value).unwrap_or_default() {
+                    let until = self.until.entry(key.clone()).or_default();
+                    if op.kind == Kind::Ok && self.began.get(&thread) >= Some(until) {
+                        self.last.insert(key, offset);
+                    } else {
+                        self.last.remove(&key);
+                    }
+                    *until = if op.kind == Kind::Ok { op.index.max(*until) } else { u64::MAX };
+                }
+            }
+        }
+    }
 }
 
 /// The offsets of a client.
@@ -58,8 +92,8 @@ impl Kafka {
                 messages that one client sends to a log must get increasing offsets. \
                 `list_committed_offsets` may be stale, but not forever. It returns 0 or a committed \
                 offset.\n\n\
-                A `poll` must return only the logs that it asks for. The final polls end at the first \
-                empty reply, and must have returned every acknowledged message by then.",
+                A `poll` must return only the logs that it asks for. In the end, every node must \
+                return every acknowledged message.",
         ops: &["assign", "send", "poll", "commit"],
         requests: &[
             RequestExample {
@@ -88,7 +122,13 @@ impl Kafka {
 
     /// Creates the workload for one run.
     pub fn new() -> Kafka {
-        Kafka { keys: Keys::new(ACTIVE_KEYS), last_sent: 0, consumers: BTreeMap::new() }
+        Kafka {
+            keys: Keys::new(ACTIVE_KEYS),
+            last_sent: 0,
+            consumers: BTreeMap::new(),
+            sent: Offsets::new(),
+            commits: Commits::default(),
+        }
     }
 }
 
@@ -161,8 +201,16 @@ impl Generator<Invocation> for Kafka {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
+        if op.f == "commit" {
+            self.commits.update(thread, op);
+        }
         let consumer = self.consumers.entry(thread).or_default();
         match (op.kind, op.f.as_str()) {
+            (Kind::Ok, "send") => {
+                let key = op.value[0][1].as_str().unwrap_or_default();
+                let highest = self.sent.entry(key.to_owned()).or_default();
+                *highest = op.value[0][2][0].as_u64().unwrap_or_default().max(*highest);
+            }
             (Kind::Ok, "assign") => {
                 let committed = offsets(&op.value["offsets"]).unwrap_or_default();
                 let keys = op.value["keys"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -267,6 +315,23 @@ impl Workload for Kafka {
         let mut consumer = Consumer { next: asked, uncommitted: Offsets::new() };
         consumer.advance(completion);
         (!consumer.uncommitted.is_empty()).then(|| poll(&consumer.next))
+    }
+
+    fn observe_crash(&mut self) {
+        self.commits.last.clear();
+    }
+
+    fn is_behind(&self, invocation: &Invocation, completion: &Op) -> bool {
+        if invocation.f == "poll" {
+            let asked = offsets(&invocation.value[0][2]).unwrap_or_default();
+            return last_polled(completion).is_empty()
+                && asked.iter().any(|(key, next)| self.sent.get(key) >= Some(next));
+        }
+        let mut keys = assigned(&invocation.value).as_array().into_iter().flatten().filter_map(Value::as_str);
+        keys.any(|key| {
+            let listed = completion.value["offsets"][key].as_u64().unwrap_or_default();
+            self.commits.last.get(key) > Some(&listed)
+        })
     }
 
     fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {

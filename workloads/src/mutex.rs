@@ -1,6 +1,6 @@
 //! Lock services: acquire a lock and release it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -26,6 +26,8 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 ///
 /// Some clients send a *foreign release*, for a lock that another client holds. Its reply is not checked. If
 /// it frees the lock, a second holder shows that.
+///
+/// At the end of a run, each lock that is certainly free must be granted once more.
 #[derive(Debug)]
 pub struct Mutex {
     keys: Keys,
@@ -33,6 +35,11 @@ pub struct Mutex {
     /// The lock that each thread holds or waits for.
     held: BTreeMap<usize, Lock>,
     has_tokens: bool,
+    /// The locks that were released, each with the node that answered last.
+    released: BTreeMap<String, NodeId>,
+    /// The locks that may stay taken forever.
+    abandoned: BTreeSet<String>,
+    has_final_acquires: bool,
 }
 
 /// A lock that a client holds or waits for.
@@ -67,7 +74,7 @@ impl Mutex {
         name: "mutex",
         summary: "acquire and release locks, which at most one client holds",
         notes: "If the lock is taken, `acquire` may wait, or fail with error 11 or 22. A free lock must not \
-                cause error 22. A `release` by another `owner`, which clients also send, must have no \
+                cause error 22, and must be granted in the end. A `release` by another `owner`, which clients also send, must have no \
                 effect. If your locks have leases, make them longer than the run.\n\n\
                 A lock must stay taken when its node crashes. If your locks end with the process that \
                 holds them, as those of `flock` do, set `locks-end-with-node = true` in the system file. \
@@ -113,7 +120,15 @@ impl Mutex {
 
     fn new(has_tokens: bool) -> Mutex {
         let keys = Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS);
-        Mutex { keys, last_owner: 0, held: BTreeMap::new(), has_tokens }
+        Mutex {
+            keys,
+            last_owner: 0,
+            held: BTreeMap::new(),
+            has_tokens,
+            released: BTreeMap::new(),
+            abandoned: BTreeSet::new(),
+            has_final_acquires: false,
+        }
     }
 
     fn is_taken(&self, key: &str) -> bool {
@@ -157,12 +172,20 @@ impl Generator<Invocation> for Mutex {
 
     fn update(&mut self, thread: usize, op: &Op) {
         let Some(key) = op.key.as_ref().filter(|_| !is_foreign(&op.value)) else { return };
+        if op.kind == Kind::Info || op.kind == Kind::Fail && op.f == "release" {
+            self.abandoned.insert(key.clone());
+        }
+        let node = op.node.as_ref().and_then(|name| name.parse().ok());
         match (op.kind, op.f.as_str()) {
-            (Kind::Ok, "release") => drop(self.held.remove(&thread)),
+            (Kind::Ok, "release") => match self.held.remove(&thread).and_then(|lock| lock.node) {
+                Some(granter) if node == Some(granter) => drop(self.released.insert(key.clone(), granter)),
+                // If locks belong to a process, the release has had no effect.
+                _ => drop(self.abandoned.insert(key.clone())),
+            },
             (Kind::Ok, "acquire") => {
                 if let Some(lock) = self.held.get_mut(&thread) {
                     lock.is_acquired = true;
-                    lock.node = op.node.as_ref().and_then(|name| name.parse().ok());
+                    lock.node = node;
                 }
             }
             // Another client holds the lock, and will release it.
@@ -208,9 +231,36 @@ impl Workload for Mutex {
         invocation.f == "acquire"
     }
 
-    /// There are no final operations, because a lock may still be held by a client that is gone.
+    /// A lock cannot be read.
     fn final_reads(&self) -> Vec<Invocation> {
         Vec::new()
+    }
+
+    /// Acquires each lock that is certainly free.
+    fn more_final_reads(&mut self) -> Vec<Invocation> {
+        if std::mem::replace(&mut self.has_final_acquires, true) {
+            return Vec::new();
+        }
+        let mut acquires = Vec::new();
+        for (key, node) in &self.released {
+            if !self.abandoned.contains(key) && self.held.values().all(|lock| lock.key != *key) {
+                self.last_owner += 1;
+                acquires.push(Invocation {
+                    node: Some(*node),
+                    ..Invocation::new("acquire", key, self.last_owner)
+                });
+            }
+        }
+        acquires
+    }
+
+    /// Repeats an acquire that has certainly failed, and releases the lock after one that has succeeded.
+    fn after_final(&self, invocation: &Invocation, completion: &Op) -> Option<Invocation> {
+        match (&*invocation.f, completion.kind) {
+            ("acquire", Kind::Ok) => Some(Invocation { f: "release".into(), ..invocation.clone() }),
+            ("acquire", Kind::Fail) => Some(invocation.clone()),
+            _ => None,
+        }
     }
 
     fn adopt(&mut self, thread: usize, invocation: &mut Invocation) -> Result<(), String> {

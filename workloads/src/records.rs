@@ -250,7 +250,7 @@ impl Workload for Records {
         self.by_value.keys().chain(&self.aborted).map(|number| self.fetch(*number)).collect()
     }
 
-    fn is_behind(&self, completion: &Op) -> bool {
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
         let is_acknowledged =
             number(completion.key.as_ref()).is_some_and(|key| self.by_value.contains_key(&key));
         is_acknowledged && !is_complete(&completion.value)

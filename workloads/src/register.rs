@@ -292,7 +292,7 @@ impl Workload for Register {
     }
 
     /// A stale read is a violation anyway. Its repetitions show whether the node only lags.
-    fn is_behind(&self, completion: &Op) -> bool {
+    fn is_behind(&self, _invocation: &Invocation, completion: &Op) -> bool {
         self.latest.as_ref().is_some_and(|latest| latest.is_stale(completion))
     }
 }

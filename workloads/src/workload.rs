@@ -147,10 +147,17 @@ pub trait Workload: Generator<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
     }
 
-    /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
-    /// while, the last time with `Phase::Final`.
+    /// Another round of final reads, which begins after the system has settled again. The run asks until there
+    /// is none. A read that names a node is done only once, and any node may answer it.
     #[doc(hidden)]
-    fn is_behind(&self, _completion: &Op) -> bool {
+    fn more_final_reads(&mut self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    /// Whether a successful final read lacks work that may still appear. The run then repeats the read for a
+    /// while. If the read has no argument, the last time is with `Phase::Final`.
+    #[doc(hidden)]
+    fn is_behind(&self, _invocation: &Invocation, _completion: &Op) -> bool {
         false
     }
 

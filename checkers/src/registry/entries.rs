@@ -235,7 +235,7 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("causal", |_| Box::new(Causal)),
     // Logs.
     CheckerEntry::new("kafka", |_| Box::new(Kafka))
-        .provisional(&["lost-write", "lost-commit"])
+        .provisional(&["lost-write", "stuck-replica", "lost-commit", "unseen"])
         .on(Data::Logs),
     CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)).provisional(&["never-processed"]),
     CheckerEntry::new("watch", |_| Box::new(Watch)),

@@ -104,6 +104,18 @@ fn acks_that_stalls_have_delayed_prove_nothing() {
 }
 
 #[test]
+fn an_element_does_not_come_back_in_every_round_of_final_receives() {
+    let verdict = |rounds, gap| {
+        let round = "0 invoke receive \"final\"\n0 ok receive 1\n0 invoke ack 1\n0 ok ack 1\n\
+                     0 invoke receive \"final\"\n0 ok receive\n";
+        let text = format!("0 invoke enqueue 1\n0 ok enqueue 1\n{FAULT}{}", round.repeat(rounds));
+        check_with_gap("ack-queue", &text, Duration::from_millis(gap))
+    };
+    assert_eq!(names(&verdict(10, 20)), ["stuck-element"]);
+    assert_eq!([verdict(9, 20).valid, verdict(10, 500).valid], [Validity::Valid, Validity::Unknown]);
+}
+
+#[test]
 fn a_message_behind_a_stuck_one_is_not_lost() {
     let text = "1 invoke enqueue 77\n1 ok enqueue 77\n".to_owned() + &acknowledged(10);
     assert_eq!(names(&check("ack-queue", &text)), ["stuck-element"]);
@@ -131,7 +143,7 @@ fn some_learn_returns_a_decision() {
 }
 
 #[test]
-fn the_final_reads_of_logs_show_some_message_and_some_commit() {
+fn the_final_reads_of_logs_show_the_last_message_and_the_last_commit() {
     let text = |offsets: &str, messages: &str| {
         format!(
             r#"0 invoke send [["send","k",7]]
@@ -141,13 +153,37 @@ fn the_final_reads_of_logs_show_some_message_and_some_commit() {
             1 invoke assign {{"keys":["k"],"seek-to-beginning":true}}
             1 ok assign {{"keys":["k"],"offsets":{offsets}}}
             1 invoke poll [["poll",null,{{"k":0}}]]
-            1 ok poll [["poll",{messages}]]"#
+            1 ok poll [["poll",{messages}]]
+            "#
         )
     };
     let (offsets, messages) = (r#"{"k":1}"#, r#"{"k":[[1,7]]}"#);
     assert_valid("kafka", &text(offsets, messages));
-    assert_only_without_faults("kafka", &text("{}", messages), "lost-commit");
-    assert_only_without_faults("kafka", &text(offsets, "{}"), "lost-write");
+    let before_assign =
+        |text: String, more: &str| text.replace("1 invoke assign", &format!("{more}1 invoke assign"));
+    assert_eq!(names(&check("kafka", &text("{}", messages))), ["lost-commit"]);
+    assert_valid("kafka", &before_assign(text("{}", messages), FAULT));
+    let higher = |outcome| format!("2 invoke commit {{\"k\":5}}\n2 {outcome} commit {{\"k\":5}}\n");
+    assert_eq!(
+        names(&check("kafka", &before_assign(text(offsets, messages), &higher("ok")))),
+        ["lost-commit"]
+    );
+    assert_valid("kafka", &before_assign(text(offsets, messages), &higher("info")));
+
+    let poll = |process, from, messages| {
+        format!(
+            "{process} invoke poll [[\"poll\",null,{{\"k\":{from}}}]]\n{process} ok poll [[\"poll\",{messages}]]\n"
+        )
+    };
+    let empty = text(offsets, "{}");
+    assert_eq!(names(&check("kafka", &empty)), ["unseen"]);
+    assert_valid("kafka", &(empty.clone() + &poll(1, 0, messages) + &poll(1, 2, "{}")));
+    assert_eq!(names(&check("kafka", &before_assign(empty.clone(), &poll(2, 0, messages)))), ["lost-write"]);
+    let other = r#"2 invoke assign {"keys":["k"],"seek-to-beginning":true}
+        2 ok assign {"keys":["k"],"offsets":{"k":1}}
+        "#;
+    let at_other_node = empty + other + &poll(2, 0, messages) + &poll(2, 2, "{}");
+    assert_eq!(names(&check("kafka", &at_other_node)), ["stuck-replica"]);
     let back_to_zero = "2 invoke commit {\"k\":0}\n2 ok commit {\"k\":0}\n1 invoke assign";
     assert_valid("kafka", &text(r#"{"k":0}"#, messages).replace("1 invoke assign", back_to_zero));
 }

@@ -111,7 +111,10 @@ pub(crate) fn fixed_length(plan: &Plan) -> Option<Duration> {
 
 /// The time after the last fault, as far as it follows from the plan.
 pub(crate) fn final_waits(plan: &Plan) -> Duration {
-    LAST_REQUESTS + plan.system.settle + SCENARIO * plan.scenarios.len() as u32
+    // A queue that hides elements is emptied twice.
+    let hides = plan.system.workload(&plan.workload).is_some_and(|workload| workload.needs_settle.is_some());
+    let settling = plan.system.settle * if hides { 2 } else { 1 };
+    LAST_REQUESTS + settling + SCENARIO * plan.scenarios.len() as u32
 }
 
 /// The time to stop, check and report work of this length.

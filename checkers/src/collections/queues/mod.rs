@@ -91,7 +91,7 @@ fn queues<'h>(
 ///
 /// - *lost element*: its enqueue was acknowledged, a later operation found the queue empty, and it was never
 ///   dequeued;
-/// - *stuck element*: it does not leave its queue, although there was no fault;
+/// - *stuck element*: it does not leave its queue, although no fault has undone its removal;
 /// - *phantom*, *aborted* and *future dequeue*: as for [`UnorderedQueue`].
 ///
 /// Each is *invalid*. Duplicate dequeues are only counted, since a queue may deliver an element more than
@@ -166,7 +166,7 @@ impl Decide for TotalQueue {
                     continue;
                 }
                 Some(Stuck::Unproven) => {
-                    unknown.push("no ack removed an element of a queue, but the acks were slow".to_owned());
+                    unknown.push("acks did not remove their elements, but they were slow".to_owned());
                 }
                 None => {}
             }

@@ -1,7 +1,7 @@
 //! Elements that never leave their queue.
 //!
 //! A queue may deliver an element again, so only a removal that never works is a violation. A fault may undo
-//! removals, so nothing after the first fault counts.
+//! removals, so only those before the first fault count, and those of the final receives.
 
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ const MIN_GAP: Duration = Duration::from_millis(100);
 
 /// A queue is stuck if it still has all elements that had an `ack`, after at least this many acks.
 const MIN_ACKS: usize = 10;
+/// An element is stuck if the final receives get it this often, and find its queue empty in between.
+const MAX_RETURNS: usize = 10;
 /// An `ack` that comes later than this after its delivery proves nothing, since its receipt may have expired.
 const MAX_ACK_DELAY: Duration = Duration::from_millis(100);
 
@@ -30,10 +32,34 @@ pub(super) enum Stuck {
     Unproven,
 }
 
-/// Looks for stuck elements in the events before the index `first_fault`.
+/// Looks for stuck elements. `first_fault` is the index of an event.
 pub(super) fn find(queue: &Queue<'_>, first_fault: u64) -> Option<Stuck> {
     let endless = queue.elements.values().find_map(|element| endless_element(element, first_fault));
-    endless.map(Stuck::Proven).or_else(|| ignored_acks(queue, first_fault))
+    let returning = || queue.elements.values().find_map(|element| returning_element(queue, element));
+    endless.map(Stuck::Proven).or_else(|| ignored_acks(queue, first_fault)).or_else(returning)
+}
+
+/// An element that each `ack` of the final receives only hides.
+fn returning_element(queue: &Queue<'_>, element: &Element<'_>) -> Option<Stuck> {
+    let start = queue.first_final?;
+    let mut acks: Vec<Pair<'_>> =
+        element.confirmed_removals.iter().copied().filter(|ack| ack.invoke.index > start).collect();
+    acks.dedup_by(|next, ack| {
+        let empties =
+            |ack: &Pair<'_>| queue.found_empty.partition_point(|one| one.invoke.index < ack.invoke.index);
+        empties(next) == empties(ack) || next.invoke.time < ack.invoke.time + MIN_GAP
+    });
+    let count = acks.len();
+    acks.retain(|ack| is_prompt(element, ack));
+    let (Some(first), Some(last)) = (acks.first(), acks.get(MAX_RETURNS - 1)) else {
+        return (count >= MAX_RETURNS).then_some(Stuck::Unproven);
+    };
+    let because = format!(
+        "{} does not leave its queue: at the end, it kept coming back, despite {MAX_RETURNS} acks (ops {} to {})",
+        element.value, first.invoke.index, last.invoke.index
+    );
+    let details = [("element".to_owned(), element.value.clone())];
+    Some(Stuck::Proven(anomaly(STUCK, because, vec![*first, *last], details)))
 }
 
 /// An element that is removed again and again.

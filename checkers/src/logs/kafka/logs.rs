@@ -27,7 +27,7 @@ pub(super) struct Logs {
     /// For each message the first successful transaction that polled it, or [`NONE`].
     readers: Vec<u32>,
     /// For each message whether any transaction polled it.
-    is_polled: Vec<bool>,
+    pub(super) is_polled: Vec<bool>,
     /// For each transaction whether it is known to have committed.
     committed: Vec<bool>,
 }

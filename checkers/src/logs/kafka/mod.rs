@@ -7,13 +7,14 @@ mod progress;
 mod transactions;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Cause, History, Kind, Verdict};
+use rashomon_core::{Cause, History, Kind, Op, Verdict};
 
 use crate::archive::Archive;
 use crate::recorder::{self, Findings, Recorder, RecorderStream};
 use crate::undecided::Undecided;
 use crate::{Budget, Checker, StreamingChecker};
 use logs::Logs;
+use progress::Progress;
 use transactions::{Entry, Transactions};
 
 /// Checks logs like those of Kafka, in the terms of Jepsen's and Maelstrom's `kafka`.
@@ -36,9 +37,10 @@ use transactions::{Entry, Transactions};
 /// - *inconsistent-offsets*: two messages have the same offset; *duplicate*: one message has two offsets;
 /// - *garbage-read*, *G1a*: a poll returns a message that was never sent, or whose transaction failed;
 ///   *precommitted-read*: a poll returns a message that its own transaction sent;
-/// - *lost-write*: a message was sent and never polled, although a later one was. Without faults, also
-///   if not even the final polls return any message;
-/// - *lost-commit*: without faults, not even the final `assign` returns any committed offset;
+/// - *lost-write*: a message was sent and never polled, although a later one was;
+/// - *stuck-replica*, *lost-write*, *unseen*: a final consumer of our workload does not reach a message that
+///   another one reaches, that was polled earlier, or that was never polled;
+/// - *lost-commit*: a final consumer does not get the last commit, although no fault followed it;
 /// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
 ///   does not increase. This also applies to the first poll after a seek to the beginning, and to a poll that
 ///   is invoked with its offsets, as `["poll", null, {key: offset}]`. *int-poll-skip*,
@@ -55,16 +57,15 @@ use transactions::{Entry, Transactions};
 ///
 /// The messages of a transaction that ended `info` count as sent if one of them was polled. A poll that ended
 /// `info` without a result may have returned any message. Then a loss is certain only if a consumer skipped
-/// the message, and *unknown* otherwise. Also *unknown*: acknowledged messages that were never polled
-/// (`unseen`, which Jepsen reports as an anomaly), a message that was sent twice, and a history without any
-/// polled message.
+/// the message, and *unknown* otherwise. Also *unknown*: other acknowledged messages that were never polled,
+/// which Jepsen reports as `unseen`, a message that was sent twice, and a history without any polled message.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kafka;
 
 const NAME: &str = "kafka";
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 18] = [
+const ORDER: [&str; 19] = [
     "garbage-read",
     "inconsistent-offsets",
     "lost-write",
@@ -81,6 +82,7 @@ const ORDER: [&str; 18] = [
     "G1c-process",
     "G1c-realtime",
     "invented-offset",
+    "stuck-replica",
     "lost-commit",
     "unseen",
 ];
@@ -89,7 +91,7 @@ const ORDER: [&str; 18] = [
 #[derive(Debug, Default)]
 struct KafkaRecorder {
     transactions: Transactions,
-    has_fault: bool,
+    progress: Progress,
 }
 
 impl Recorder for KafkaRecorder {
@@ -98,10 +100,16 @@ impl Recorder for KafkaRecorder {
     }
 
     fn fault(&mut self) {
-        self.has_fault = true;
+        self.progress.fault();
+    }
+
+    fn invoke(&mut self, invoke: &Op) -> usize {
+        self.progress.invoke(invoke);
+        0
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {
+        self.progress.record(pair);
         self.transactions.add(pair).map_err(|reason| format!("op {}: {reason}", pair.invoke.index))
     }
 
@@ -110,17 +118,15 @@ impl Recorder for KafkaRecorder {
     }
 
     fn check(self: Box<Self>, archive: &dyn Archive, budget: &Budget<'_>) -> Result<Verdict, Undecided> {
-        let KafkaRecorder { transactions, has_fault } = *self;
+        let KafkaRecorder { transactions, progress } = *self;
         let logs = Logs::new(&transactions);
         budget.check(0, transactions.bytes())?;
         let mut findings = Findings::within(budget);
         logs.check_messages(&transactions, &mut findings);
         let skipped = offsets::check(&transactions, &logs, &mut findings, budget)?;
         offsets::check_commits(&transactions, &mut findings);
-        if !has_fault {
-            progress::check_commits(&transactions, &mut findings);
-            progress::check_polls(&transactions, &mut findings);
-        }
+        progress.check_commits(&mut findings);
+        progress.check_polls(&transactions, &logs.is_polled, &mut findings);
         let possibly_lost = logs.find_lost(&transactions, &skipped, &mut findings);
         cycles::find_cycles(&transactions, &mut findings, budget)?;
 

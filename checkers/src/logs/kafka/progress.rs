@@ -1,51 +1,157 @@
-//! Whether polls and commits have any effect.
+//! Whether each node shows all messages and commits in the end.
 //!
-//! Each reply may be stale, so these rules apply only if no reply ever shows an effect, up to the final reads
-//! of a run without faults.
+//! Any reply may be stale. But a final consumer of our workload repeats a request while its reply is behind,
+//! until the node has had its time to catch up. So these rules look only at its last replies.
 
-use rashomon_core::Kind;
+use std::collections::BTreeMap;
 
-use super::transactions::Transactions;
+use rashomon_core::history::Pair;
+use rashomon_core::{Kind, Op, Process, Value};
+
+use super::logs::log_finding;
+use super::transactions::{Transactions, offsets};
+use crate::anomalies::completed;
 use crate::recorder::Findings;
 
-/// Reports an acknowledged commit if no `assign` has ever returned an offset.
-pub(super) fn check_commits(transactions: &Transactions, findings: &mut Findings) {
-    let Some(assign) = transactions.final_assign else { return };
-    // The offset 0 also stands for no commit, and a later commit may go back to it.
-    let lasting = transactions.last_commits.iter().find(|(key, (commit, end))| {
-        *end < assign && transactions.zero_commits.get(key).is_none_or(|zero| zero < commit)
-    });
-    if let Some((_, &(commit, _))) = lasting
-        && transactions.listed.iter().all(|(_, offset, ..)| *offset == 0)
-    {
-        findings.report("lost-commit", &[commit, assign], || {
-            format!(
-                "a commit (op {commit}) was acknowledged, but no committed offset was ever listed, not even \
-                 at the end (op {assign})"
-            )
-        });
-    }
+/// What the final consumers should have seen, and what they saw.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The last commit of each log, unless a fault may have undone it, or another commit overlapped it.
+    commits: BTreeMap<String, Offset>,
+    /// For each log the event up to which a commit may have taken effect.
+    committing_until: BTreeMap<String, u64>,
+    /// The first invocation after the last event of the nemesis.
+    calm_from: Option<u64>,
+    /// For each final consumer and log, the committed offset in the last reply.
+    listed: BTreeMap<(Process, String), Offset>,
+    /// For each final consumer and log, where the last poll began, if it was empty.
+    ends: BTreeMap<(Process, String), Offset>,
 }
 
-/// Reports an acknowledged message if no poll has ever returned a message.
-pub(super) fn check_polls(transactions: &Transactions, findings: &mut Findings) {
-    let Some(assign) = transactions.final_assign else { return };
-    if (0..transactions.list.len()).any(|number| !transactions.polls(number).is_empty()) {
-        return;
+/// An offset, and the indices of the events of the operation that has it.
+#[derive(Clone, Copy, Debug)]
+struct Offset {
+    offset: u64,
+    call: u64,
+    end: u64,
+}
+
+impl Progress {
+    pub(super) fn fault(&mut self) {
+        self.commits.clear();
+        self.calm_from = None;
     }
-    let mut succeeded = transactions.list.iter().enumerate().filter(|(_, one)| one.outcome == Kind::Ok);
-    let send = succeeded.find(|(number, _)| !transactions.sends(*number).is_empty());
-    let poll = succeeded.rfind(|(number, _)| transactions.sends(*number).is_empty());
-    if let (Some((_, send)), Some((_, poll))) = (send, poll)
-        && u64::from(send.end) < assign
-        && assign < u64::from(poll.call)
-    {
-        findings.report("lost-write", &[send.call.into(), poll.call.into()], || {
-            format!(
-                "a send (op {}) was acknowledged, but no poll ever returned a message, not even at the end \
-                 (op {})",
-                send.call, poll.call
-            )
-        });
+
+    pub(super) fn invoke(&mut self, invoke: &Op) {
+        self.calm_from.get_or_insert(invoke.index);
+    }
+
+    pub(super) fn record(&mut self, pair: &Pair<'_>) {
+        let Op { f, process, value, index, .. } = pair.invoke;
+        let at = |offset| Offset { offset, call: *index, end: completed(pair) };
+        let result = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| &op.value);
+        match (f.as_str(), result) {
+            ("commit", _) if pair.outcome() != Kind::Fail => {
+                for (key, offset) in offsets(value) {
+                    self.add_commit(key, at(offset), result.is_some());
+                }
+            }
+            // Only the workload `kafka` returns offsets, and it seeks to the beginning only at the end.
+            ("assign", Some(result))
+                if value["seek-to-beginning"] == true && result["offsets"].is_object() =>
+            {
+                for key in value["keys"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+                    let offset = result["offsets"][key].as_u64().unwrap_or_default();
+                    self.listed.insert((*process, key.to_owned()), at(offset));
+                }
+            }
+            ("poll", Some(result)) => {
+                let is_empty = offsets(&value[0][2]).all(|(key, _)| result[0][1][key].get(0).is_none());
+                for (key, offset) in offsets(&value[0][2]) {
+                    let log = (*process, key.to_owned());
+                    if is_empty && self.listed.contains_key(&log) {
+                        self.ends.insert(log, at(offset));
+                    } else {
+                        self.ends.remove(&log);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_commit(&mut self, key: &str, commit: Offset, is_ok: bool) {
+        let until = self.committing_until.entry(key.to_owned()).or_default();
+        let is_alone = *until <= commit.call;
+        *until = if is_ok { commit.end.max(*until) } else { u64::MAX };
+        if is_ok && is_alone && self.calm_from.is_some_and(|calm| calm <= commit.call) {
+            self.commits.insert(key.to_owned(), commit);
+        } else {
+            self.commits.remove(key);
+        }
+    }
+
+    /// Reports each log whose last commit a final consumer did not get. A higher offset is allowed, since a
+    /// system may ignore a commit that goes back.
+    pub(super) fn check_commits(&self, findings: &mut Findings) {
+        for ((_, key), listed) in &self.listed {
+            let Some(commit) = self.commits.get(key) else { continue };
+            if commit.end < listed.call && listed.offset < commit.offset {
+                findings.report("lost-commit", &[commit.call, listed.call], || {
+                    format!(
+                        "the offset {} of {key} was committed last (op {}), and no fault followed, but the \
+                         committed offset is {} in the end (op {})",
+                        commit.offset, commit.call, listed.offset, listed.call
+                    )
+                });
+            }
+        }
+    }
+
+    /// Reports the first acknowledged message of each log that a final consumer did not reach.
+    pub(super) fn check_polls(
+        &self,
+        transactions: &Transactions,
+        is_polled: &[bool],
+        findings: &mut Findings,
+    ) {
+        if self.ends.is_empty() {
+            return;
+        }
+        let mut sent = BTreeMap::new();
+        for (number, _) in (0..).zip(&transactions.list).filter(|(_, one)| one.outcome == Kind::Ok) {
+            for entry in transactions.sends(number as usize).iter().filter(|entry| entry.has_offset()) {
+                sent.insert((transactions.key_name(entry.key), entry.offset), (*entry, number));
+            }
+        }
+        for ((_, key), end) in &self.ends {
+            let mut missing = sent.range((key.as_str(), end.offset)..=(key.as_str(), u64::MAX));
+            let Some((_, &(entry, number))) = missing.next() else { continue };
+            let send = transactions.list[number as usize];
+            if end.call < send.end.into() {
+                continue;
+            }
+            let is_elsewhere =
+                self.ends.iter().any(|((_, log), end)| log == key && end.offset > entry.offset);
+            let (name, others) = match (is_elsewhere, is_polled[entry.message as usize]) {
+                (true, _) => ("stuck-replica", "another node has it"),
+                (false, true) => ("lost-write", "an earlier poll had returned it"),
+                (false, false) => ("unseen", "no poll ever has"),
+            };
+            findings.add(name, || {
+                let because = format!(
+                    "{} has the offset {} of {key} (op {}), but the last poll from the offset {} on (op {}) did \
+                     not return it; {others}",
+                    transactions.message(entry.message),
+                    entry.offset,
+                    send.call,
+                    end.offset,
+                    end.call
+                );
+                let mut finding = log_finding(transactions, entry.key, because, [number]);
+                finding.calls.push(end.call as u32);
+                finding
+            });
+        }
     }
 }

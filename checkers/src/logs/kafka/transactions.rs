@@ -39,7 +39,7 @@ fn parts(micro_op: &Value) -> Option<(&str, &[Value])> {
 }
 
 /// The keys of an object with their offsets.
-fn offsets(value: &Value) -> impl Iterator<Item = (&str, u64)> {
+pub(super) fn offsets(value: &Value) -> impl Iterator<Item = (&str, u64)> {
     value.as_object().into_iter().flatten().filter_map(|(key, offset)| Some((key.as_str(), offset.as_u64()?)))
 }
 
@@ -96,12 +96,6 @@ pub(super) struct Transactions {
     pub(super) commits: BTreeMap<(u32, u64), u32>,
     /// The committed offsets that assignments returned: key, offset, invocation and completion.
     pub(super) listed: Vec<(u32, u64, u32, u32)>,
-    /// For each key the last successful commit of an offset above 0: its invocation and completion.
-    pub(super) last_commits: BTreeMap<u32, (u64, u64)>,
-    /// For each key the event up to which a commit may have stored the offset 0.
-    pub(super) zero_commits: BTreeMap<u32, u64>,
-    /// The invocation of the last `assign` that began the final polls of our workload.
-    pub(super) final_assign: Option<u64>,
     numbers: FxHashMap<(u32, ValueId), u32>,
     keys: KeyTable,
     values: ValueTable,
@@ -115,25 +109,13 @@ impl Transactions {
             "assign" | "subscribe" if pair.outcome() == Kind::Ok => self.add_assignment(pair),
             "commit" if pair.outcome() != Kind::Fail => {
                 for (key, offset) in offsets(&pair.invoke.value) {
-                    let key = self.keys.number(key);
-                    self.add_commit(key, offset, pair);
+                    let first = self.commits.entry((self.keys.number(key), offset)).or_insert(NONE);
+                    *first = (pair.invoke.index as u32).min(*first);
                 }
                 Ok(())
             }
             "assign" | "subscribe" | "commit" | "crash" | "debug-topic-partitions" => Ok(()),
             other => Err(format!("logs have no operation `{other}`")),
-        }
-    }
-
-    fn add_commit(&mut self, key: u32, offset: u64, pair: &Pair<'_>) {
-        let first = self.commits.entry((key, offset)).or_insert(NONE);
-        *first = (pair.invoke.index as u32).min(*first);
-        let end = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| op.index);
-        if offset == 0 {
-            let until = self.zero_commits.entry(key).or_default();
-            *until = end.unwrap_or(u64::MAX).max(*until);
-        } else if let Some(end) = end {
-            self.last_commits.insert(key, (pair.invoke.index, end));
         }
     }
 
@@ -159,13 +141,8 @@ impl Transactions {
             from_beginning: value.get("seek-to-beginning").is_some(),
             is_in_group: pair.invoke.f == "subscribe",
         };
-        let is_from_beginning = assignment.from_beginning;
         self.assignments.push(assignment);
         if let Some(completion) = pair.completion {
-            // Only the workload `kafka` returns offsets, and it seeks to the beginning only at the end.
-            if is_from_beginning && completion.value["offsets"].is_object() {
-                self.final_assign = Some(pair.invoke.index);
-            }
             for (key, offset) in offsets(&completion.value["offsets"]) {
                 self.listed.push((
                     self.keys.number(key),

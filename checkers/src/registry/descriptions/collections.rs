@@ -85,7 +85,7 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         indeterminate: "the element of an `enqueue` or `ack` may be missing. A final `receive` may have \
             hidden one element, which the verdict counts as unaccounted for. An earlier `receive` explains \
             no loss.",
-        anomalies: "as for `total-queue`. Elements are also stuck if no `ack` removes any.",
+        anomalies: "as for `total-queue`. Elements are also stuck if no `ack` removes any, or ten final ones fail to.",
         source: "at-least-once delivery, as with the visibility timeout of Amazon SQS.",
     },
     Description {

@@ -21,8 +21,9 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             have taken any message, so a loss is certain only where a consumer skipped the message.",
         anomalies: "inconsistent-offsets, duplicate, lost-write, garbage-read, G1a, precommitted-read, \
             poll-skip, nonmonotonic-poll, nonmonotonic-send, G1c, G1c-process, G1c-realtime, \
-            invented-offset, lost-commit. The prefix `int-` marks a skip or a wrong order within one \
-            operation. If no poll has returned some acknowledged message, the verdict is unknown.",
+            invented-offset, stuck-replica, lost-commit, unseen. The prefix `int-` marks a skip or a wrong \
+            order within one operation. Without our final polls, an unseen message makes the verdict \
+            unknown.",
         source: "Jepsen's and Maelstrom's `kafka`.",
     },
     Description {

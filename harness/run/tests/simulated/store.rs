@@ -1,7 +1,7 @@
 //! The workloads that no reference system serves, each against a small server: whatever the faults, a correct
 //! one is valid, and a server that answers before its record is on disk is found out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -28,6 +28,19 @@ const EARLY_ANSWER: BugInfo = BugInfo {
     anomaly: "lost writes",
     found_in: FoundIn::Live,
     plan: None,
+};
+
+const VOLATILE_RELEASE: BugInfo =
+    BugInfo { name: "volatile-release", summary: "does not store releases", ..EARLY_ANSWER };
+const FIRST_COMMIT: BugInfo =
+    BugInfo { name: "first-commit", summary: "ignores commits once it has one", ..EARLY_ANSWER };
+const LOST_ACKS: BugInfo =
+    BugInfo { name: "lost-acks", summary: "ignores all acks of some elements", ..EARLY_ANSWER };
+/// A correct variant.
+const ONE_AT_A_TIME: BugInfo = BugInfo {
+    name: "one-at-a-time",
+    summary: "delivers only the first element, and ignores the first ack of some",
+    ..EARLY_ANSWER
 };
 
 impl Protocol for Store {
@@ -61,7 +74,7 @@ impl System for Store {
                 "unique-ids",
             ],
             settle: 2 * VISIBILITY_TIMEOUT,
-            bugs: &[EARLY_ANSWER],
+            bugs: &[EARLY_ANSWER, VOLATILE_RELEASE, FIRST_COMMIT, LOST_ACKS, ONE_AT_A_TIME],
             ..SystemInfo::DEFAULT
         }
     }
@@ -69,7 +82,8 @@ impl System for Store {
     fn boot(_: &Setup, records: Vec<Body>) -> Result<Box<dyn Node<Self>>, BootError> {
         let mut state = State::default();
         for record in records {
-            state.apply(&record, Time::ZERO).expect("it was applied before");
+            // Only an acquire can fail now, if the release before it was not stored.
+            drop(state.apply(&record, Time::ZERO));
         }
         Ok(Box::new(state))
     }
@@ -85,6 +99,8 @@ pub(crate) struct State {
     last: u64,
     /// Until when each received element is hidden.
     hidden: BTreeMap<String, Time>,
+    /// The elements that have had an `ack`.
+    acked: BTreeSet<u64>,
     /// The changes that a watch shows. The first has revision 1.
     changes: Vec<Value>,
 }
@@ -93,11 +109,16 @@ impl Node<Store> for State {
     fn on_message(&mut self, _: NodeId, (): (), _: &mut Context<'_, Store>) {}
 
     fn on_request(&mut self, ticket: Ticket, request: Body, cx: &mut Context<'_, Store>) {
+        if let Some(reply) = self.reply_without_effect(&request, cx) {
+            return cx.reply(ticket, reply);
+        }
         let reply = match self.apply(&request, cx.now()) {
             Ok(reply) => reply,
             Err(error) => return cx.refuse(ticket, error),
         };
-        if cx.has(EARLY_ANSWER) {
+        if cx.has(VOLATILE_RELEASE) && request["type"] == "release" {
+            cx.reply(ticket, reply);
+        } else if cx.has(EARLY_ANSWER) {
             cx.reply(ticket, reply);
             cx.persist(request);
         } else {
@@ -108,6 +129,25 @@ impl Node<Store> for State {
 }
 
 impl State {
+    /// The reply to a request that a variant of the store ignores.
+    fn reply_without_effect(&mut self, request: &Body, cx: &mut Context<'_, Store>) -> Option<Value> {
+        let kind = request["type"].as_str()?;
+        let is_ignored = match kind {
+            "commit_offsets" => cx.has(FIRST_COMMIT) && !self.committed.is_empty(),
+            "ack" => {
+                let element = request["value"].as_u64()?;
+                let is_first = self.acked.insert(element);
+                element % 40 == 0 && (cx.has(LOST_ACKS) || cx.has(ONE_AT_A_TIME) && is_first)
+            }
+            "receive" if cx.has(ONE_AT_A_TIME) => {
+                let first = self.value(request).get(0)?.to_string();
+                self.hidden.get(&first).is_some_and(|end| *end > cx.now())
+            }
+            _ => false,
+        };
+        is_ignored.then(|| json!({"type": format!("{kind}_ok"), "value": null}))
+    }
+
     /// The value under the key that a request names.
     fn value(&mut self, request: &Body) -> &mut Value {
         self.values.entry(request["key"].to_string()).or_default()
@@ -282,5 +322,23 @@ fn lost_writes_are_found_by_every_workload() {
         }
         let is_found = |seed| verdict(workload, r#"["early-answer"]"#, seed).valid == Validity::Invalid;
         assert!((0..10).any(is_found), "{workload}: no lost write was found");
+    }
+}
+
+#[test]
+fn the_final_requests_show_whether_locks_are_free_and_queues_are_empty() {
+    crate::register_systems();
+    for seed in 0..3 {
+        for (workload, bug, anomaly) in [
+            ("mutex", "volatile-release", "unreadable"),
+            ("kafka", "first-commit", "lost-commit"),
+            ("ack-queue", "lost-acks", "stuck-element"),
+        ] {
+            let verdict = verdict(workload, &format!("[{bug:?}]"), seed);
+            let mut anomalies = verdict.checkers.iter().flat_map(|checker| &checker.anomalies);
+            assert!(anomalies.any(|one| one.name == anomaly), "{bug}, seed {seed}: {}", verdict.summary);
+        }
+        let verdict = verdict("ack-queue", r#"["one-at-a-time"]"#, seed);
+        assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {}", verdict.summary);
     }
 }

@@ -119,8 +119,8 @@ impl<'h> Witnesses<'h> {
         if is_exact || op.f != cited.f && !is_register {
             None
         } else if anomaly.name == "lost-element" {
-            // The checker cites the last read that has the element.
-            Some(true)
+            // The checker cites the last read that has the element. A queue with acks may only hide it.
+            (op.f == "read" || op.f == "dequeue" && op.value.is_null()).then_some(true)
         } else if is_register || cited.key.is_some() && !anomaly.name.starts_with("lost") {
             let seen = if cited.f == "cas" { &call.value[0] } else { &cited.value };
             Some(op.f == "read" && op.value == *seen)

@@ -50,16 +50,17 @@ impl Interpreter<'_> {
 
     /// Stops waiting for the backlog if the only server has forgotten a record that it had shown. New work may
     /// wait in a queue for long, but this record does not.
-    pub(super) fn check_for_vanished_record(&mut self) {
-        let Some(missing) = self.clients.backlog().and_then(Backlog::take_vanished) else { return };
-        let Some(calm) = self.faults.quiet_since() else { return };
-        if self.reporter.never_lags()
+    pub(super) fn gives_up_on_vanished_record(&mut self) -> bool {
+        let Some(missing) = self.clients.backlog().and_then(Backlog::take_vanished) else { return false };
+        let Some(calm) = self.faults.quiet_since() else { return false };
+        let gives_up = self.reporter.never_lags()
             && self.reporter.clock.active(missing.start.max(calm)..missing.end.max(calm)) >= RELOAD_TIME
-            && !self.may_know_loss()
-        {
+            && !self.may_know_loss();
+        if gives_up {
             self.recovery.abandon_backlog(&mut self.clients);
             self.end_trials_for_missing_work();
         }
+        gives_up
     }
 
     /// Whether a `[[known]]` entry may accept missing work.

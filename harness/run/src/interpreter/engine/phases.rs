@@ -285,7 +285,7 @@ impl Interpreter<'_> {
         self.reporter.enter(Phase::FinalReads);
         self.close()?;
         let first = self.history.next_index();
-        let reads = health::final_reads(self, down);
+        let reads = self.read_in_rounds(down);
         if reads.is_ok() {
             self.reporter.record.final_reads = first..self.history.next_index();
             self.reporter.record.lacks_final_reads = false;
@@ -295,6 +295,23 @@ impl Interpreter<'_> {
             }
         }
         Ok(reads)
+    }
+
+    /// Does the final reads, and the further rounds that the workload asks for. Returns how many succeeded.
+    fn read_in_rounds(&mut self, down: &[NodeId]) -> Step<usize> {
+        let mut done = health::final_reads(self, down)?;
+        loop {
+            let reads = self.clients.workload_mut().more_final_reads();
+            if reads.is_empty() {
+                return Ok(done);
+            }
+            // The verdict is invalid anyway, and a round may take as long as the recovery timeout.
+            if self.reporter.observer.has_violation() {
+                return Err(Halt::Reported);
+            }
+            self.wait(self.plan.system.settle)?;
+            done += health::read_all(self, reads, 1, down)?;
+        }
     }
 
     /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may

@@ -112,7 +112,9 @@ impl Interpreter<'_> {
 
     fn complete_check(&mut self) -> Step<bool> {
         while self.check_nodes().is_ok() {
-            self.check_for_vanished_record();
+            if self.gives_up_on_vanished_record() {
+                return Ok(false);
+            }
             match self.recovery.advance_check(self.now(), &self.baseline, &mut self.clients) {
                 CheckStep::Next(commands) => self.execute(commands)?,
                 CheckStep::Passed => return Ok(true),

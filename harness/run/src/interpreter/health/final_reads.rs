@@ -57,7 +57,18 @@ struct Reader {
 /// Reads every key through every node that serves it and was not `killed`, with new processes. Returns how
 /// many reads succeeded.
 pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<usize> {
-    let mut readers = readers(run, killed);
+    let reads = run.workload().final_reads();
+    read_all(run, reads, run.plan().system.recovery.passes, killed)
+}
+
+/// Like [`final_reads()`], with these `reads`, each of which is done `passes` times.
+pub(crate) fn read_all(
+    run: &mut Interpreter<'_>,
+    reads: Vec<Invocation>,
+    passes: usize,
+    killed: &[NodeId],
+) -> Step<usize> {
+    let mut readers = readers(run, reads, passes, killed);
     let max_readers = run.plan().concurrency.max(1);
     let mut throttles = BTreeMap::new();
     if run.policy().throttles_final_reads {
@@ -68,8 +79,7 @@ pub(crate) fn final_reads(run: &mut Interpreter<'_>, killed: &[NodeId]) -> Step<
     let mut done = 0;
     let mut last_done = start;
     let mut rested = Time::ZERO;
-    let passes = run.plan().system.recovery.passes as u64;
-    let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.record().totals.ops * passes;
+    let fast_steps = MIN_FAST_STEPS + STEPS_PER_OPERATION * run.record().totals.ops * passes as u64;
     let mut steps = BTreeMap::<NodeId, u64>::new();
     loop {
         let now = run.now();
@@ -189,14 +199,16 @@ fn send_due_reads(
 
 /// How many final reads the run would need if it ended now.
 pub(crate) fn count_final_reads(run: &Interpreter<'_>) -> usize {
-    reads_by_node(run).values().map(Vec::len).sum::<usize>() * run.plan().system.recovery.passes
+    let by_node = reads_by_node(run, run.workload().final_reads());
+    by_node.values().map(Vec::len).sum::<usize>() * run.plan().system.recovery.passes
 }
 
 /// The final reads of each node that serves some.
-fn reads_by_node(run: &Interpreter<'_>) -> BTreeMap<NodeId, Vec<Invocation>> {
+fn reads_by_node(run: &Interpreter<'_>, reads: Vec<Invocation>) -> BTreeMap<NodeId, Vec<Invocation>> {
     let mut by_node = BTreeMap::<_, Vec<_>>::new();
-    for read in run.workload().final_reads() {
-        for node in serving(run.roles(), &run.workload().request(&read).body).iter().copied() {
+    for read in reads {
+        let servers = serving(run.roles(), &run.workload().request(&read).body);
+        for node in servers.iter().copied().filter(|node| read.node.is_none_or(|named| named == *node)) {
             by_node.entry(node).or_default().push(read.clone());
         }
     }
@@ -204,9 +216,14 @@ fn reads_by_node(run: &Interpreter<'_>) -> BTreeMap<NodeId, Vec<Invocation>> {
 }
 
 /// Creates the readers, keyed by thread. A program gets about as many as the plan had clients at most.
-fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Reader> {
+fn readers(
+    run: &mut Interpreter<'_>,
+    reads: Vec<Invocation>,
+    passes: usize,
+    killed: &[NodeId],
+) -> BTreeMap<usize, Reader> {
     let plan = run.plan();
-    let mut by_node = reads_by_node(run);
+    let mut by_node = reads_by_node(run, reads);
     by_node.retain(|node, _| !killed.contains(node));
     let max_clients =
         if run.policy().throttles_final_reads { plan.concurrency / by_node.len().max(1) } else { 1 };
@@ -216,12 +233,13 @@ fn readers(run: &mut Interpreter<'_>, killed: &[NodeId]) -> BTreeMap<usize, Read
     // With very many keys, reads continue long after the recovery timeout. A single key may still need a
     // failover then, so failures must last half a timeout to count.
     let limits = Limits { min_failure: timeout / 2, ..Limits::new(timeout) };
-    let optional_passes = if by_node.len() == 1 { plan.system.recovery.passes - 1 } else { 0 };
+    let optional_passes = if by_node.len() == 1 { passes - 1 } else { 0 };
     for (node, reads) in by_node {
         let clients = (reads.len() / READS_PER_CLIENT).min(max_clients).max(1);
         for share in reads.chunks(reads.len().div_ceil(clients)) {
-            let left = vec![share; plan.system.recovery.passes].concat().into();
-            let fallback = run.baseline().fallback(node);
+            let left = vec![share; passes].concat().into();
+            let fallback =
+                if share[0].node.is_some() { Fallback::Always } else { run.baseline().fallback(node) };
             let mut timeline = Timeline::new(run.calm_from(), limits);
             timeline.require(Signal::FinalReads(node), Tally::default());
             readers.insert(
@@ -254,15 +272,18 @@ fn advance(
 ) -> bool {
     let now = run.now();
     let is_ok = op.kind == Kind::Ok;
-    if is_ok && run.workload().is_behind(&op) && Phase::of(&open.invocation.value) != Phase::Final {
+    let is_final = Phase::of(&open.invocation.value) == Phase::Final;
+    if is_ok && !is_final && run.workload().is_behind(&open.invocation, &op) {
         let is_late = run.elapsed(*reader.behind.get_or_insert(now)) >= run.catch_up_time();
-        if is_late {
-            reader.left[0].value = Phase::Final.into();
+        if !is_late || open.invocation.value.is_null() {
+            if is_late {
+                reader.left[0].value = Phase::Final.into();
+            }
+            reader.last_ok = now;
+            reader.failed = None;
+            reader.due = Some(if is_late { now } else { now + RETRY });
+            return false;
         }
-        reader.last_ok = now;
-        reader.failed = None;
-        reader.due = Some(if is_late { now } else { now + RETRY });
-        return false;
     }
     reader.behind.take_if(|since| is_ok && run.elapsed(*since) < run.catch_up_time());
     // A program may answer with an error for a key that it has never stored.

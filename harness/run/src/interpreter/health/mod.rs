@@ -19,7 +19,7 @@ use rashomon_verdict::Failure;
 
 use crate::interpreter::{Interpreter, Load, Report, Step, TICK, names};
 pub(super) use evidence::{evidence, of_operation, outage_evidence, request_line};
-pub(super) use final_reads::{count_final_reads, final_reads};
+pub(super) use final_reads::{count_final_reads, final_reads, read_all};
 pub(super) use old_data::check_empty;
 pub(super) use warm_up::{await_first_read, await_first_write, learn_fallbacks};
 pub(super) use writes::await_write;
