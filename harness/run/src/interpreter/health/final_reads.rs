@@ -130,8 +130,12 @@ pub(crate) fn read_all(
     run.drain(&mut ())?;
     let missing: usize = readers.values().map(|reader| reader.left.len()).sum();
     let missing_text = format!("{missing} of {} final reads are missing", done + missing);
-    for reader in readers.into_values() {
-        let Some(op) = &reader.failed else { continue };
+    for mut reader in readers.into_values() {
+        // If the time has run out, a read may have failed just once.
+        let Some(op) = reader.failed.as_ref().filter(|_| has_missed_deadline(run, &mut reader.timeline))
+        else {
+            continue;
+        };
         let waited = run.stalls().active(reader.last_ok..op.time);
         let home = reader.home;
         let symptom = format!(
