@@ -14,11 +14,13 @@ mod html;
 mod text;
 
 pub use html::{index, report};
+pub use model::baseline::{Baseline, Change};
 pub use model::blame::Blame;
 pub use model::findings::{EntryInfo, FindingGroup, RunFinding, Status};
 pub use model::points::{PointCoverage, Tries};
 pub use model::shard::Shard;
 pub use model::suite::{Case, SearchSpace, Suite};
+pub use model::systems::SuiteSystem;
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{
     Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenBehaviour, ToleratedFailure, Totals,

@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_core::FabricKind;
 use rashomon_plan::{Environment, Plan};
-use rashomon_results::{Note, NoteKind, RunInfo, Status, Suite};
+use rashomon_results::{Case, Note, NoteKind, RunInfo, Status, Suite};
 use rashomon_run::progress::{NoObserver, Observer};
 use rashomon_run::{FinishedRun, RunError, Settings, TimeBudget};
 use rashomon_search::side_by_side;
@@ -18,11 +18,14 @@ use crate::exit::CommandError;
 use crate::kubernetes::REPEAT_WITH;
 use crate::output::flags::OutputArguments;
 
+#[derive(Clone)]
 pub(crate) struct Driver {
     /// The settings that all runs share.
     pub(crate) shared: Settings,
     /// The first Ctrl-C sets this flag, so that runs shut down cleanly. The second one ends the program.
     pub(crate) interrupted: Arc<AtomicBool>,
+    /// The flags of the [parts](Driver::part), which Ctrl-C sets too.
+    parts: Arc<Mutex<Vec<Arc<AtomicBool>>>>,
     environment: Environment,
     system_version: Option<String>,
     jobs: usize,
@@ -52,9 +55,14 @@ impl Driver {
         }
         let interrupted = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&interrupted);
+        let parts: Arc<Mutex<Vec<Arc<AtomicBool>>>> = Arc::default();
+        let flags_of_parts = Arc::clone(&parts);
         ctrlc::set_handler(move || {
             if flag.swap(true, Ordering::Relaxed) {
                 std::process::exit(255);
+            }
+            for flag in flags_of_parts.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+                flag.store(true, Ordering::Relaxed);
             }
         })
         .map_err(|error| CommandError::harness(&error))?;
@@ -68,6 +76,7 @@ impl Driver {
         Ok(Driver {
             shared,
             interrupted,
+            parts,
             environment,
             system_version: None,
             jobs: 1,
@@ -82,8 +91,25 @@ impl Driver {
         plan: &Plan,
         output: &OutputArguments,
     ) -> Result<Driver, CommandError> {
-        let driver = Driver::start(environment, [plan], &output.out)?;
+        Driver::for_plans(environment, [plan], output)
+    }
+
+    /// Like [`Driver::for_plan`], with a plan of each system.
+    pub(crate) fn for_plans<'a>(
+        environment: Environment,
+        plans: impl IntoIterator<Item = &'a Plan>,
+        output: &OutputArguments,
+    ) -> Result<Driver, CommandError> {
+        let driver = Driver::start(environment, plans, &output.out)?;
         Ok(Driver { system_version: output.system_version.clone(), ..driver })
+    }
+
+    /// A driver for a part of the work. That part can interrupt its own runs without ending the others.
+    pub(crate) fn part(&self, budget: TimeBudget, jobs: usize) -> Driver {
+        let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        let interrupted = Arc::new(AtomicBool::new(self.is_interrupted()));
+        parts.push(Arc::clone(&interrupted));
+        Driver { shared: Settings { budget, ..self.shared.clone() }, interrupted, jobs, ..self.clone() }
     }
 
     /// Allows this many runs at a time, unless all runs use the same cluster.
@@ -147,6 +173,13 @@ impl Driver {
                 rashomon_run::live(plan, settings, observer, &self.interrupted)
             }
         }
+    }
+
+    /// The case of a run whose system did not start.
+    pub(crate) fn not_started(&self, name: &str, plan: &Plan, command: &str, reason: String) -> Case {
+        let mut case = Case::new(name, &rashomon_run::not_run(plan, reason));
+        case.info.command = Some(self.repeating(plan, command));
+        case
     }
 
     /// Calls [`side_by_side`] with the jobs of this command. No item starts after Ctrl-C.

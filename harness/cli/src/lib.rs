@@ -38,6 +38,8 @@ pub mod functions;
 mod input;
 #[cfg(feature = "cli")]
 mod kubernetes;
+#[cfg(feature = "cli")]
+mod selection;
 
 pub use rashomon_plan::registry::Extensions;
 pub use rashomon_search::testing::{

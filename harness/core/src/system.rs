@@ -71,6 +71,9 @@ pub struct AllowedBehaviour {
 pub struct KnownFlaw {
     /// A description of the flaw.
     pub summary: &'static str,
+    /// The names of the anomalies and invariants by which the flaw shows. A suite of several systems expects
+    /// these, and no others.
+    pub anomalies: &'static [&'static str],
     /// A plan, in TOML or JSON, that triggers the flaw, if the default plan does not.
     #[serde(skip)]
     pub plan: Option<&'static str>,

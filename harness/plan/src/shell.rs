@@ -11,10 +11,10 @@ impl Plan {
         Plan { scenarios: Vec::new(), measure: None, keys: None, both_sides: false, ..self }
     }
 
-    fn capabilities(&self) -> Capabilities {
+    fn capabilities(&self, environment: Environment) -> Capabilities {
         Capabilities::of(
             &self.system,
-            Environment::Processes,
+            environment,
             self.fabric,
             self.system.kind.is_program().then_some(self.disk),
         )
@@ -22,8 +22,13 @@ impl Plan {
 
     /// The kinds of fault that the plan could have against real processes.
     pub fn possible_kinds(&self) -> Vec<FaultKind> {
+        self.possible_kinds_in(Environment::Processes)
+    }
+
+    /// The kinds of fault that the plan could have in this environment.
+    pub fn possible_kinds_in(&self, environment: Environment) -> Vec<FaultKind> {
         let custom = self.system.kind.external().map(ExternalProgram::custom_faults).unwrap_or_default();
-        let world = self.capabilities();
+        let world = self.capabilities(environment);
         let kinds = custom.into_iter().chain(FaultKind::builtin());
         kinds
             .filter(|kind| check::kind_fits(*kind, false, &self.system, self.nodes, &world).is_ok())
@@ -32,7 +37,7 @@ impl Plan {
 
     /// Validates a typed fault by the same rules as a step of a script.
     pub fn check_fault(&self, fault: &Fault, point: Option<&Point>) -> Result<(), String> {
-        let world = &self.capabilities();
+        let world = &self.capabilities(Environment::Processes);
         check::fault_fits(fault, &self.system, self.nodes, world)?;
         point
             .map_or(Ok(()), |point| super::points::fits(point, fault.kind(), &self.system, self.nodes, world))

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rashomon_core::{Cause, Class, FaultId, Validity};
+use rashomon_core::{Anomaly, Cause, Class, FaultId, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::model::assertions;
@@ -75,6 +75,9 @@ pub struct RunFinding {
     pub signature: String,
     /// The title without a fault. Runs with the same symptom have the same finding.
     pub symptom: String,
+    /// The checker and the name of the anomaly, if the symptom also has details that vary with the seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<String>,
     /// One sentence that names the faults that may have caused the first failure, and then that failure.
     pub sentence: String,
     /// The first failure without the faults before it, for the result line of its trial. It is not
@@ -117,6 +120,11 @@ impl RunFinding {
         }
     }
 
+    /// The text by which a later suite recognizes the finding.
+    pub fn key(&self) -> &str {
+        self.anomaly.as_deref().unwrap_or(&self.symptom)
+    }
+
     /// Whether the sentence names this fault.
     pub fn names(&self, fault: FaultId) -> bool {
         self.blame.as_ref().is_some_and(|blame| blame.named().contains(&fault))
@@ -155,21 +163,59 @@ impl RunFinding {
         let invariants =
             verdict.checkers.iter().filter(|row| ["invariants", assertions::CHECK].contains(&&*row.checker));
         let row = invariants.chain(&verdict.checkers).find(|row| !row.anomalies.is_empty())?;
-        let (checker, anomaly) = (&row.checker, &row.anomalies[0]);
-        let signature = match anomaly.events.len() {
+        Some(RunFinding::of_anomaly(verdict, row, &row.anomalies[0]))
+    }
+
+    fn of_anomaly(verdict: &RunVerdict, row: &Verdict, anomaly: &Anomaly) -> RunFinding {
+        let checker = &row.checker;
+        let name = format!("{checker}: {}", anomaly.name);
+        let (signature, name) = match anomaly.events.len() {
             // Nodes crash for many reasons, so include the reason.
-            _ if row.class == Class::Crash => format!("{checker}: {}", pattern(&anomaly.because)),
-            0 => format!("{checker}: {}", anomaly.name),
-            events => format!("{checker}: {} of {events} events", anomaly.name),
+            _ if row.class == Class::Crash => (format!("{checker}: {}", pattern(&anomaly.because)), None),
+            0 => (name, None),
+            events => (format!("{name} of {events} events"), Some(name)),
         };
-        Some(RunFinding {
+        RunFinding {
             symptom: signature.clone(),
             signature,
+            anomaly: name,
             sentence: crate::headline(anomaly),
             checkers: [checker.clone()].into(),
             events: anomaly.events.iter().max().copied().unwrap_or(verdict.totals.ops),
             ..RunFinding::default()
-        })
+        }
+    }
+}
+
+impl RunVerdict {
+    /// Accepts the `expected` anomalies of a system that fails by design. Any other keeps the run invalid.
+    #[must_use]
+    pub fn expecting(mut self, expected: &[&str]) -> RunVerdict {
+        let Some(flaw) = self.info.flaw.as_ref().filter(|_| self.status == Status::Invalid) else {
+            return self;
+        };
+        let system = self.info.system.as_deref().unwrap_or_default();
+        let signature = format!("{system} fails by design");
+        let place = format!("see `rashomon list systems {system}`");
+        let entry = EntryInfo { place, signature: signature.clone(), reason: flaw.clone() };
+        let mut findings = Vec::new();
+        let mut accepted: Option<RunFinding> = None;
+        for row in self.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
+            if let Some(anomaly) = row.anomalies.iter().find(|anomaly| !expected.contains(&&*anomaly.name)) {
+                findings.push(RunFinding::of_anomaly(&self, row, anomaly));
+            } else if let Some(anomaly) = row.anomalies.first() {
+                let finding = accepted.get_or_insert_with(|| RunFinding {
+                    signature: signature.clone(),
+                    symptom: signature.clone(),
+                    known: Some(entry.clone()),
+                    ..RunFinding::of_anomaly(&self, row, anomaly)
+                });
+                finding.checkers.insert(row.checker.clone());
+            }
+        }
+        findings.extend(accepted);
+        self.findings = findings;
+        self.concluded()
     }
 }
 
@@ -220,6 +266,11 @@ impl<'a> FindingGroup<'a> {
         groups
     }
 
+    /// Whether this is the documented failure of a system that fails by design.
+    pub fn is_expected(&self) -> bool {
+        self.finding.known.is_some() && self.cases[0].info.flaw.is_some()
+    }
+
     /// How often the finding occurred: `2 of 9 runs`.
     pub fn frequency(&self) -> String {
         format!("{} of {}", self.cases.len(), describe::counted(self.total as u64, "run", "runs"))
@@ -239,4 +290,29 @@ pub(crate) fn unused(cases: &[Case]) -> Vec<EntryInfo> {
         }
     }
     unused.into_values().cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Ended, Totals};
+
+    #[test]
+    fn a_flaw_excuses_only_its_own_anomalies() {
+        let judged = |rows: &[&[&str]]| {
+            let row = |(position, names): (usize, &&[&str])| {
+                let anomalies = names.iter().map(|name| Anomaly::new(*name, "why", Vec::new())).collect();
+                Verdict::invalid(&format!("checker-{position}"), "wrong", anomalies)
+            };
+            let rows = rows.iter().enumerate().map(row).collect();
+            let mut verdict = RunVerdict::new(rows, vec![], vec![], Totals::default(), Ended::TimeLimit);
+            verdict.info.flaw = Some("no fencing".to_owned());
+            verdict.expecting(&["overlap"])
+        };
+        assert_eq!(judged(&[&["overlap"], &["overlap"]]).status, Status::Known);
+        assert_eq!(judged(&[&["overlap"], &[]]).status, Status::Invalid);
+        assert_eq!(judged(&[&["overlap"], &["lost"]]).status, Status::Invalid);
+        let hidden = judged(&[&["overlap", "lost"]]);
+        assert_eq!((hidden.status, hidden.findings[0].key()), (Status::Invalid, "checker-0: lost"));
+    }
 }

@@ -12,6 +12,8 @@ pub(crate) mod losses;
 pub mod measurement;
 pub(crate) mod plan;
 pub(crate) mod suite;
+pub(crate) mod systems;
+pub(crate) mod baseline;
 pub(crate) mod shard;
 pub mod services;
 pub(crate) mod trails;

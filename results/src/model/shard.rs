@@ -33,6 +33,15 @@ impl Shard {
         (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
     }
 
+    /// The shard of the seeds of the system at this position in a suite. Each system begins with another
+    /// shard, so that few seeds of many systems are also divided evenly.
+    #[must_use]
+    pub fn of_system(self, position: usize) -> Shard {
+        let shift = position as u64 % self.of;
+        let index = if self.index > shift { self.index - shift } else { self.of - (shift - self.index) };
+        Shard { index, ..self }
+    }
+
     /// Rounds a first seed down, so that shards with different first seeds still have no seed in common.
     pub fn align(self, seed: u64) -> u64 {
         seed - seed % self.of

@@ -2,7 +2,8 @@
 //! one recorded history.
 //!
 //! A command that runs several cases leaves a [`Suite`] beside its runs. Suites from several machines are
-//! joined by [`Suite::merge`], which also notices a shard that is missing.
+//! joined by [`Suite::merge`], which also notices a shard that is missing. A command with several systems
+//! makes a suite for each, and stores only their [`Suite::join`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -16,14 +17,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::services::ServiceTable;
 use crate::model::shard::{Shard, missing_shards};
+use crate::model::systems::{by_system, some_of};
 use crate::model::trials::TrialResult;
 use crate::model::{assertions, findings, untested};
 use crate::store::document::{self, VERSION};
 use crate::text::describe;
 use crate::{
-    CaseFaults, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder, RunInfo, RunVerdict,
-    Status, StoreError, UntestedFault,
+    Baseline, CaseFaults, Change, EntryInfo, FindingGroup, Note, PointCoverage, RunFinding, RunFolder,
+    RunInfo, RunVerdict, Status, StoreError, SuiteSystem, UntestedFault,
 };
+
+/// Maximum size of a suite's file in bytes. A case takes about a kilobyte.
+const LARGEST: u64 = 1 << 30;
 
 /// The workloads and faults from which a search chooses randomly. Results use it to show which were never
 /// tested.
@@ -104,6 +109,25 @@ impl Case {
     pub fn plain(name: String, valid: Validity, summary: String, info: RunInfo) -> Case {
         Case { name, valid, status: valid.into(), summary, info, ..Case::default() }
     }
+
+    /// The name of the system. Empty for a recorded history of unknown origin.
+    pub(crate) fn system(&self) -> &str {
+        self.info.system.as_deref().unwrap_or_default()
+    }
+
+    /// The name of the case, with that of its system.
+    pub(crate) fn full_name(&self) -> String {
+        if self.name.contains(self.system()) {
+            self.name.clone()
+        } else {
+            format!("{} {}", self.system(), self.name)
+        }
+    }
+
+    /// The name of the run's folder. The rest of its path is wrong once the results have been moved.
+    pub(crate) fn run_name(&self) -> Option<String> {
+        Some(Path::new(self.info.run.as_ref()?).file_name()?.to_str()?.to_owned())
+    }
 }
 
 /// The results of all cases of a command, and one verdict on them.
@@ -150,6 +174,12 @@ pub struct Suite {
     /// The workloads and faults from which each search could choose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spaces: Vec<SearchSpace>,
+    /// The systems that the command has selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub systems: Vec<SuiteSystem>,
+    /// What has changed since earlier results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline: Option<Baseline>,
     /// The notes of the runs that a reader of the summary needs, and those about the budget.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Note>,
@@ -157,14 +187,24 @@ pub struct Suite {
     pub cases: Vec<Case>,
 }
 
+/// Returns a problem for each system whose cases prove nothing. The other systems must not hide it.
+fn vacuous_systems(cases: &[Case]) -> Vec<String> {
+    let systems = by_system(cases);
+    let problem = |(system, cases): (&&str, &Vec<&Case>)| {
+        let problem = too_many_vacuous(cases)?;
+        Some(if systems.len() > 1 { format!("{system}: {problem}") } else { problem })
+    };
+    systems.iter().filter_map(problem).collect()
+}
+
 /// Returns a problem if most cases tested too little to prove anything, overall or for one workload.
 ///
 /// Whether a randomly chosen fault takes effect in one case is chance. So these faults are judged over all
 /// cases: one case that counts must have had an effective fault.
-fn too_many_vacuous(cases: &[Case]) -> Option<String> {
+pub(super) fn too_many_vacuous(cases: &[&Case]) -> Option<String> {
     let has_effect = cases.iter().any(|case| !case.vacuous && !case.faults.effective.is_empty());
     let is_wasted = |case: &&Case| case.vacuous && !(case.missed_drawn_fault && has_effect);
-    let (vacuous, all) = (cases.iter().filter(is_wasted).count(), cases.len());
+    let (vacuous, all) = (cases.iter().copied().filter(is_wasted).count(), cases.len());
     if vacuous * 2 <= all {
         return untested_workload(cases, is_wasted);
     }
@@ -173,7 +213,7 @@ fn too_many_vacuous(cases: &[Case]) -> Option<String> {
 }
 
 /// Names a workload whose cases are nearly all vacuous, as when one of its operations never succeeds.
-fn untested_workload(cases: &[Case], is_wasted: impl Fn(&&Case) -> bool) -> Option<String> {
+fn untested_workload(cases: &[&Case], is_wasted: impl Fn(&&Case) -> bool) -> Option<String> {
     /// Minimum number of cases of a workload. With fewer, all of them might have tested too little by chance.
     const ENOUGH: usize = 20;
     let mut workloads: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
@@ -209,7 +249,7 @@ impl Suite {
             problems.push(format!("{} of {expected} cases did not run", expected - ran));
         }
         let vacuous = count(&|case| case.vacuous);
-        problems.extend(too_many_vacuous(&cases));
+        problems.extend(vacuous_systems(&cases));
         let worst =
             cases.iter().filter(|case| !case.vacuous).map(|case| case.valid).max().unwrap_or_default();
         let valid = if problems.is_empty() { worst } else { worst.max(Validity::Unknown) };
@@ -241,6 +281,8 @@ impl Suite {
             unused_known: findings::unused(&cases),
             points: cases.iter().map(|case| &case.points).collect(),
             spaces: Vec::new(),
+            systems: Vec::new(),
+            baseline: None,
             notes: Vec::new(),
             shard: None,
             job: None,
@@ -265,6 +307,12 @@ impl Suite {
         Suite { untested_faults: untested::of_cases(&self.cases, &spaces), spaces, ..self }
     }
 
+    /// Compares the findings with those of earlier results, if there are any.
+    #[must_use]
+    pub fn with_baseline(self, baseline: Option<Baseline>) -> Suite {
+        Suite { baseline: baseline.map(|baseline| baseline.compared_with(&self.cases)), ..self }
+    }
+
     /// The table of services against faults over all cases. It is empty if they have several systems.
     pub fn services(&self) -> ServiceTable {
         let is_one = self.cases.iter().all(|case| case.info.system == self.cases[0].info.system);
@@ -278,10 +326,52 @@ impl Suite {
         cases
     }
 
-    /// Groups the failed cases by finding, the worst and most frequent first. Each group begins with its
-    /// simplest case.
+    /// Groups the failed cases by finding: first those that the baseline lacks, then the worst and most
+    /// frequent. Each group begins with its simplest case.
     pub fn findings(&self) -> Vec<FindingGroup<'_>> {
-        FindingGroup::all(&self.cases)
+        let mut groups = FindingGroup::all(&self.cases);
+        groups.sort_by_key(|group| self.change_of(group) != Some(Change::New));
+        groups
+    }
+
+    fn change_of(&self, group: &FindingGroup<'_>) -> Option<Change> {
+        self.baseline.as_ref()?.change_of(group)
+    }
+
+    /// The words that introduce a finding, such as `new` or `still there`.
+    pub(crate) fn label(&self, group: &FindingGroup<'_>) -> &'static str {
+        match self.change_of(group) {
+            _ if group.is_expected() => "expected",
+            Some(change) if group.finding.known.is_none() => change.label(),
+            Some(_) | None => group.finding.label(),
+        }
+    }
+
+    /// Joins the suites of the systems of one command. Each part comes with the name of its system, which
+    /// goes into the names of its cases, and into its errors and notes.
+    pub fn join(name: String, info: RunInfo, parts: Vec<(&str, Suite)>) -> Suite {
+        let (mut cases, mut notes, mut spaces) = (Vec::new(), Vec::new(), Vec::new());
+        let mut errors: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut expected: u64 = 0;
+        for (system, part) in parts {
+            expected = expected.saturating_add(part.expected);
+            for error in part.errors {
+                errors.entry(error).or_default().push(system);
+            }
+            // The joined suite says itself whether a flaw has shown.
+            let missed_bug = part.info.expectation(part.status).filter(|_| part.info.flaw.is_none());
+            let own = missed_bug.into_iter().chain(part.notes);
+            notes.extend(own.map(|note| Note { text: format!("{system}: {}", note.text), ..note }));
+            spaces
+                .extend(part.spaces.into_iter().map(|space| SearchSpace { system: system.into(), ..space }));
+            cases.extend(part.cases.into_iter().map(|mut case| {
+                case.name = format!("{system} {}", case.name);
+                case.info.system = Some(system.to_owned());
+                case
+            }));
+        }
+        let errors = errors.iter().map(|(error, systems)| format!("{}: {error}", some_of(systems))).collect();
+        Suite { notes, ..Suite::new(name, info, expected, cases, errors) }.with_spaces(spaces)
     }
 
     /// Joins the results of shards, or of different commands. A shard that is missing is a problem.
@@ -305,6 +395,8 @@ impl Suite {
         let expected = suites.iter().map(|suite| suite.expected).sum();
         let mut spaces: Vec<_> = suites.iter().flat_map(|suite| suite.spaces.clone()).collect();
         spaces.dedup();
+        let systems = SuiteSystem::merged(suites.iter().flat_map(|suite| suite.systems.clone()));
+        let baseline = Baseline::merged(suites.iter().filter_map(|suite| suite.baseline.clone()));
         let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
         let mut notes = Vec::new();
         for suite in suites {
@@ -318,14 +410,16 @@ impl Suite {
         }
         // The cases of other commands must not hide a command that proves nothing.
         for ((name, _), cases) in commands.iter().filter(|_| commands.len() > 1) {
-            problems.extend(too_many_vacuous(cases).map(|problem| format!("{name}: {problem}")));
+            problems.extend(vacuous_systems(cases).into_iter().map(|problem| format!("{name}: {problem}")));
         }
         let mut cases: Vec<Case> = commands.into_values().flatten().collect();
         cases.sort_by(|one, other| {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });
-        Suite { notes, ..Suite::new(name, info, expected, cases, problems) }.with_spaces(spaces)
+        Suite { notes, systems, ..Suite::new(name, info, expected, cases, problems) }
+            .with_spaces(spaces)
+            .with_baseline(baseline)
     }
 
     /// Writes the suite beside the runs of a folder, as `suite-<name>-<time>.json`.
@@ -367,7 +461,7 @@ impl Suite {
 
     /// Reads a file; `None` if it does not exist.
     pub(crate) fn read(file: &Path) -> Result<Option<Suite>, StoreError> {
-        document::read(file, "suite")
+        document::read_at_most(file, "suite", LARGEST)
     }
 
     /// The files of the suites of a folder: `suite*.json`.
@@ -425,6 +519,16 @@ mod tests {
         };
         assert!(problems(15).is_empty());
         assert!(problems(16)[0].starts_with("16 of 20 cases of the workload set prove nothing"));
+    }
+
+    #[test]
+    fn other_systems_do_not_hide_one_that_proves_nothing() {
+        let part = |cases: Vec<Case>| Suite::new("x", RunInfo::default(), cases.len() as u64, cases, vec![]);
+        let good = part(vec![case(0, Valid), case(1, Valid)]);
+        let vacuous = part(vec![Case { vacuous: true, ..case(0, Unknown) }]);
+        let joined = Suite::join("x".into(), RunInfo::default(), vec![("raft", good), ("zab", vacuous)]);
+        assert_eq!((joined.valid, joined.cases[2].name.as_str()), (Unknown, "zab seed 0"));
+        assert!(joined.problems[0].starts_with("zab: 1 of 1 cases prove nothing"));
     }
 
     #[test]

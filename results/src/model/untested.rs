@@ -1,5 +1,6 @@
 //! The faults that a verdict says nothing about, because they were not possible or had no effect.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::FaultKind;
@@ -30,6 +31,11 @@ impl UntestedFault {
     /// A fault that was possible, and had no effect.
     pub fn new(kind: FaultKind, reason: String) -> UntestedFault {
         UntestedFault { kind, possible: true, partial: false, reason, no_time: false }
+    }
+
+    /// Whether a run has requested the fault, and had the means and the time for it.
+    pub(crate) fn was_tried(&self) -> bool {
+        self.possible && !self.no_time
     }
 
     fn without_time(kind: FaultKind) -> UntestedFault {
@@ -89,7 +95,8 @@ pub fn of_run(verdict: &RunVerdict, known: &[UntestedFault]) -> Vec<UntestedFaul
 /// Lists the faults that were requested for a system but took effect in none of its cases, or could not
 /// affect all data in some case. If a search found nothing, this includes the faults that it could have
 /// chosen but never did.
-pub(crate) fn of_cases(cases: &[Case], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
+pub(crate) fn of_cases(cases: &[impl Borrow<Case>], spaces: &[SearchSpace]) -> Vec<UntestedFault> {
+    let cases: Vec<&Case> = cases.iter().map(Borrow::borrow).collect();
     let effective: BTreeSet<_> = cases
         .iter()
         .flat_map(|case| case.faults.effective.iter().map(|kind| (&case.info.system, *kind)))

@@ -50,15 +50,24 @@ pub(crate) fn write_compact(file: &Path, document: &impl Serialize) -> Result<()
 
 /// Reads a document; `None` if the file does not exist. `what` names the document in errors.
 pub(crate) fn read<T: DeserializeOwned>(file: &Path, what: &str) -> Result<Option<T>, StoreError> {
+    read_at_most(file, what, LARGEST)
+}
+
+/// Like [`read`], for a document of up to `largest` bytes.
+pub(crate) fn read_at_most<T: DeserializeOwned>(
+    file: &Path,
+    what: &str,
+    largest: u64,
+) -> Result<Option<T>, StoreError> {
     let source = match File::open(file) {
         Ok(source) => source,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StoreError::io(file, "opening")(error)),
     };
     let mut bytes = Vec::new();
-    source.take(LARGEST + 1).read_to_end(&mut bytes).map_err(StoreError::io(file, "reading"))?;
-    if bytes.len() as u64 > LARGEST {
-        return Err(StoreError::malformed(file, 1, format!("more than {LARGEST} bytes: not a {what}")));
+    source.take(largest + 1).read_to_end(&mut bytes).map_err(StoreError::io(file, "reading"))?;
+    if bytes.len() as u64 > largest {
+        return Err(StoreError::malformed(file, 1, format!("more than {largest} bytes: not a {what}")));
     }
     check_version(file, &bytes, what)?;
     serde_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::json(file, 1, &error))

@@ -15,7 +15,7 @@ use rashomon_core::{Validity, Verdict};
 use crate::model::trials::{TrialResult, TrialStatus};
 use crate::model::untested;
 use crate::store::{document, redact};
-use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite, UntestedFault};
+use crate::{Case, RunFinding, RunFolder, RunInfo, RunVerdict, Status, StoreError, Suite};
 
 impl RunFolder {
     /// Writes the verdict, for continuous integration.
@@ -55,7 +55,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
         verdict.checkers.iter().map(|row| case(&row.checker, outcome(row))).collect();
     cases.extend(trials(&verdict.trials, "rashomon.trials"));
     cases.push(case("fault coverage", coverage(verdict)));
-    cases.extend(untested_faults(&verdict.untested_faults));
+    cases.extend(untested_faults(&untested::listed(&verdict.untested_faults)));
     let notes = verdict.notes.iter().flat_map(|note| [&note.text].into_iter().chain(&note.excerpt)).cloned();
     let lines: Vec<String> = notes
         .chain(verdict.errors.iter().map(|error| crate::text::describe::error_cells(error).join("  ")))
@@ -79,6 +79,7 @@ pub fn render(id: &str, verdict: &RunVerdict) -> String {
 pub fn render_suite(suite: &Suite) -> String {
     let mut all = vec![("valid", suite.valid.to_string()), ("summary", suite.summary.clone())];
     all.extend(status(suite.status, suite.valid));
+    all.extend(suite.baseline.as_ref().map(|baseline| ("baseline", baseline.to_string())));
     all.extend(properties(&suite.info));
     let mut cases: Vec<TestCase> = suite.cases.iter().map(of_suite).collect();
     for result in &suite.cases {
@@ -86,7 +87,10 @@ pub fn render_suite(suite: &Suite) -> String {
         let run = if suite.cases.len() > 1 { format!(".{}", result.name) } else { String::new() };
         cases.extend(trials(&result.trials, &format!("{}{run}.trials", class(&result.info))));
     }
-    cases.extend(untested_faults(&suite.untested_faults));
+    for system in &suite.systems {
+        cases.extend(system.skipped.clone().map(|reason| case(&system.name, Outcome::Skipped(reason))));
+    }
+    cases.extend(untested_faults(&suite.untested(|_| true)));
     if !suite.problems.is_empty() {
         cases.push(case("all cases ran", problems(&suite.problems)));
     }
@@ -115,9 +119,8 @@ fn known<'a>(findings: impl Iterator<Item = &'a RunFinding>) -> Outcome {
 }
 
 /// A skipped case that names the faults that were not tested, if there are any.
-fn untested_faults(faults: &[UntestedFault]) -> Option<TestCase> {
-    let lines: Vec<_> =
-        untested::listed(faults).iter().map(|(label, text)| format!("{label}{text}")).collect();
+fn untested_faults(listed: &[(&str, String)]) -> Option<TestCase> {
+    let lines: Vec<_> = listed.iter().map(|(label, text)| format!("{label}{text}")).collect();
     (!lines.is_empty()).then(|| case("untested faults", Outcome::Skipped(lines.join("; "))))
 }
 

@@ -6,9 +6,10 @@ use std::time::Duration;
 use rashomon_core::Validity;
 
 use crate::model::services::LEGEND;
-use crate::model::{assertions, trials, untested};
+use crate::model::systems::Grid;
+use crate::model::{assertions, trials};
 use crate::text::describe;
-use crate::{Case, Status, Suite};
+use crate::{Baseline, Case, Status, Suite};
 
 /// Maximum number of cases listed: a job page has little room, and the worst come first.
 const CASES: usize = 100;
@@ -16,8 +17,11 @@ const CASES: usize = 100;
 /// The verdict, and a table of cases with the command that repeats each.
 pub fn render(suite: &Suite) -> String {
     let services = suite.services();
-    let checked = services.headline().map(|text| format!(" ({text})")).unwrap_or_default();
+    let checked = suite.headline().map(|headline| format!(" ({})", text(&headline))).unwrap_or_default();
     let mut page = format!("## {}: {}{checked}\n\n", word(suite.status), text(&suite.name));
+    if let Some(baseline) = &suite.baseline {
+        let _ = writeln!(page, "**{}**\n", text(&baseline.to_string()));
+    }
     if let Some(group) = suite.findings().first().filter(|group| group.finding.entry.is_some()) {
         let _ = writeln!(page, "**{}**\n", text(&group.finding.sentence));
         for line in &group.finding.new_lines {
@@ -30,6 +34,9 @@ pub fn render(suite: &Suite) -> String {
         let _ = writeln!(page, "\n**{}**", text(problem));
     }
     findings(suite, &mut page);
+    if suite.has_several_systems() {
+        grid(&Grid::of(suite), &mut page);
+    }
     for (number, row) in services.rows().iter().enumerate() {
         let cells = row.iter().fold("|".to_owned(), |line, cell| format!("{line} {} |", text(cell)));
         let _ = match number {
@@ -40,7 +47,8 @@ pub fn render(suite: &Suite) -> String {
     let tally =
         trials::tally(suite.cases.iter().flat_map(|case| &case.trials)).map(|text| ("trials: ", text));
     let notes = suite.notes.iter().filter(|note| note.kind.is_in_summary(suite.status));
-    let gaps = [services.gaps(), untested::listed(&suite.untested_faults)].concat();
+    let gaps =
+        [suite.remarks(), services.gaps(), suite.untested(|fault| fault.partial || !fault.possible)].concat();
     for (label, line) in tally.into_iter().chain(gaps).chain(notes.map(|note| ("note: ", note.text.clone())))
     {
         let _ = writeln!(page, "\n**{}** {}", label.trim_end(), text(&line));
@@ -57,13 +65,11 @@ pub fn render(suite: &Suite) -> String {
         );
     }
     for case in suite.worst_first().into_iter().take(CASES) {
-        let system =
-            case.info.system.as_deref().filter(|system| !case.name.contains(system)).unwrap_or_default();
         let _ = writeln!(
             page,
             "| {} | {} | {} | {} | {} |",
             result(case),
-            text(format!("{system} {}", case.name).trim_start()),
+            text(&case.full_name()),
             if case.valid == Validity::Valid {
                 String::new()
             } else {
@@ -84,8 +90,13 @@ pub fn render(suite: &Suite) -> String {
 fn findings(suite: &Suite, page: &mut String) {
     for group in suite.findings().iter().take(CASES) {
         let (finding, frequency) = (group.finding, group.frequency());
-        let (label, signature, sentence) = (finding.label(), text(group.title), text(&finding.sentence));
-        let _ = writeln!(page, "\n**{label}: {signature}**, in {frequency}: {sentence}");
+        let (label, signature, sentence) = (suite.label(group), text(group.title), text(&finding.sentence));
+        let system = if suite.has_several_systems() {
+            format!(" of {}", text(group.cases[0].system()))
+        } else {
+            String::new()
+        };
+        let _ = writeln!(page, "\n**{label}: {signature}**, in {frequency}{system}: {sentence}");
         if let Some(entry) = &finding.known {
             let _ = writeln!(page, "\nReason: {}", text(&entry.reason_line()));
         }
@@ -93,9 +104,33 @@ fn findings(suite: &Suite, page: &mut String) {
             let _ = writeln!(page, "\nTo accept it, add this to the system file:\n\n```toml\n{entry}```");
         }
     }
+    for (label, line, command) in suite.baseline.iter().flat_map(Baseline::gone).take(CASES) {
+        let check = command.map(|command| format!("; check it with {}", code(command))).unwrap_or_default();
+        let _ = writeln!(page, "\n**{label}:** {}{check}", text(&line));
+    }
     for entry in &suite.unused_known {
         let _ = writeln!(page, "\n{}", text(&entry.unused_line()));
     }
+}
+
+/// Adds a table of systems and faults.
+fn grid(grid: &Grid<'_>, page: &mut String) {
+    let faults =
+        grid.faults.iter().fold(String::new(), |line, kind| format!("{line} {} |", text(kind.name())));
+    let _ = writeln!(page, "\n| system | result | runs |{faults}\n|{}", "---|".repeat(grid.faults.len() + 3));
+    for row in &grid.rows {
+        let word = |status| match status {
+            Status::Valid | Status::Known => row.word(status),
+            Status::Unknown | Status::Invalid => format!("**{}**", row.word(status)),
+        };
+        let _ = write!(page, "| {} | {} | {} |", text(row.system), word(row.status), row.cases.len());
+        for kind in &grid.faults {
+            let cell = row.cell(*kind).map(|cell| cell.status.map_or_else(|| "no effect".to_owned(), word));
+            let _ = write!(page, " {} |", cell.unwrap_or_default());
+        }
+        page.push('\n');
+    }
+    page.push_str("\nA cell has the worst run in which the fault took effect. It is empty if the fault was not tried.\n");
 }
 
 fn word(status: Status) -> String {

@@ -1,15 +1,17 @@
 //! `rashomon explore`: tests real processes with one seed after another, until the time budget is used up.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Mutex;
 
 use clap::Args;
 use indicatif::ProgressBar;
 use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
-use rashomon_plan::{Environment, Plan};
-use rashomon_results::{SearchSpace, Shard, counted};
-use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings};
+use rashomon_plan::{Environment, Plan, PlanError};
+use rashomon_results::{SearchSpace, Shard, Suite, counted};
+use rashomon_run::{Experience, FinishedRun, RunError, SearchRun, Settings, TimeBudget};
+use rashomon_search::side_by_side;
 use rashomon_search::sweep::{Exploration, MAX_CLUSTERS, PlanRunner, Sweep, seed_name, workload_order};
 
 use crate::driver::Driver;
@@ -19,7 +21,8 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude_suite, print, print_paragraph};
+use crate::output::results::{Highlights, conclude_suite, print, print_paragraph, sort_by_finding};
+use crate::selection::{Selection, SuiteArguments, can_overlap};
 
 /// Search for bugs in real processes, with random workloads, loads and faults.
 ///
@@ -32,12 +35,15 @@ use crate::output::results::{Highlights, conclude_suite, print, print_paragraph}
 Examples:
   rashomon explore kv.toml --budget 10m
   rashomon explore kv.toml --budget 1h --keep-going --jobs 2
+  rashomon explore kv.toml queue.toml --budget 1h --baseline yesterday
   rashomon explore kv.toml --shard 1/4 --junit junit.xml
   rashomon explore kv.toml --kubernetes registry.example/tests --shards 4
   rashomon explore raft --black-box --bug local-read")]
 pub(crate) struct ExploreArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
+    #[command(flatten)]
+    pub(crate) suite: SuiteArguments,
     #[command(flatten)]
     pub(crate) budget: BudgetArguments,
     /// Run at most this many seeds in all shards together, from --seed on, or else from a new seed.
@@ -61,10 +67,25 @@ pub(crate) struct ExploreArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
+/// The seeds of one system.
+struct Work {
+    flags: PlanArguments,
+    request: PlanRequest,
+    shard: Shard,
+    /// The plan of the first seed.
+    first: Plan,
+    workloads: Vec<String>,
+}
+
+/// The search of one system.
 struct Explore<'a> {
     arguments: &'a ExploreArguments,
+    selection: &'a Selection,
+    /// The position of the system in the selection.
+    system: usize,
+    work: &'a Work,
     driver: Driver,
-    bar: ProgressBar,
+    bar: &'a ProgressBar,
 }
 
 #[derive(Default)]
@@ -78,63 +99,83 @@ struct Results {
     restarts: u64,
 }
 
-pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
-    let time = arguments.budget.start();
-    let request = PlanRequest::read(&arguments.plan, None, Environment::Processes)?;
-    let start = request.seed().unwrap_or_else(|| arguments.shard.align(plan::fresh_seed()));
-    let asked = request.plan(None, start)?;
-    let first = request.drawn_with_workload(start, &asked.workload)?;
-    time.check_run(&first).map_err(|reason| CommandError::usage(&reason))?;
-    let workloads = workload_order(&asked.system.workloads, asked.seed);
-    let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
-    let is_adaptive = arguments.jobs.is_none() && !is_limited && can_overlap(&first);
-    let jobs = if is_adaptive { MAX_CLUSTERS } else { arguments.jobs.unwrap_or(1).into() };
-    let mut driver = Driver::for_plan(Environment::Processes, &first, &arguments.output)?.with_jobs(jobs);
-    driver.shared.use_known = !arguments.no_known;
-    driver.shared.budget = time;
-    let budget = arguments.budget.text().unwrap_or_default();
-    let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
-    errln!("exploring {} for {budget} from seed {start}, fabric {}{limits}", first.system.name, first.fabric);
-    progress::list_roles(&first);
-    let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
-    let command = Explore { arguments, driver, bar };
-    let search = Exploration {
-        runner: &command,
-        budget: command.driver.shared.budget.clone(),
-        jobs: command.driver.jobs(),
-        capacity: is_adaptive.then(Mutex::default),
-        keep_going: arguments.keep_going,
-        experience: Experience::default(),
-        interrupted: &command.driver.interrupted,
-    };
-    let plans = arguments.shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(|position| {
-        let seed = start.wrapping_add(position);
-        let workload = &workloads[position as usize % workloads.len()];
-        let plan =
-            if position == 0 { Ok(first.clone()) } else { request.drawn_with_workload(seed, workload) };
-        plan.map_err(|error| format!("seed {seed}: {error}"))
-    });
-    let mut results = Results::default();
-    let (sweep, error) = search.run(&first, plans, |outcome| {
-        if let Ok(run) = outcome {
-            if arguments.output.prints_each_run() {
-                print(&run);
-            }
-            results.add(run);
-        }
-        command.bar.inc(1);
-    });
-    results.error = error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
-    command.bar.finish_and_clear();
-    Ok(command.conclude(sweep, results, space(&request, &first), &first))
+impl Work {
+    /// Returns the plan of the system that `flags` name without random choices, and the work.
+    fn new(flags: PlanArguments, shard: Shard) -> Result<(Plan, Work), PlanError> {
+        let request = PlanRequest::read(&flags, None, Environment::Processes)?;
+        let start = request.seed().unwrap_or_else(|| shard.align(plan::fresh_seed()));
+        let asked = request.plan(None, start)?;
+        let first = request.drawn_with_workload(start, &asked.workload)?;
+        let workloads = workload_order(&asked.system.workloads, asked.seed);
+        Ok((asked, Work { flags, request, shard, first, workloads }))
+    }
+
+    /// The number of seeds in this shard. `None` if only the budget ends them.
+    fn count(&self, arguments: &ExploreArguments) -> Option<u64> {
+        arguments.seeds.map(|seeds| self.shard.count(seeds))
+    }
 }
 
-/// Whether several clusters of this plan may run at once if the user has not given `--jobs`. They may not if
-/// the plan measures times, which needs a quiet machine. Nor may they if a test suite runs on the host,
-/// because it usually writes files in its project folder.
-fn can_overlap(plan: &Plan) -> bool {
-    let tests = plan.system.kind.program().and_then(|program| program.tests.as_ref());
-    plan.measure.is_none() && tests.is_none_or(|suite| suite.role.is_some())
+pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
+    let time = arguments.budget.start();
+    let selecting = (&arguments.suite, &arguments.plan, arguments.shard);
+    let (selection, works) = Selection::new("explore", Environment::Processes, selecting, Work::new)?;
+    let is_adaptive = arguments.jobs.is_none() && !selection.is_several() && can_overlap(&works[0].first);
+    let jobs = if is_adaptive { MAX_CLUSTERS } else { selection.default_jobs() };
+    let plans = works.iter().map(|work| &work.first);
+    let mut driver = Driver::for_plans(Environment::Processes, plans, &arguments.output)?
+        .with_jobs(arguments.jobs.map_or(jobs, usize::from));
+    driver.shared.use_known = !arguments.no_known;
+    driver.shared.budget = time;
+
+    // A search learns from its earlier runs. So each system gets one share of the time, without a break.
+    let has_seeds = |system: &usize| !selection.is_several() || works[*system].count(arguments) != Some(0);
+    let waiting: Vec<usize> = (0..works.len()).filter(has_seeds).collect();
+    let lanes = driver.jobs().min(waiting.len()).max(1);
+    let share = |systems_left: usize| {
+        let turns = u32::try_from(systems_left.div_ceil(lanes)).unwrap_or(u32::MAX);
+        match driver.shared.budget.left() {
+            Some(left) if selection.is_several() => TimeBudget::start(left / turns),
+            Some(_) | None => driver.shared.budget.clone(),
+        }
+    };
+    for system in &waiting {
+        let reason = share(waiting.len()).check_run(&works[*system].first);
+        let each = if selection.is_several() { ", for each system in turn" } else { "" };
+        reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
+    }
+
+    let budget = arguments.budget.text().unwrap_or_default();
+    let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
+    let explore = |system: usize, driver| Explore {
+        arguments,
+        selection: &selection,
+        system,
+        work: &works[system],
+        driver,
+        bar: &bar,
+    };
+    let search = |(turn, system): (usize, &usize)| {
+        let part = driver.part(share(waiting.len() - turn), driver.jobs() / lanes);
+        let explore = explore(*system, part);
+        let (sweep, results) = explore.search(is_adaptive);
+        (*system, explore.conclude(sweep, results))
+    };
+    let mut parts: Vec<Option<(Suite, Results)>> = works.iter().map(|_| None).collect();
+    side_by_side(waiting.iter().enumerate(), lanes, &driver.interrupted, search, |(system, part)| {
+        parts[system] = Some(part);
+        ControlFlow::Continue(())
+    });
+    bar.finish_and_clear();
+    let parts = parts.into_iter().enumerate().map(|(system, part)| {
+        part.unwrap_or_else(|| explore(system, driver.clone()).conclude(Sweep::default(), Results::default()))
+    });
+    let (parts, results) = parts.unzip();
+    let flags = arguments.budget.flags_with(arguments.seeds);
+    let mut suite = selection.join(parts, &flags, &driver);
+    let asked = works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count(arguments)?));
+    driver.add_budget_notes(&mut suite, asked);
+    Ok(conclude(arguments, &suite, results))
 }
 
 /// Estimates which workloads and faults a long search would use, by sampling the plans of several seeds.
@@ -150,84 +191,146 @@ fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
 
 impl PlanRunner for Explore<'_> {
     fn log(&self, plan: &Plan, text: &str) {
-        self.bar.suspend(|| errln!("{:4} s  seed {}: {text}", self.driver.elapsed().as_secs(), plan.seed));
+        self.bar.suspend(|| errln!("{:4} s  {}: {text}", self.driver.elapsed().as_secs(), self.name(plan)));
     }
 
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
         // The seed alone does not determine the workload, which also depends on the run's position in the
         // search. So the command that repeats the run must name it.
-        let mut flags = self.arguments.plan.clone();
+        let mut flags = self.work.flags.clone();
         flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
         let command = plan::command("explore", plan, &flags) + " --seeds 1";
-        let name = || link.has_overlapped().then(|| seed_name(plan.seed.0));
-        let observer = &mut progress::TrialLines::new(&self.bar, name);
+        let name = || (self.selection.is_several() || link.has_overlapped()).then(|| self.name(plan));
+        let observer = &mut progress::TrialLines::new(self.bar, name);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
-        rashomon_run::live(plan, &settings, observer, &self.driver.interrupted)
+        self.selection.run_live(plan, settings, observer, &self.driver.interrupted)
     }
 }
 
 impl Explore<'_> {
-    fn conclude(&self, mut sweep: Sweep, results: Results, space: SearchSpace, first: &Plan) -> Exit {
-        let Results { error, failovers, restarts, highlights } = results;
-        let ExploreArguments { output, plan: flags, budget, seeds, shard, .. } = self.arguments;
-        let failed = error.as_ref().map_or(Exit::Valid, |(exit, text)| fail(*exit, text));
-        if sweep.cases.is_empty() && error.is_some() {
-            return failed;
+    fn name(&self, plan: &Plan) -> String {
+        self.selection.case_name(self.system, &seed_name(plan.seed.0))
+    }
+
+    /// Runs one seed after another. If it `is_adaptive`, the machine's load decides how many run at once.
+    fn search(&self, is_adaptive: bool) -> (Sweep, Results) {
+        let Explore { arguments, work: Work { request, shard, first, workloads, .. }, driver, .. } = self;
+        let is_limited = first.fabric == FabricKind::Loopback && first.system.kind.is_program();
+        let limits = if is_limited && !first.is_exclusive() { " (without network faults)" } else { "" };
+        let time = match driver.shared.budget.left() {
+            Some(share) if self.selection.is_several() => format!("{:.0}s", share.as_secs_f64()),
+            Some(_) | None => arguments.budget.text().unwrap_or_default(),
+        };
+        self.bar.suspend(|| {
+            let Plan { system, seed, fabric, .. } = first;
+            errln!("exploring {} for {time} from seed {seed}, fabric {fabric}{limits}", system.name);
+            progress::list_roles(first);
+        });
+        let search = Exploration {
+            runner: self,
+            budget: driver.shared.budget.clone(),
+            jobs: driver.jobs(),
+            capacity: is_adaptive.then(Mutex::default),
+            keep_going: arguments.keep_going,
+            experience: Experience::default(),
+            interrupted: &driver.interrupted,
+        };
+        let plans = shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(|position| {
+            let seed = first.seed.0.wrapping_add(position);
+            let workload = &workloads[position as usize % workloads.len()];
+            let plan =
+                if position == 0 { Ok(first.clone()) } else { request.drawn_with_workload(seed, workload) };
+            plan.map_err(|error| format!("seed {seed}: {error}"))
+        });
+        let mut results = Results::default();
+        let (sweep, error) = search.run(first, plans, |outcome| {
+            if let Ok(run) = outcome {
+                if arguments.output.prints_each_run() {
+                    print(&run);
+                }
+                results.add(run);
+            }
+            self.bar.inc(1);
+        });
+        results.error =
+            error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));
+        (sweep, results)
+    }
+
+    /// Returns the suite of this system.
+    fn conclude(&self, mut sweep: Sweep, mut results: Results) -> (Suite, Results) {
+        let ExploreArguments { budget, seeds, shard, .. } = self.arguments;
+        let Work { flags, request, first, .. } = self.work;
+        // Shards are merged by their command, and each may have chosen another first seed.
+        let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
+        let command = command("explore", first, flags) + &budget.flags_with(*seeds);
+        let is_several = self.selection.is_several();
+        // A system that cannot start is one unknown case among those of the other systems.
+        if let Some((_, text)) = results.error.take_if(|(exit, _)| is_several && *exit == Exit::Usage) {
+            sweep.cases.push(self.driver.not_started(&seed_name(first.seed.0), first, &command, text));
         }
-        sweep.errors.extend(error.map(|(_, text)| text));
-        let asked = seeds.map(|seeds| shard.count(seeds));
-        let required = self.driver.required_cases(&mut sweep, asked).max(1);
-        if let Some(run) = &highlights.example
+        sweep.errors.extend(results.error.iter().map(|(_, text)| text.clone()));
+        let required = self.driver.required_cases(&mut sweep, self.work.count(self.arguments));
+        let required = if is_several { required } else { required.max(1) };
+        if let Some(run) = &results.highlights.example
             && let Err(error) = run.folder.make_latest()
         {
             sweep.errors.push(error.to_string());
         }
-        // Shards are merged by their command, and each may have chosen another first seed.
-        let command = if shard.part().is_some() { plan::command_as_given } else { plan::command };
-        let command = command("explore", first, flags) + &budget.flags_with(*seeds);
         let mut info = self.driver.suite_info(first, &command);
         info.workload.clone_from(&flags.fields.workload);
-        let mut suite = sweep.into_suite("explore", info, *shard, required).with_spaces(vec![space]);
-        suite.notes = highlights.notes;
-        self.driver.add_budget_notes(&mut suite, asked);
-        let exit = conclude_suite(&suite, highlights.example.as_ref(), output);
-        if output.json {
-            return exit.max(failed);
-        }
-        // If the search found nothing, the user needs to know how much it has tested.
-        if highlights.example.is_none() || output.prints_each_run() {
-            outln!();
-            let kinds: BTreeSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();
-            let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
-            print_paragraph(
-                "faults  ",
-                &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },
-            );
-            outln!(
-                "  reached {}{}",
-                failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
-                counted(restarts, "restart", "restarts")
-            );
-            for summary in suite.points.summaries() {
-                outln!("  points  {summary}");
-            }
-            outln!("  report  {}", output.out.join("index.html").display());
-        }
-        if let Some(run) = &highlights.example {
-            outln!(
-                "  next    {} shrink {}",
-                plan::program(),
-                plan::quoted(&run.folder.path().to_string_lossy())
-            );
-            if self.arguments.keep_going {
-                outln!("  all     {}", output.out.join("index.html").display());
-            } else {
-                outln!("  more    --keep-going goes on with the other trials");
-            }
-        }
-        exit.max(failed)
+        let mut suite =
+            sweep.into_suite("explore", info, *shard, required).with_spaces(vec![space(request, first)]);
+        suite.notes = std::mem::take(&mut results.highlights.notes);
+        (suite, results)
     }
+}
+
+/// Stores and prints the results of all systems.
+fn conclude(arguments: &ExploreArguments, suite: &Suite, results: Vec<Results>) -> Exit {
+    let output = &arguments.output;
+    let errors = results.iter().flat_map(|results| &results.error);
+    let failed = errors.map(|(exit, text)| fail(*exit, text)).max().unwrap_or(Exit::Valid);
+    if suite.cases.is_empty() && failed != Exit::Valid {
+        return failed;
+    }
+    let failovers = results.iter().filter_map(|results| results.failovers).reduce(|sum, count| sum + count);
+    let restarts = results.iter().map(|results| results.restarts).sum();
+    let mut examples: Vec<_> = results.into_iter().filter_map(|results| results.highlights.example).collect();
+    sort_by_finding(suite, &mut examples, |run| run);
+    let exit = conclude_suite(suite, examples.first(), output).max(failed);
+    if output.json {
+        return exit;
+    }
+    // If the search found nothing, the user needs to know how much it has tested. Several systems have a grid.
+    if !suite.has_several_systems() && (examples.is_empty() || output.prints_each_run()) {
+        outln!();
+        let kinds: BTreeSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();
+        let kinds: Vec<&str> = kinds.into_iter().map(FaultKind::name).collect();
+        print_paragraph(
+            "faults  ",
+            &if kinds.is_empty() { "none took effect".to_owned() } else { kinds.join(", ") },
+        );
+        outln!(
+            "  reached {}{}",
+            failovers.map(|count| counted(count, "failover", "failovers") + ", ").unwrap_or_default(),
+            counted(restarts, "restart", "restarts")
+        );
+        for summary in suite.points.summaries() {
+            outln!("  points  {summary}");
+        }
+        outln!("  report  {}", output.out.join("index.html").display());
+    }
+    if let Some(run) = examples.first() {
+        outln!("  next    {} shrink {}", plan::program(), plan::quoted(&run.folder.path().to_string_lossy()));
+        if !arguments.keep_going {
+            outln!("  more    --keep-going goes on with the other trials");
+        } else if !suite.has_several_systems() {
+            outln!("  all     {}", output.out.join("index.html").display());
+        }
+    }
+    exit
 }
 
 impl Results {

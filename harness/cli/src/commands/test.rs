@@ -1,7 +1,7 @@
 //! `rashomon test`: runs a plan against real processes.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
@@ -9,8 +9,9 @@ use indicatif::ProgressBar;
 use rashomon_core::FabricKind;
 use rashomon_nemesis::select_trials;
 use rashomon_plan::{Environment, Plan, PlanError, Schedule};
-use rashomon_results::{Case, Note, NoteKind, Status, counted};
+use rashomon_results::{Case, Note, NoteKind, Shard, Status, counted};
 use rashomon_run::progress::Observer;
+use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::{Sweep, seed_name};
 
 use crate::driver::Driver;
@@ -20,7 +21,8 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude, conclude_suite, print};
+use crate::output::results::{Highlights, conclude_since, conclude_suite, print, sort_by_finding};
+use crate::selection::{Selection, SuiteArguments};
 
 /// Run a system as real processes under faults, and check what its clients saw.
 #[derive(Debug, Args)]
@@ -37,6 +39,8 @@ Examples:
   rashomon test raft --nemesis partition,kill --time-limit 30s --seed 7
   rashomon test raft --fabric tun
   rashomon test raft --budget 5m
+  rashomon test raft paxos
+  rashomon test --all --baseline yesterday --junit junit.xml
   rashomon test raft --seeds 20 --jobs 2
   rashomon test raft --seeds 20 --shard 1/4 --junit junit.xml
   rashomon test --plan runs/latest/plan.json
@@ -46,6 +50,8 @@ Examples:
 pub(crate) struct TestArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
+    #[command(flatten)]
+    pub(crate) suite: SuiteArguments,
     /// Run only the trials with this name or these words, such as 'kill db'.
     ///
     /// May be given more than once. If no trial matches, the error lists them.
@@ -84,9 +90,11 @@ pub(crate) struct TestArguments {
     /// Ignore the `[[known]]` entries of the system file.
     #[arg(long)]
     pub(crate) no_known: bool,
-    /// How many runs execute at once. Each has its own processes, and they compete for the cores.
-    #[arg(long, short = 'j', value_name = "J", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
-    pub(crate) jobs: u16,
+    /// How many runs execute at once [default: 1; for several systems, as many as the cores allow].
+    ///
+    /// Each has its own processes, and they compete for the cores.
+    #[arg(long, short = 'j', value_name = "J", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) jobs: Option<u16>,
     #[command(flatten)]
     pub(crate) shard: ShardArguments,
     #[command(flatten)]
@@ -95,10 +103,11 @@ pub(crate) struct TestArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
-/// The runs that the arguments request.
-struct Work<'a> {
-    /// The runs of this shard.
-    runs: Box<dyn Iterator<Item = Result<Run, PlanError>> + Send + 'a>,
+/// The runs of one system in this shard.
+type Runs<'a> = Box<dyn Iterator<Item = Result<Run, PlanError>> + Send + 'a>;
+
+/// Describes the runs of one system.
+struct Work {
     /// Their number. `None` if only the budget ends them.
     count: Option<u64>,
     /// The plan of the first seed.
@@ -114,20 +123,40 @@ struct Run {
     command: String,
 }
 
+/// What the runs of one system have shown besides their cases.
+#[derive(Default)]
+struct Results {
+    highlights: Highlights,
+    /// The time that the latest run has needed apart from its faults.
+    overhead: Duration,
+    wrong_plan: Option<PlanError>,
+    /// The error in the system file that has ended the command.
+    usage: Option<RunError>,
+}
+
 pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     let budget = arguments.budget.start();
-    let mut work = planned(arguments)?;
-    budget.check_run(&work.plan).map_err(|reason| CommandError::usage(&reason))?;
-    if arguments.pcap && work.plan.fabric != FabricKind::Tun {
-        return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
+    let selecting = (&arguments.suite, &arguments.plan, arguments.shard.shard);
+    let (selection, mut works) =
+        Selection::new("test", Environment::Processes, selecting, |flags, shard| {
+            planned(arguments, flags, shard).map(|(work, runs)| (work.plan.clone(), (work, runs)))
+        })?;
+    let has_many_seeds = arguments.seeds.is_some() || arguments.budget.is_set();
+    selection.check_shard(has_many_seeds)?;
+    for plan in selection.plans() {
+        budget.check_run(plan).map_err(|reason| CommandError::usage(&reason))?;
+        if arguments.pcap && plan.fabric != FabricKind::Tun {
+            return Err(CommandError::usage(&"--pcap needs packets, which only `--fabric tun` has"));
+        }
     }
     if arguments.pcap && rashomon_system_file::secrets::exist() {
         return Err(CommandError::usage(
             &"--pcap would record the secrets that the system file takes from {env.NAME} or from a login",
         ));
     }
-    let mut driver = Driver::for_plan(Environment::Processes, &work.plan, &arguments.output)?
-        .with_jobs(arguments.jobs.into());
+    let jobs = if selection.is_several() { selection.default_jobs() } else { 1 };
+    let mut driver = Driver::for_plans(Environment::Processes, selection.plans(), &arguments.output)?
+        .with_jobs(arguments.jobs.map_or(jobs, usize::from));
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.no_trace = arguments.no_trace;
     driver.shared.keep_data = arguments.keep_data;
@@ -136,113 +165,185 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     driver.shared.keep_going = arguments.keep_going;
     driver.shared.selects_trials = true;
     driver.shared.budget = budget;
+    let (work, runs) = &mut works[0];
     if work.count == Some(1)
-        && arguments.seeds.is_none()
-        && !arguments.budget.is_set()
-        && let Some(run) = work.runs.next()
+        && !has_many_seeds
+        && !selection.is_several()
+        && let Some(run) = runs.next()
     {
         let run = run?;
         let outcome = driver.run(&run.plan, &run.command, progress::observer(&run.plan).as_mut());
-        return Ok(conclude(outcome, &format!("test {}", run.plan.system.name), &arguments.output));
+        let name = format!("test {}", run.plan.system.name);
+        return Ok(conclude_since(selection.baseline, outcome, &name, &arguments.output));
     }
-    many(arguments, work, &driver)
+    let (works, runs): (Vec<_>, Vec<_>) = works.into_iter().unzip();
+    let count = works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count?));
+    let command = ManyRuns { arguments, selection, driver, count };
+    let results = command.execute(runs);
+    command.conclude(&works, results)
 }
 
-/// Executes the runs that fit into the budget, and gives one verdict on all of them.
-fn many(arguments: &TestArguments, work: Work<'_>, driver: &Driver) -> Result<Exit, CommandError> {
-    // With one job, each run shows its own progress line.
-    let bar = match (driver.jobs(), work.count) {
-        (1, _) => ProgressBar::hidden(),
-        (_, Some(count)) => progress::counter(count, "{spinner} {pos}/{len} runs  {elapsed}"),
-        (_, None) => progress::spinner("{spinner} {pos} runs  {elapsed}"),
-    };
-    let mut usage = None;
-    let mut highlights = Highlights::default();
-    let mut wrong_plan = None;
-    let latest_overhead = Mutex::new(Duration::ZERO);
-    let overhead = || latest_overhead.lock().unwrap_or_else(PoisonError::into_inner);
-    let execute = |run: Run| {
-        let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
-            progress::observer(&run.plan)
-        } else {
-            Box::new(progress::TrialLines::new(&bar, || Some(run.name.clone())))
+/// A command with several runs.
+struct ManyRuns<'a> {
+    arguments: &'a TestArguments,
+    selection: Selection,
+    driver: Driver,
+    /// The number of runs of all systems. `None` if only the budget ends them.
+    count: Option<u64>,
+}
+
+impl ManyRuns<'_> {
+    /// Executes the runs that fit into the budget. The systems take turns.
+    fn execute(&self, runs: Vec<Runs<'_>>) -> Vec<(Sweep, Results)> {
+        let ManyRuns { arguments, selection, driver, count } = self;
+        // With one job, each run shows its own progress line.
+        let bar = match (driver.jobs(), *count) {
+            (1, _) => ProgressBar::hidden(),
+            (_, Some(count)) => progress::counter(count, "{spinner} {pos}/{len} runs  {elapsed}"),
+            (_, None) => progress::spinner("{spinner} {pos} runs  {elapsed}"),
         };
-        (run.name.clone(), driver.run(&run.plan, &run.command, observer.as_mut()))
-    };
-    let runs = work.runs.enumerate().map_while(|(count, run)| {
-        let run = run.map_err(|error| wrong_plan = Some(error)).ok()?;
-        (count == 0 || driver.shared.budget.fits_run(&run.plan, *overhead())).then_some(run)
-    });
-    let runs = runs.fuse();
-    let mut sweep =
-        Sweep::run(runs, driver.jobs(), &driver.interrupted, execute, |sweep, (name, outcome)| {
-            match outcome {
-                Ok(outcome) => {
-                    sweep.errors.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
-                    if arguments.output.prints_each_run() {
-                        print(&outcome);
-                    } else {
-                        bar.suspend(|| {
-                            errln!("{name}: {}, {}", outcome.verdict.status, outcome.folder.path().display());
-                        });
-                    }
-                    sweep.cases.push(Case::new(&name, &outcome.verdict));
-                    sweep.is_over |= arguments.until_failure && outcome.verdict.status == Status::Invalid;
-                    *overhead() = outcome.overhead();
-                    highlights.add(outcome);
-                }
-                // An error in the system file affects every seed.
-                Err(error) if error.is_usage() && sweep.cases.is_empty() => {
-                    usage = Some(error);
-                    sweep.is_over = true;
-                }
-                Err(error) => sweep.errors.push(format!("{name}: {error}")),
-            }
-            bar.inc(1);
+        let all: Vec<Mutex<Results>> = runs.iter().map(|_| Mutex::default()).collect();
+        let fitting = runs.into_iter().zip(&all).map(|(runs, results)| {
+            runs.enumerate().map_while(move |(count, run)| {
+                let run = run.map_err(|error| lock(results).wrong_plan = Some(error)).ok()?;
+                let is_needed = count == 0 && !selection.is_several();
+                (is_needed || driver.shared.budget.fits_run(&run.plan, lock(results).overhead)).then_some(run)
+            })
         });
-    bar.finish_and_clear();
-    if let Some(error) = usage {
-        return Err(CommandError::usage(&error));
+        let execute = |system, mut run: Run| {
+            let name = selection.case_name(system, &run.name);
+            let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
+                progress::observer(&run.plan)
+            } else {
+                Box::new(progress::TrialLines::new(&bar, || Some(name.clone())))
+            };
+            if selection.expected(&run.plan).is_some() && !arguments.full_length {
+                run.command += " --full-length";
+            }
+            let settings = driver.settings(&run.plan, &run.command);
+            let outcome = selection.run_live(&run.plan, settings, observer.as_mut(), &driver.interrupted);
+            (run, outcome)
+        };
+        let record = |system, sweep: &mut Sweep, (run, outcome): (Run, Result<FinishedRun, RunError>)| {
+            let name = selection.case_name(system, &run.name);
+            match &outcome {
+                Ok(outcome) if arguments.output.prints_each_run() => print(outcome),
+                Ok(FinishedRun { verdict, folder, .. }) => {
+                    bar.suspend(|| errln!("{name}: {}, {}", verdict.status, folder.path().display()));
+                }
+                Err(error) if selection.is_several() => bar.suspend(|| errln!("{name}: {error}")),
+                Err(_) => {}
+            }
+            self.record(sweep, &mut lock(&all[system]), &run, outcome);
+            bar.inc(1);
+        };
+        let sweeps =
+            Sweep::run_in_turns(fitting.collect(), driver.jobs(), &driver.interrupted, execute, record);
+        bar.finish_and_clear();
+        sweeps.into_iter().zip(all.iter().map(|results| std::mem::take(&mut *lock(results)))).collect()
     }
-    sweep.errors.extend(wrong_plan.map(|error| error.to_string()));
-    let failed = if sweep.errors.is_empty() { Exit::Valid } else { Exit::Harness };
-    let info = driver.suite_info(&work.plan, &work.command);
-    let required = driver.required_cases(&mut sweep, work.count);
-    let mut suite = sweep.into_suite("test", info, arguments.shard.shard, required);
-    suite.notes = highlights.notes;
-    driver.add_budget_notes(&mut suite, work.count);
-    if arguments.until_failure && suite.status == Status::Valid {
-        let tries = counted(suite.cases.len() as u64, "time", "times");
-        let text = format!("tried {tries} without a violation; a rare failure may need more tries");
-        suite.notes.insert(0, Note::new(NoteKind::Scope, text));
+
+    fn record(
+        &self,
+        sweep: &mut Sweep,
+        results: &mut Results,
+        run: &Run,
+        outcome: Result<FinishedRun, RunError>,
+    ) {
+        let name = &run.name;
+        match outcome {
+            Ok(outcome) => {
+                sweep.errors.extend(outcome.failure.as_ref().map(|error| format!("{name}: {error}")));
+                sweep.cases.push(Case::new(name, &outcome.verdict));
+                sweep.is_over |= self.arguments.until_failure && outcome.verdict.status == Status::Invalid;
+                results.overhead = outcome.overhead();
+                results.highlights.add(outcome);
+            }
+            // An error in the system file affects every seed, but not the other systems.
+            Err(error) if error.is_usage() && (sweep.cases.is_empty() || self.selection.is_several()) => {
+                sweep.is_over |= sweep.cases.is_empty();
+                if self.selection.is_several() {
+                    sweep.cases.push(self.driver.not_started(
+                        name,
+                        &run.plan,
+                        &run.command,
+                        error.to_string(),
+                    ));
+                } else {
+                    results.usage = Some(error);
+                }
+            }
+            Err(error) => sweep.errors.push(format!("{name}: {error}")),
+        }
     }
-    Ok(conclude_suite(&suite, highlights.example.as_ref(), &arguments.output).max(failed))
+
+    /// Gives one verdict on all runs.
+    fn conclude(&self, works: &[Work], results: Vec<(Sweep, Results)>) -> Result<Exit, CommandError> {
+        let ManyRuns { arguments, selection, driver, count } = self;
+        let (mut parts, mut examples, mut failed) = (Vec::new(), Vec::new(), Exit::Valid);
+        for (work, (mut sweep, results)) in works.iter().zip(results) {
+            if let Some(error) = results.usage {
+                return Err(CommandError::usage(&error));
+            }
+            sweep.errors.extend(results.wrong_plan.map(|error| error.to_string()));
+            if !sweep.errors.is_empty() {
+                failed = Exit::Harness;
+            }
+            let info = driver.suite_info(&work.plan, &work.command);
+            let required = driver.required_cases(&mut sweep, work.count);
+            let mut part = sweep.into_suite("test", info, arguments.shard.shard, required);
+            part.notes = results.highlights.notes;
+            parts.push(part);
+            examples.extend(results.highlights.example);
+        }
+        let times = arguments.times.map(|times| format!(" --times {times}")).unwrap_or_default();
+        let full_length = if arguments.full_length { " --full-length" } else { "" };
+        let length = arguments.budget.flags_with(arguments.seeds);
+        let flags = format!("{full_length}{}{times}{length}", trial_flags(arguments));
+        let mut suite = selection.join(parts, &flags, driver);
+        driver.add_budget_notes(&mut suite, *count);
+        if arguments.until_failure && suite.status == Status::Valid {
+            let tries = counted(suite.cases.len() as u64, "time", "times");
+            let text = format!("tried {tries} without a violation; a rare failure may need more tries");
+            suite.notes.insert(0, Note::new(NoteKind::Scope, text));
+        }
+        sort_by_finding(&suite, &mut examples, |run| run);
+        Ok(conclude_suite(&suite, examples.first(), &arguments.output).max(failed))
+    }
 }
 
-fn planned(arguments: &TestArguments) -> Result<Work<'_>, PlanError> {
-    let flags = &arguments.plan;
+fn lock(results: &Mutex<Results>) -> MutexGuard<'_, Results> {
+    results.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Plans the runs of the system that `flags` name.
+fn planned(
+    arguments: &TestArguments,
+    flags: PlanArguments,
+    shard: Shard,
+) -> Result<(Work, Runs<'_>), PlanError> {
     let full_length = if arguments.full_length { " --full-length" } else { "" };
-    if let Some(schedule) = plan::read_schedule(flags, arguments.seeds.is_some())? {
+    if let Some(schedule) = plan::read_schedule(&flags, arguments.seeds.is_some())? {
         let mut plan = select_trials(scheduled(&schedule), &arguments.only)?;
         plan.fabric = flags.fields.fabric.unwrap_or(plan.fabric);
         plan.clocks.stretch = flags.fields.stretch || plan::stretches_by_default();
-        let command = plan::command_as_given("test", &plan, flags) + full_length;
-        return Ok(repeated(arguments, plan, &command));
+        let command = plan::command_as_given("test", &plan, &flags) + full_length;
+        return Ok(repeated(arguments, plan, &command, shard));
     }
     let replay = arguments.replay.as_deref();
-    let request = PlanRequest::read(flags, replay, Environment::Processes)?;
+    let request = PlanRequest::read(&flags, replay, Environment::Processes)?;
     let replay =
         replay.map(|run| format!(" --replay {}", plan::quoted(&plan::resolved(run).to_string_lossy())));
     let first_seed = request.seed();
     let plan_of = move |seed| select_trials(request.plan(None, seed)?, &arguments.only);
     let command = move |plan: &Plan| {
-        plan::command("test", plan, flags) + replay.as_deref().unwrap_or_default() + full_length
+        plan::command("test", plan, &flags) + replay.as_deref().unwrap_or_default() + full_length
     };
     let has_many_seeds = arguments.seeds.is_some() || arguments.budget.is_set() && arguments.times.is_none();
     if !has_many_seeds {
         let plan = plan_of(first_seed.unwrap_or_else(plan::fresh_seed))?;
         let command = command(&plan);
-        return Ok(repeated(arguments, plan, &command));
+        return Ok(repeated(arguments, plan, &command, shard));
     }
     let first = first_seed.unwrap_or(0);
     let plan = plan_of(first)?;
@@ -251,9 +352,8 @@ fn planned(arguments: &TestArguments) -> Result<Work<'_>, PlanError> {
         let plan = plan_of(first.saturating_add(position))?;
         Ok(Run { name: seed_name(plan.seed.0), command: command(&plan), plan })
     };
-    let shard = arguments.shard.shard;
     let runs = Box::new(shard.positions(arguments.seeds.unwrap_or(u64::MAX)).map(run));
-    Ok(Work { runs, count: arguments.seeds.map(|seeds| shard.count(seeds)), command: all, plan })
+    Ok((Work { count: arguments.seeds.map(|seeds| shard.count(seeds)), command: all, plan }, runs))
 }
 
 /// Formats the flags that select trials and runs, for the command of all runs. The command of a single run
@@ -266,18 +366,19 @@ fn trial_flags(arguments: &TestArguments) -> String {
 }
 
 /// Plans runs of the same plan and seed: `--times` many, or else as many as fit into `--budget`, or one.
-fn repeated(arguments: &TestArguments, plan: Plan, command: &str) -> Work<'static> {
-    let count = arguments.times.or((!arguments.budget.is_set()).then_some(1));
+fn repeated(arguments: &TestArguments, plan: Plan, command: &str, shard: Shard) -> (Work, Runs<'static>) {
+    let count = arguments.times.or((!arguments.budget.is_set()).then_some(shard.count(1)));
     let times = count.map(|times| format!(" --times {times}")).unwrap_or_default();
     let all = format!("{command}{}{times}{}", trial_flags(arguments), arguments.budget.flags_with(None));
     let total = count.map(|times| format!(" of {times}")).unwrap_or_default();
     let first = plan.clone();
     let command = command.to_owned();
     let run = move |number| {
-        let name = format!("{}, run {number}{total}", seed_name(plan.seed.0));
+        let seed = seed_name(plan.seed.0);
+        let name = if count == Some(1) { seed } else { format!("{seed}, run {number}{total}") };
         Ok(Run { name, plan: plan.clone(), command: command.clone() })
     };
-    Work { runs: Box::new((1..=count.unwrap_or(u64::MAX)).map(run)), count, command: all, plan: first }
+    (Work { count, command: all, plan: first }, Box::new((1..=count.unwrap_or(u64::MAX)).map(run)))
 }
 
 /// Converts a shrunk simulation into a plan for real processes, which injects the same faults at the recorded

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::{Arg, ArgGroup, Args, Command};
+use clap::{Arg, Args, Command};
 use rashomon_plan::PlanFile;
 use rashomon_results::Shard;
 use rashomon_run::TimeBudget;
@@ -45,10 +45,9 @@ pub(crate) struct PlanArguments {
 
 /// Which of the seeds to run.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("sweep").args(["seeds", "budget"]).multiple(true)))]
 pub(crate) struct ShardArguments {
-    /// Run one of N equal parts of the seeds, such as 2/4.
-    #[arg(long, value_name = "I/N", requires = "sweep", default_value_t = Shard::WHOLE, hide_default_value = true)]
+    /// Run one of N equal parts of the seeds and systems, such as 2/4.
+    #[arg(long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true)]
     pub(crate) shard: Shard,
 }
 

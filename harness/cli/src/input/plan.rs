@@ -248,8 +248,13 @@ pub(crate) fn command(verb: &str, plan: &Plan, arguments: &PlanArguments) -> Str
 
 /// The command for the system of `plan` with exactly these flags.
 pub(crate) fn command_as_given(verb: &str, plan: &Plan, arguments: &PlanArguments) -> String {
+    command_for(verb, &[plan.system.argument().to_owned()], arguments)
+}
+
+/// The command with these arguments for its `systems`, and exactly these flags.
+pub(crate) fn command_for(verb: &str, systems: &[String], arguments: &PlanArguments) -> String {
     let file = arguments.plan.as_ref().map(|file| resolved(file.as_ref()).display().to_string());
-    let mut words = vec![program(), verb.to_owned(), plan.system.argument().to_owned()];
+    let mut words = [&[program(), verb.to_owned()], systems].concat();
     words.extend(PlanArguments { plan: file, ..arguments.clone() }.words());
     rashomon_system_file::join_command(words)
 }

@@ -38,7 +38,10 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
         }
         return Ok(least.max(Exit::Unknown));
     }
-    let is_single = results.suites.is_empty() && results.cases.len() == 1 && results.errors.is_empty();
+    let is_single = results.suites.is_empty()
+        && results.cases.len() == 1
+        && results.errors.is_empty()
+        && task.baseline.is_none();
     let mut suite = results.merge(task);
     for info in suite.cases.iter_mut().map(|case| &mut case.info) {
         if let Some(run) = &mut info.run {
@@ -48,6 +51,8 @@ pub(super) fn conclude(task: &Task<'_>, shards: &[Shard]) -> Result<Exit> {
         // That command names the folder in the pod.
         info.retry = None;
     }
+    // The commands are compared, so they must have their local paths.
+    let mut suite = suite.with_baseline(task.baseline.clone());
     // One shard may have found the seeded bug that another has missed.
     suite.notes.retain(|note| note.kind != NoteKind::Expectation);
     suite.notes.splice(..0, suite.info.expectation(suite.status));
@@ -119,11 +124,19 @@ impl Results {
         let whole = Suite::merge(self.suites);
         let mut info = only_info.unwrap_or(whole.info);
         info.run = Some(task.output.out.display().to_string());
-        let name = format!("{} {}", task.words[0], info.system.as_deref().unwrap_or_default());
+        let name = match &info.system {
+            Some(system) => format!("{} {system}", task.words[0]),
+            None => whole.name,
+        };
         let expected = whole.expected + self.cases.len() as u64;
         let (cases, errors) = ([self.cases, whole.cases].concat(), [self.errors, whole.errors].concat());
         let suite = Suite::new(name, info, expected, cases, errors).with_spaces(whole.spaces);
-        Suite { job: Some(task.name.clone()), notes: [self.notes, whole.notes].concat(), ..suite }
+        Suite {
+            job: Some(task.name.clone()),
+            notes: [self.notes, whole.notes].concat(),
+            systems: whole.systems,
+            ..suite
+        }
     }
 }
 

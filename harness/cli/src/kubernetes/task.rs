@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::Args;
 use clap::parser::ValueSource;
 use rashomon_plan::registry::split_variant;
-use rashomon_plan::{Demands, Environment};
+use rashomon_plan::{Demands, Environment, PlanError};
+use rashomon_results::Baseline;
 use rashomon_system_file::{Program, secrets};
 
 use super::files::Files;
@@ -18,12 +19,13 @@ use crate::exit::CommandError;
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
+use crate::selection::{Candidate, distinct_names};
 
 /// The variable with the flags that a pod adds to each command that repeats a run.
 pub(crate) const REPEAT_WITH: &str = "RASHOMON_REPEAT_WITH";
 const HEADING: &str = "Kubernetes";
-/// The flags about results, which are written on this machine.
-const LOCAL_FLAGS: [&str; 4] = ["out", "json", "junit", "summary"];
+/// The flags about results, which are read and written on this machine.
+const LOCAL_FLAGS: [&str; 5] = ["out", "json", "junit", "summary", "baseline"];
 
 /// Where the command runs.
 #[derive(Debug, Args)]
@@ -65,6 +67,7 @@ pub(crate) struct Task<'a> {
     pub(super) image: &'a str,
     pub(super) flags: &'a KubernetesArguments,
     pub(super) output: &'a OutputArguments,
+    pub(super) baseline: Option<Baseline>,
     pub(super) environment: Environment,
     /// The arguments in a pod, beginning with the name of the command.
     pub(super) words: Vec<String>,
@@ -89,38 +92,40 @@ impl Task<'_> {
         };
         let Some(image) = &flags.kubernetes else { return Ok(None) };
         rashomon_live::set_agent_image(image);
-        let (environment, replay) = match command {
-            Command::Sim(_) => (Environment::Simulation, None),
-            Command::Test(test) => (Environment::Processes, test.replay.as_deref()),
-            _ => (Environment::Processes, None),
+        let (environment, suite, replay) = match command {
+            Command::Sim(sim) => (Environment::Simulation, &sim.suite, None),
+            Command::Test(test) => (Environment::Processes, &test.suite, test.replay.as_deref()),
+            Command::Explore(search) => (Environment::Processes, &search.suite, None),
+            _ => return Ok(None),
         };
-        let request = match plan::read_schedule(plan, seeds.is_some())? {
-            Some(_) => None,
-            None => Some(PlanRequest::read(plan, replay, environment)?),
-        };
-        let program = request.as_ref().and_then(PlanRequest::program);
-        let seeds = seeds.or(budget.is_set().then_some(u64::MAX));
-        check(program, flags.shards, seeds).map_err(|reason| CommandError::usage(&reason))?;
-        let demands = match &request {
-            Some(request) => request.demands()?,
-            None => Demands { fields: plan.fields.clone(), kinds: BTreeSet::new() },
-        };
-        let (files, paths) = gather(plan, replay, program, &demands)?;
+        let candidates = suite.candidates(plan)?;
+        let systems = System::read_all(&candidates, replay, environment, seeds.is_some())?;
+        let seeds = seeds.or(budget.is_set().then_some(u64::MAX)).unwrap_or(1);
+        for system in &systems {
+            let runs = seeds.saturating_mul(systems.len() as u64);
+            check(system.program(), flags.shards, runs).map_err(|reason| CommandError::usage(&reason))?;
+        }
+        let names: Vec<_> = systems.iter().map(|system| (system.argument, system.name())).collect();
+        let baseline = suite.read_baseline(&distinct_names(&names))?;
+        let (files, paths) = gather(plan, replay, &systems)?;
         let mut variables = secrets::variables();
         // These describe a machine, so a pod has its own.
         variables.retain(|name, _| !["PATH", "HOME"].contains(&name.as_str()));
-        let needs_role = program.is_some_and(Program::has_pods) && flags.service_account.is_none();
+        let with_pods = systems.iter().filter(|system| system.program().is_some_and(Program::has_pods));
+        let rules = with_pods.flat_map(|system| privileges::rules(&system.demands.kinds));
+        let needed = |system: &System<'_>| Privileges::needed(environment, system.program(), &system.demands);
         Ok(Some(Task {
             name: format!("rashomon-{:05x}{:05x}", plan::fresh_seed(), plan::fresh_seed()),
             image,
             flags,
             output,
+            baseline,
             environment,
             words: forwarded(&paths),
             files,
             variables,
-            privileges: Privileges::needed(environment, program, &demands),
-            rules: if needs_role { privileges::rules(&demands.kinds) } else { BTreeSet::new() },
+            privileges: systems.iter().map(needed).max().unwrap_or(Privileges::Restricted),
+            rules: rules.filter(|_| flags.service_account.is_none()).collect(),
         }))
     }
 
@@ -130,7 +135,58 @@ impl Task<'_> {
     }
 }
 
-fn check(program: Option<&Program>, shards: u16, seeds: Option<u64>) -> Result<(), String> {
+/// One system of a task.
+struct System<'a> {
+    /// Its name or file. Empty if a plan file names it.
+    argument: &'a str,
+    /// `None` for a schedule.
+    request: Option<PlanRequest>,
+    demands: Demands,
+}
+
+impl<'a> System<'a> {
+    /// Reads the systems that the pods will not skip.
+    fn read_all(
+        candidates: &'a [Candidate],
+        replay: Option<&Path>,
+        environment: Environment,
+        has_many_seeds: bool,
+    ) -> Result<Vec<System<'a>>, PlanError> {
+        let read = |candidate: &'a Candidate| {
+            let (argument, flags) = (candidate.argument(), &candidate.flags);
+            if let Some(schedule) = plan::read_schedule(flags, has_many_seeds)? {
+                let mut fields = flags.fields.clone();
+                fields.system = Some(schedule.plan.system.name.clone());
+                return Ok(System {
+                    argument,
+                    request: None,
+                    demands: Demands { fields, kinds: BTreeSet::new() },
+                });
+            }
+            let request = PlanRequest::read(flags, replay, environment)?;
+            Ok(System { argument, demands: request.demands()?, request: Some(request) })
+        };
+        let mut systems: Vec<_> =
+            candidates.iter().map(|candidate| (candidate.is_named, read(candidate))).collect();
+        if systems.iter().any(|(_, system)| system.is_ok()) {
+            systems.retain(|(is_named, system)| *is_named || system.is_ok());
+        }
+        systems.into_iter().map(|(_, system)| system).collect()
+    }
+
+    fn program(&self) -> Option<&Program> {
+        self.request.as_ref()?.program()
+    }
+
+    fn name(&self) -> &str {
+        self.program()
+            .map(|program| &program.name)
+            .or(self.demands.fields.system.as_ref())
+            .map_or("", |name| name)
+    }
+}
+
+fn check(program: Option<&Program>, shards: u16, runs: u64) -> Result<(), String> {
     if program.is_some_and(|program| !program.images().is_empty()) {
         return Err(
             "--kubernetes: a role with an image needs Docker, which a pod lacks; deploy the system, \
@@ -141,41 +197,55 @@ fn check(program: Option<&Program>, shards: u16, seeds: Option<u64>) -> Result<(
     if shards > 1 && program.is_some_and(|program| program.capabilities().exclusive) {
         return Err("--shards: all shards would test the same `pods` or `hosts` at once".to_owned());
     }
-    if u64::from(shards) > seeds.unwrap_or(1) {
+    if u64::from(shards) > runs {
         return Err(format!("--shards {shards} needs --seeds {shards} or more"));
     }
     Ok(())
 }
 
 /// The values in a pod of the arguments that name files.
-type Paths = BTreeMap<&'static str, String>;
+#[derive(Default)]
+struct Paths {
+    /// By the ids of their flags.
+    flags: BTreeMap<&'static str, String>,
+    /// The system files, by their arguments on this machine.
+    systems: BTreeMap<String, String>,
+}
 
 /// Reads the files that the command needs.
 fn gather(
     plan: &PlanArguments,
     replay: Option<&Path>,
-    program: Option<&Program>,
-    Demands { fields, .. }: &Demands,
+    systems: &[System<'_>],
 ) -> Result<(Files, Paths), CommandError> {
-    let (mut files, mut paths) = (Files::new()?, Paths::new());
+    let (mut files, mut paths) = (Files::new()?, Paths::default());
+    let fields = &systems[0].demands.fields;
     for (argument, file) in [("plan", &plan.plan), ("input", &fields.input)] {
         // A plan may also be built in.
         if let Some(file) = file.as_deref().map(Path::new).filter(|file| file.exists()) {
             files.add(file)?;
-            paths.insert(argument, files.argument(file)?);
+            paths.flags.insert(argument, files.argument(file)?);
         }
     }
     if let Some(run) = replay {
         let needed = ["plan.json", "schedule.jsonl", "verdict.json"].map(|name| run.join(name));
         needed.iter().filter(|file| file.exists()).try_for_each(|file| files.add(file))?;
-        paths.insert("replay", files.argument(&plan::resolved(run))?);
+        paths.flags.insert("replay", files.argument(&plan::resolved(run))?);
     }
-    if let (Some(program), Some(system)) = (program, &fields.system)
-        && let Some(sources) = program.sources(fields.nodes.unwrap_or(program.nodes))
-    {
-        files.add_sources(&sources, program.capabilities().supervised);
-        let (file, _) = split_variant(system);
-        paths.insert("system", files.argument(file.as_ref())? + &system[file.len()..]);
+    for system in systems {
+        let fields = &system.demands.fields;
+        if let (Some(program), Some(argument)) = (system.program(), &fields.system)
+            && let Some(sources) = program.sources(fields.nodes.unwrap_or(program.nodes))
+        {
+            files.add_sources(&sources, program.capabilities().supervised);
+            let (file, _) = split_variant(argument);
+            let path = files.argument(file.as_ref())? + &argument[file.len()..];
+            if system.argument.is_empty() {
+                paths.flags.insert("system", path);
+            } else {
+                paths.systems.insert(argument.clone(), path);
+            }
+        }
     }
     Ok((files, paths))
 }
@@ -190,12 +260,14 @@ fn forwarded(paths: &Paths) -> Vec<String> {
         let id = flag.get_id().as_str();
         let prefix = flag.get_long().map(|name| format!("--{name}=")).unwrap_or_default();
         let is_local = LOCAL_FLAGS.contains(&id) || flag.get_help_heading() == Some(HEADING);
-        if let Some(path) = paths.get(id) {
+        if let Some(path) = paths.flags.get(id) {
             words.push(prefix + path);
         } else if !is_local && given.value_source(id) == Some(ValueSource::CommandLine) {
             if flag.get_action().takes_values() {
-                let values = given.get_raw(id).into_iter().flatten();
-                words.extend(values.map(|value| format!("{prefix}{}", value.display())));
+                for value in given.get_raw(id).into_iter().flatten().map(|value| value.to_string_lossy()) {
+                    let path = paths.systems.get(&*value).filter(|_| flag.is_positional());
+                    words.push(path.cloned().unwrap_or_else(|| format!("{prefix}{value}")));
+                }
             } else {
                 words.push(prefix.trim_end_matches('=').to_owned());
             }

@@ -37,11 +37,15 @@ const HEADINGS: [(&str, &[&str]); 4] = [
             "shard",
         ],
     ),
-    ("Output", &["out", "json", "junit", "summary", "pcap", "no-trace", "keep-data", "system-version"]),
+    (
+        "Output",
+        &["out", "json", "junit", "summary", "baseline", "pcap", "no-trace", "keep-data", "system-version"],
+    ),
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
-const COMMON: [&str; 14] = [
+const COMMON: [&str; 15] = [
+    "all",
     "nodes",
     "bug",
     "set",

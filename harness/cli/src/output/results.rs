@@ -2,7 +2,7 @@
 
 use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{render, render_suite, wrap};
-use rashomon_results::{Case, Note, NoteKind, Status, Suite, index, junit, markdown};
+use rashomon_results::{Baseline, Case, Note, NoteKind, Status, Suite, index, junit, markdown};
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::seed_name;
 
@@ -60,15 +60,49 @@ pub(crate) fn conclude(outcome: Result<FinishedRun, RunError>, name: &str, outpu
     } else {
         print(&outcome);
     }
-    let info = outcome.verdict.info.clone();
-    let case = Case::new(seed_name(info.seed.unwrap_or_default()), &outcome.verdict);
-    let suite = Suite { notes: outcome.verdict.notes, ..Suite::new(name, info, 1, vec![case], Vec::new()) };
+    let suite = Suite { notes: outcome.verdict.notes.clone(), ..suite_of(name, &outcome) };
     let written = write_files(&suite, &output.files);
     let exit = match outcome.failure {
         Some(error) => fail(Exit::Harness, &error),
         None => outcome.verdict.status.into(),
     };
     exit.max(written)
+}
+
+/// Like [`conclude`]. With a baseline, the result is a suite of one case, since only a suite has changes.
+pub(crate) fn conclude_since(
+    baseline: Option<Baseline>,
+    outcome: Result<FinishedRun, RunError>,
+    name: &str,
+    output: &OutputArguments,
+) -> Exit {
+    match outcome {
+        Ok(run) if baseline.is_some() => {
+            let failed = run.failure.as_ref().map_or(Exit::Valid, |error| fail(Exit::Harness, error));
+            let mut suite = suite_of(name, &run).with_baseline(baseline);
+            let mut highlights = Highlights::default();
+            highlights.add(run);
+            suite.notes = highlights.notes;
+            conclude_suite(&suite, highlights.example.as_ref(), output).max(failed)
+        }
+        outcome => conclude(outcome, name, output),
+    }
+}
+
+fn suite_of(name: &str, run: &FinishedRun) -> Suite {
+    let info = run.verdict.info.clone();
+    let case = Case::new(seed_name(info.seed.unwrap_or_default()), &run.verdict);
+    Suite::new(name, info, 1, vec![case], Vec::new())
+}
+
+/// Sorts items by the findings of their runs, in the order in which the suite lists these.
+pub(crate) fn sort_by_finding<T>(suite: &Suite, items: &mut [T], run: impl Fn(&T) -> &FinishedRun) {
+    let groups = suite.findings();
+    items.sort_by_cached_key(|item| {
+        let folder = Some(run(item).folder.path().display().to_string());
+        let has_run = |cases: &[&Case]| cases.iter().any(|case| case.info.run == folder);
+        groups.iter().take_while(|group| !has_run(&group.cases)).count()
+    });
 }
 
 /// Writes the results of a command with several cases beside its runs, and prints them.
@@ -82,6 +116,9 @@ pub(crate) fn conclude_suite(suite: &Suite, example: Option<&FinishedRun>, outpu
         outln!("{}", serde_json::to_string_pretty(suite).expect("a suite is plain data"));
     } else {
         print_suite(suite, example);
+        if suite.has_several_systems() {
+            outln!("  index   {}", output.out.join("index.html").display());
+        }
     }
     Exit::from(suite.status).max(kept).max(write_files(suite, &output.files))
 }

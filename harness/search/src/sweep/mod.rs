@@ -16,7 +16,9 @@ mod black_box_tests;
 #[cfg(test)]
 mod regressions;
 
-use std::sync::atomic::AtomicBool;
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use rashomon_plan::Plan;
@@ -59,6 +61,38 @@ impl Sweep {
             stop_if(sweep.is_over)
         });
         sweep
+    }
+
+    /// Like [`Sweep::run`], for the seeds of several systems, which take turns. Each system has its own
+    /// sweep, and one that is over does not end the others. `execute` and `record` get its position.
+    pub fn run_in_turns<T, R>(
+        systems: Vec<impl Iterator<Item = T> + Send>,
+        jobs: usize,
+        interrupted: &AtomicBool,
+        execute: impl Fn(usize, T) -> R + Sync,
+        mut record: impl FnMut(usize, &mut Sweep, R) + Send,
+    ) -> Vec<Sweep> {
+        let mut sweeps: Vec<Sweep> = systems.iter().map(|_| Sweep::default()).collect();
+        let is_over: Vec<AtomicBool> = systems.iter().map(|_| AtomicBool::new(false)).collect();
+        let mut queue: VecDeque<_> = systems.into_iter().enumerate().collect();
+        let turns = std::iter::from_fn(|| {
+            loop {
+                let (system, mut seeds) = queue.pop_front()?;
+                if !is_over[system].load(Ordering::Relaxed)
+                    && let Some(seed) = seeds.next()
+                {
+                    queue.push_back((system, seeds));
+                    return Some((system, seed));
+                }
+            }
+        });
+        let execute = |(system, seed)| (system, execute(system, seed));
+        side_by_side(turns, jobs, interrupted, execute, |(system, result): (usize, R)| {
+            record(system, &mut sweeps[system], result);
+            is_over[system].store(sweeps[system].is_over, Ordering::Relaxed);
+            ControlFlow::Continue(())
+        });
+        sweeps
     }
 
     /// The verdict of `command` on all cases. Unless the sweep is over, it needs at least `planned` cases.

@@ -120,6 +120,15 @@ impl SeedRun {
         Some(SeedRun { case: swept_case(&plan, &run.verdict), plan, settings, run: Some(run), difference })
     }
 
+    /// Accepts the `expected` anomalies of a system that fails by design.
+    #[must_use]
+    pub fn expecting(mut self, expected: &[&str]) -> SeedRun {
+        if let Some(run) = &self.run {
+            self.case = swept_case(&self.plan, &run.verdict.clone().expecting(expected));
+        }
+        self
+    }
+
     /// The names of the invariants that this seed did not check.
     fn skipped_invariants(&self) -> BTreeSet<&'static str> {
         let invariants = self.plan.system.invariants().into_iter();
@@ -179,7 +188,7 @@ pub struct SweepOutcome {
 impl SeedResults {
     /// Adds a seed to `sweep`. A failure ends the sweep, unless it `keeps_going`.
     pub fn add(&mut self, sweep: &mut Sweep, seed: SeedRun, keeps_going: bool) {
-        sweep.is_over |= !keeps_going && seed.case.valid != Validity::Valid && !seed.case.vacuous;
+        sweep.is_over |= !keeps_going && seed.case.status > Status::Known && !seed.case.vacuous;
         sweep.cases.push(seed.case.clone());
         let skipped = seed.skipped_invariants();
         self.never_checked.get_or_insert_with(|| skipped.clone()).retain(|name| skipped.contains(name));

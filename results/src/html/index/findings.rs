@@ -1,33 +1,38 @@
-//! The first section of the index page, which lists each distinct failure once, with links to its runs.
+//! The section of the index page that lists each distinct failure once, with links to its runs.
 
 use maud::{Markup, html};
 
-use crate::model::findings;
 use crate::text::describe::clean;
-use crate::{Case, FindingGroup};
+use crate::{Baseline, Case, FindingGroup, Suite};
 
 /// Maximum number of findings, and of links to the runs of each.
 const MAX_FINDINGS: usize = 100;
 const MAX_LINKS: usize = 20;
 
-pub(super) fn section(cases: &[Case]) -> Markup {
-    let groups = FindingGroup::all(cases);
+pub(super) fn section(suite: &Suite) -> Markup {
+    let groups = suite.findings();
     html! {
         section #findings {
             h2 { "Findings" }
             @if groups.is_empty() { p.soft { "No run has a finding." } }
-            @for group in groups.iter().take(MAX_FINDINGS) { (card(group)) }
+            @for group in groups.iter().take(MAX_FINDINGS) { (card(group, suite.label(group))) }
             @if groups.len() > MAX_FINDINGS { p { "and " (groups.len() - MAX_FINDINGS) " more" } }
-            @for entry in findings::unused(cases) { p.soft { (entry.unused_line()) } }
+            @for (label, text, command) in suite.baseline.iter().flat_map(Baseline::gone).take(MAX_FINDINGS) {
+                p {
+                    b { (label) ": " } (clean(&text, 600))
+                    @if let Some(command) = command { br; code { (clean(command, 1000)) } }
+                }
+            }
+            @for entry in &suite.unused_known { p.soft { (entry.unused_line()) } }
         }
     }
 }
 
-fn card(group: &FindingGroup<'_>) -> Markup {
+fn card(group: &FindingGroup<'_>, label: &str) -> Markup {
     let (finding, simplest, others) = (group.finding, group.cases[0], &group.cases[1..]);
     html! {
         article data-status=(finding.status()) {
-            h3 { span.badge.(finding.status()) { (finding.label()) } " " (clean(group.title, 300)) }
+            h3 { span.badge.(finding.status()) { (label) } " " (clean(group.title, 300)) }
             p { (clean(&finding.sentence, 400)) }
             dl {
                 dt { "how often" }

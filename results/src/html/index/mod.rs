@@ -1,13 +1,14 @@
-//! `index.html`: the findings, the tested faults and the runs of a folder, on one page that works offline.
+//! `index.html`: the verdict, findings, tested faults and runs of a folder, on one page that works offline.
 //!
 //! The page is made from the files of the folder, after each run. Runs may end at the same moment, in one
 //! process or in several. So a lock is held from before the files are read until the page is written, and the
 //! last page has every run.
 
+mod overview;
 mod findings;
 mod tested;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::model::plan::PlanView;
 use crate::model::{assertions, untested};
 use crate::store::document;
 use crate::text::describe;
-use crate::{Case, RunFolder, RunInfo, SearchSpace, Status, StoreError, Suite, UntestedFault};
+use crate::{Case, RunFolder, RunInfo, Status, StoreError, Suite, SuiteSystem, UntestedFault};
 
 pub(crate) const STYLE: &str = include_str!("index.css");
 const SCRIPT: &str = include_str!("index.js");
@@ -56,44 +57,80 @@ pub fn write(out: &Path) -> Result<PathBuf, StoreError> {
 }
 
 /// The results in a folder.
-#[derive(Default)]
 struct Contents {
     /// The rows, newest first.
     rows: Vec<Row>,
-    /// The result of each run, without duplicates. A result has the name of the run's folder if there is a
+    /// The result of each run, without duplicates. A case has the name of the run's folder if there is a
     /// report.
-    cases: Vec<Case>,
-    spaces: Vec<SearchSpace>,
+    whole: Suite,
 }
 
 fn read(out: &Path) -> Result<Contents, StoreError> {
-    let mut all = Contents::default();
-    // A damaged file does not hide the others.
-    let suites = Suite::files(out)?.into_iter().filter_map(|file| Suite::read(&file).ok().flatten());
-    let mut listed = BTreeSet::new();
-    for mut suite in suites {
-        all.rows.extend(of_suite(&suite));
-        all.spaces.append(&mut suite.spaces);
-        for mut case in suite.cases {
-            let name = case.info.run.and_then(|run| Some(Path::new(&run).file_name()?.to_str()?.to_owned()));
-            listed.extend(name.clone());
-            case.info.run = name.filter(|name| out.join(name).join("report.html").exists());
-            all.cases.push(case);
+    let (mut suites, mut problems) = (Vec::new(), Vec::new());
+    for file in Suite::files(out)? {
+        match Suite::read(&file) {
+            Ok(suite) => suites.extend(suite),
+            // A damaged file does not hide the others.
+            Err(error) => problems.push(error.to_string()),
         }
     }
+    let mut rows: Vec<Row> = suites.iter().filter_map(of_suite).collect();
+    let mut listed = BTreeMap::new();
+    for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
+        let name = case.run_name();
+        listed.extend(name.clone().map(|name| (name, case.status)));
+        case.info.run = name.filter(|name| out.join(name).join("report.html").exists());
+    }
+    let mut single = Vec::new();
+    let mut unfinished = 0;
     for run in RunFolder::all(out)? {
-        all.rows.push(of_run(&run));
-        if !listed.contains(&run.id())
-            && !run.is_continued()
-            && let Ok(Some(mut verdict)) = run.verdict()
-        {
-            verdict.info.run = run.report_file().exists().then(|| run.id());
-            let name = verdict.info.seed.map_or_else(|| run.id(), |seed| format!("seed {seed}"));
-            all.cases.push(Case::new(name, &verdict));
+        let mut row = of_run(&run);
+        match listed.get(&run.id()) {
+            // Only the suite knows that it has expected a failure.
+            Some(Status::Known) => row.status = Some(Status::Known),
+            Some(_) => {}
+            None if run.is_continued() => {}
+            None => match run.verdict() {
+                Ok(Some(mut verdict)) => {
+                    verdict.info.run = run.report_file().exists().then(|| run.id());
+                    let name = verdict.info.seed.map_or_else(|| run.id(), |seed| format!("seed {seed}"));
+                    single.push(Case::new(name, &verdict));
+                }
+                Ok(None) | Err(_) => unfinished += 1,
+            },
         }
+        rows.push(row);
     }
-    all.rows.sort_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
-    Ok(all)
+    if unfinished > 0 {
+        problems.push(format!("{} no verdict", describe::counted(unfinished, "run has", "runs have")));
+    }
+    rows.sort_by(|one, other| (&other.info.started, &other.name).cmp(&(&one.info.started, &one.name)));
+    Ok(Contents { rows, whole: whole(suites, single, problems) })
+}
+
+/// Combines the suites of a folder with its `single` runs. The worst result decides. Unlike in a merge, the
+/// other shards are not missed, and only the latest command is compared with its baseline.
+fn whole(mut suites: Vec<Suite>, single: Vec<Case>, mut problems: Vec<String>) -> Suite {
+    if problems.is_empty() && single.is_empty() && suites.len() == 1 {
+        return suites.remove(0);
+    }
+    let name = match &suites[..] {
+        [suite] if single.is_empty() => suite.name.clone(),
+        _ => "all results in this folder".to_owned(),
+    };
+    let latest = suites.iter().max_by_key(|suite| &suite.info.started);
+    let baseline = latest.and_then(|suite| suite.baseline.clone());
+    let worst = suites.iter().map(|suite| suite.status).chain(single.iter().map(|case| case.status)).max();
+    let (mut cases, mut systems) = (single, Vec::new());
+    for suite in suites {
+        cases.extend(suite.cases);
+        problems.extend(suite.problems);
+        systems.extend(suite.systems);
+    }
+    let least = if problems.is_empty() { Status::Valid } else { Status::Unknown };
+    let status = worst.unwrap_or(Status::Unknown).max(least);
+    let suite = Suite::new(name, RunInfo::default(), 0, cases, Vec::new());
+    Suite { status, problems, baseline, systems: SuiteSystem::merged(systems), ..suite }
 }
 
 fn of_run(run: &RunFolder) -> Row {
@@ -139,7 +176,7 @@ fn of_suite(suite: &Suite) -> Option<Row> {
     })
 }
 
-fn render(Contents { rows, cases, spaces }: &Contents) -> String {
+fn render(Contents { rows, whole }: &Contents) -> String {
     let options = |of: fn(&Row) -> Option<String>| rows.iter().filter_map(of).collect::<BTreeSet<_>>();
     let page = html! {
         (DOCTYPE)
@@ -153,9 +190,10 @@ fn render(Contents { rows, cases, spaces }: &Contents) -> String {
                 style { (PreEscaped(STYLE)) }
             }
             body {
-                h1 { "Results" }
-                (findings::section(cases))
-                (tested::section(cases, spaces))
+                (overview::verdict(whole))
+                (findings::section(whole))
+                (overview::grid(whole))
+                (tested::section(whole))
                 h2 { "All runs" }
                 form {
                     (choice("valid", "result", &options(|row| Some(word(row)))))

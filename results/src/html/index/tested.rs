@@ -1,39 +1,44 @@
 //! What was tested: for each system, a table of faults against workloads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use rashomon_core::FaultKind;
 
 use crate::html::report::service_table;
 use crate::model::services::ServiceTable;
+use crate::model::systems::by_system;
 use crate::model::untested;
 use crate::text::describe::{clean, counted};
-use crate::{Case, PointCoverage, SearchSpace, Status};
+use crate::{Case, PointCoverage, Status, Suite, SuiteSystem};
 
-pub(super) fn section(cases: &[Case], spaces: &[SearchSpace]) -> Markup {
-    let mut systems: BTreeMap<&str, Vec<Case>> = BTreeMap::new();
-    for case in cases.iter().filter(|case| case.info.workload.is_some()) {
-        systems.entry(case.info.system.as_deref().unwrap_or_default()).or_default().push(case.clone());
-    }
+pub(super) fn section(suite: &Suite) -> Markup {
+    let mut systems = by_system(&suite.cases);
+    systems.values_mut().for_each(|cases| cases.retain(|case| case.info.workload.is_some()));
+    let supported =
+        |name| suite.systems.iter().find(|system| system.name == name && system.skipped.is_none());
     html! {
         section #tested {
             h2 { "What was tested" }
-            @for (system, cases) in &systems { (table(system, cases, spaces)) }
+            @for (system, cases) in systems.iter().filter(|(_, cases)| !cases.is_empty()) {
+                (table(system, cases, supported(*system)))
+            }
         }
     }
 }
 
-fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
+/// The table of one system. Only a suite says what its system has `supported`; a single run does not.
+fn table(system: &str, cases: &[&Case], supported: Option<&SuiteSystem>) -> Markup {
     let untested = untested::of_cases(cases, &[]);
     let mut workloads: BTreeSet<&String> = cases.iter().flat_map(|case| &case.info.workload).collect();
     let mut faults: BTreeSet<FaultKind> = untested.iter().map(|fault| fault.kind).collect();
     faults.extend(cases.iter().flat_map(|case| &case.faults.effective));
-    for space in spaces.iter().filter(|space| space.system == system) {
-        workloads.extend(&space.workloads);
-        faults.extend(&space.faults);
+    if let Some(supported) = supported {
+        workloads.extend(&supported.workloads);
+        faults.extend(&supported.faults);
     }
-    let column = |name| cases.iter().filter(|case| case.info.workload.as_ref() == Some(name)).collect();
+    let column =
+        |name| cases.iter().copied().filter(|case| case.info.workload.as_ref() == Some(name)).collect();
     let columns: Vec<Vec<&Case>> = workloads.iter().copied().map(column).collect();
     let row = |fault: &FaultKind| columns.iter().map(|cases| cell(*fault, cases)).collect();
     let rows: Vec<Vec<_>> = faults.iter().map(row).collect();
@@ -45,10 +50,11 @@ fn table(system: &str, cases: &[Case], spaces: &[SearchSpace]) -> Markup {
             (service_table(&services))
             @for (label, text) in services.gaps() { p.soft { b { (label) } (clean(&text, 1000)) } }
         }
-        h3 {
+        h3 id={ "tested-" (system) } {
             (clean(system, 60)) ": "
             @if faults.is_empty() { "no faults" }
-            @else { (tested) " of " (faults.len() * workloads.len()) " combinations" }
+            @else if supported.is_some() { (tested) " of " (faults.len() * workloads.len()) " combinations" }
+            @else { (counted(tested as u64, "combination", "combinations")) }
         }
         div.scroll { table.matrix {
             tr { td {} @for name in &workloads { th scope="col" { (clean(name, 60)) } } }

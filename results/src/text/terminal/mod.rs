@@ -5,6 +5,7 @@
 
 mod run;
 mod suite;
+mod grid;
 mod evidence;
 mod statistics;
 mod page;

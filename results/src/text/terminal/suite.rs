@@ -7,8 +7,9 @@ use rashomon_core::Validity;
 
 use super::page::{Page, Style};
 use super::run::Shown;
-use crate::model::{assertions, trials, untested};
-use crate::{Case, EntryInfo, FindingGroup, Status, Suite};
+use crate::model::systems::Grid;
+use crate::model::{assertions, trials};
+use crate::{Baseline, Case, EntryInfo, FindingGroup, Status, Suite};
 
 /// Maximum number of findings and of other failed cases: in a summary, and in a verbose verdict.
 const MAX_FAILURES: usize = 4;
@@ -18,20 +19,31 @@ const MAX_VERBOSE_FAILURES: usize = 50;
 pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) -> String {
     let mut page = Page::new(style);
     let services = suite.services();
-    let checked = services.headline().map(|text| format!(": {text}")).unwrap_or_default();
+    let checked = suite.headline().map(|text| format!(": {text}")).unwrap_or_default();
     page.banner(suite.status, &format!("{}{checked}", suite.name));
+    if let Some(baseline) = &suite.baseline {
+        page.bullet("", &baseline.to_string());
+    }
     page.bullet("", &format!("{}, in {:.1} s", suite.summary, suite.info.seconds));
     for problem in &suite.problems {
         page.bullet("also: ", problem);
     }
     let findings = suite.findings();
     page.failures(suite, &findings, example);
+    if let Some(baseline) = &suite.baseline {
+        page.gone(baseline);
+    }
     page.services(&services);
+    if suite.has_several_systems() {
+        page.grid(&Grid::of(suite));
+    }
     page.blank();
     if let Some(tally) = trials::tally(suite.cases.iter().flat_map(|case| &case.trials)) {
         page.bullet("trials: ", &tally);
     }
-    for (label, text) in [services.gaps(), untested::listed(&suite.untested_faults)].concat() {
+    // The grid shows the other faults.
+    let untested = suite.untested(|fault| style.verbose || fault.partial || !fault.possible);
+    for (label, text) in [suite.remarks(), services.gaps(), untested].concat() {
         page.bullet(label, &text);
     }
     page.notes(&suite.notes, suite.status);
@@ -54,15 +66,24 @@ pub fn render_suite(suite: &Suite, example: Option<&Shown<'_>>, style: Style) ->
 }
 
 /// Formats the name of a case, followed by the number of runs with the same finding if there are several.
-fn occurrences(case: &Case, group: &FindingGroup<'_>) -> String {
-    if group.cases.len() == 1 {
-        case.name.clone()
-    } else {
-        format!("{}; in {}", case.name, group.frequency())
-    }
+fn occurrences(suite: &Suite, case: &Case, group: &FindingGroup<'_>) -> String {
+    let name = if suite.has_several_systems() { case.full_name() } else { case.name.clone() };
+    if group.cases.len() == 1 { name } else { format!("{name}; in {}", group.frequency()) }
 }
 
 impl Page {
+    /// Lists the findings that only the baseline has.
+    fn gone(&mut self, baseline: &Baseline) {
+        let limit = if self.is_verbose { MAX_VERBOSE_FAILURES } else { MAX_FAILURES };
+        for (label, text, command) in baseline.gone().take(limit) {
+            self.bullet(&format!("{label}: "), &text);
+            self.place("check", command);
+        }
+        if let more @ 1.. = baseline.gone().skip(limit).count() {
+            self.line(format!("  and {more} more of the baseline"));
+        }
+    }
+
     fn failures(&mut self, suite: &Suite, findings: &[FindingGroup<'_>], example: Option<&Shown<'_>>) {
         let limit = if self.is_verbose { MAX_VERBOSE_FAILURES } else { MAX_FAILURES };
         let mut groups: Vec<&FindingGroup<'_>> = findings.iter().collect();
@@ -70,12 +91,17 @@ impl Page {
         if let Some(shown) = example
             && let Some(case) = suite.cases.iter().find(|case| is_example(case))
             && let Some(own) = case.findings.first()
-            && let Some(position) = groups.iter().position(|group| group.finding.symptom == own.symptom)
+            && let Some(position) = groups.iter().position(|group| {
+                group.finding.symptom == own.symptom && group.cases[0].system() == case.system()
+            })
         {
             let group = groups.remove(position);
             let said = shown.verdict.story().map_or(&shown.verdict.summary, |finding| &finding.sentence);
             self.blank();
-            self.bullet("new: ", &format!("{said} ({})", occurrences(case, group)));
+            self.bullet(
+                &format!("{}: ", suite.label(group)),
+                &format!("{said} ({})", occurrences(suite, case, group)),
+            );
             self.evidence(shown, said);
             self.seeded_bugs(shown.verdict);
         }
@@ -83,8 +109,8 @@ impl Page {
         for group in groups.iter().take(limit) {
             let FindingGroup { finding, title, cases, .. } = group;
             let text = if finding.known.is_some() { title } else { finding.sentence.as_str() };
-            let label = format!("{}: ", finding.label());
-            self.bullet(&label, &format!("{text} ({})", occurrences(cases[0], group)));
+            let label = format!("{}: ", suite.label(group));
+            self.bullet(&label, &format!("{text} ({})", occurrences(suite, cases[0], group)));
             self.place("reason", finding.known.as_ref().map(EntryInfo::reason_line));
             if finding.known.is_none() && !is_example(cases[0]) {
                 self.place("again", cases[0].info.again());

@@ -87,6 +87,7 @@ impl System for Redlock {
                 summary: "a holder that pauses for longer than its lease continues to write, and the resource cannot \
                           know that it is too late; servers that lose their memory, or whose clocks run at different \
                           rates, grant one lock to two holders",
+                anomalies: &["sections-apart", "overlapping-sections", "lost-update"],
                 plan: Some(include_str!("plans/redlock.json")),
             }),
             always_answers: true,

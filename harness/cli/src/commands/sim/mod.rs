@@ -9,7 +9,8 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_core::Validity;
 use rashomon_plan::draw::{describe, describe_fields};
-use rashomon_plan::{Environment, Plan};
+use rashomon_plan::{Environment, Plan, PlanError};
+use rashomon_results::{Baseline, Shard, Status};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::shrink::sim::NotShrunk;
@@ -22,7 +23,8 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{conclude, conclude_suite, print};
+use crate::output::results::{conclude_since, conclude_suite, print, sort_by_finding};
+use crate::selection::{Selection, SuiteArguments};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
 ///
@@ -35,6 +37,8 @@ use crate::output::results::{conclude, conclude_suite, print};
 Examples:
   rashomon sim raft --seeds 1000
   rashomon sim raft --budget 1m
+  rashomon sim consensus --seeds 100
+  rashomon sim --all --budget 10m --baseline yesterday
   rashomon sim raft --seeds 1000 --shard 1/4 --junit junit.xml
   rashomon sim raft --seeds 2000 --bug vote-not-persisted
   rashomon sim raft --seed 42
@@ -43,6 +47,8 @@ Examples:
 pub(crate) struct SimArguments {
     #[command(flatten)]
     pub(crate) plan: PlanArguments,
+    #[command(flatten)]
+    pub(crate) suite: SuiteArguments,
     /// Run this many different seeds, starting at --seed or 0 [default: as many as fit into --budget, or
     /// else one seed, with all its files].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -72,40 +78,93 @@ pub(crate) struct SimArguments {
     pub(crate) kubernetes: KubernetesArguments,
 }
 
+/// The seeds of one system.
+struct Work {
+    flags: PlanArguments,
+    request: PlanRequest,
+    shard: Shard,
+    /// The plan of the first seed.
+    plan: Plan,
+}
+
+impl SimArguments {
+    fn is_sweep(&self) -> bool {
+        self.seeds.is_some() || self.budget.is_set()
+    }
+
+    /// The number of seeds of each system in all shards. `None` if only the budget ends them.
+    fn seed_count(&self) -> Option<u64> {
+        self.seeds.or((!self.budget.is_set()).then_some(1))
+    }
+}
+
+impl Work {
+    /// Returns the plan of the system that `flags` name without random choices, and the work.
+    fn new(
+        arguments: &SimArguments,
+        flags: PlanArguments,
+        shard: Shard,
+        is_drawn: bool,
+    ) -> Result<(Plan, Work), PlanError> {
+        let request = PlanRequest::read(&flags, None, Environment::Simulation)?;
+        let first =
+            request.seed().unwrap_or_else(|| if arguments.is_sweep() { 0 } else { plan::fresh_seed() });
+        let asked = request.plan(None, first)?;
+        // An error in this plan is an error for every seed.
+        let plan = if is_drawn { request.drawn(first)? } else { asked.clone() };
+        Ok((asked, Work { flags, request, shard, plan }))
+    }
+
+    /// The command that repeats one seed of a sweep. With a plan file, only another sweep draws the same
+    /// values.
+    fn seed_command(&self, plan: &Plan) -> String {
+        let sweep = if self.flags.plan.is_some() { " --seeds 1" } else { "" };
+        plan::command("sim", plan, &self.flags) + sweep
+    }
+
+    /// The number of seeds in this shard. `None` if only the budget ends them.
+    fn count(&self, arguments: &SimArguments) -> Option<u64> {
+        arguments.seed_count().map(|seeds| self.shard.count(seeds))
+    }
+}
+
 pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     let budget = arguments.budget.start();
     budget.check_sweep().map_err(|reason| CommandError::usage(&reason))?;
+    let is_sweep = arguments.is_sweep() || arguments.suite.candidates(&arguments.plan)?.len() > 1;
     if let Some(schedule) = plan::read_schedule(&arguments.plan, arguments.seeds.is_some())? {
-        if arguments.budget.is_set() {
-            return Err(CommandError::usage(&"--budget cannot be used with a schedule, which has one seed"));
+        if arguments.budget.is_set() || arguments.shard.shard.part().is_some() {
+            return Err(CommandError::usage(
+                &"--budget and --shard cannot be used with a schedule, which has one seed",
+            ));
         }
         let plan = &schedule.plan;
+        let baseline = arguments.suite.read_baseline(std::slice::from_ref(&plan.system.name))?;
         let driver = start_driver(arguments, plan)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
         let outcome = rashomon_run::scheduled(&schedule, &settings, &mut NoObserver, &driver.interrupted);
-        return Ok(conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output));
+        return Ok(conclude_since(
+            baseline,
+            outcome,
+            &format!("sim {}", plan.system.name),
+            &arguments.output,
+        ));
     }
-    let request = PlanRequest::read(&arguments.plan, None, Environment::Simulation)?;
-    let is_sweep = arguments.seeds.is_some() || arguments.budget.is_set();
-    let first = request.seed().unwrap_or_else(|| if is_sweep { 0 } else { plan::fresh_seed() });
     let is_drawn = is_sweep || arguments.plan.plan.is_none();
-    // An error in this plan is an error for every seed.
-    let plan = if is_drawn { request.drawn(first)? } else { request.plan(None, first)? };
-    let mut driver = start_driver(arguments, &plan)?;
+    let selecting = (&arguments.suite, &arguments.plan, arguments.shard.shard);
+    let prepare = |flags, shard| Work::new(arguments, flags, shard, is_drawn);
+    let (selection, works) = Selection::new("sim", Environment::Simulation, selecting, prepare)?;
+    selection.check_shard(is_sweep)?;
+    let plan = &works[0].plan;
+    let mut driver = start_driver(arguments, plan)?;
     driver.shared.budget = budget;
     // Nodes check their options when they start. A single run reports that as a usage error.
-    let starts = || rashomon_run::in_memory(&plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
-    if is_sweep && starts() {
-        return Ok(many(arguments, &request, &plan, &driver));
+    let starts = || rashomon_run::in_memory(plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
+    if selection.is_several() || is_sweep && starts() {
+        return Ok(many(arguments, &selection, &works, &driver));
     }
-    errln!("seed {first}: {}", if is_drawn { describe(&plan) } else { describe_fields(&plan) });
-    Ok(one(arguments, &plan, &driver))
-}
-
-/// The command that repeats one seed of a sweep. With a plan file, only another sweep draws the same values.
-fn seed_command(arguments: &SimArguments, plan: &Plan) -> String {
-    let sweep = if arguments.plan.plan.is_some() { " --seeds 1" } else { "" };
-    plan::command("sim", plan, &arguments.plan) + sweep
+    errln!("seed {}: {}", plan.seed, if is_drawn { describe(plan) } else { describe_fields(plan) });
+    Ok(one(arguments, plan, &driver, selection.baseline))
 }
 
 fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, CommandError> {
@@ -116,7 +175,7 @@ fn start_driver(arguments: &SimArguments, plan: &Plan) -> Result<Driver, Command
 }
 
 /// Runs a single seed, and writes the complete folder of the run.
-fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
+fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver, baseline: Option<Baseline>) -> Exit {
     let command = plan::command("sim", plan, &arguments.plan);
     let outcome = driver.run(plan, &command, &mut NoObserver);
     let mut text = String::new();
@@ -130,7 +189,7 @@ fn one(arguments: &SimArguments, plan: &Plan, driver: &Driver) -> Exit {
         }
         outcome => outcome,
     };
-    let exit = conclude(outcome, &format!("sim {}", plan.system.name), &arguments.output);
+    let exit = conclude_since(baseline, outcome, &format!("sim {}", plan.system.name), &arguments.output);
     if arguments.output.json {
         errln!("{}", text.trim_end());
     } else {
@@ -144,32 +203,41 @@ const SHARE_OF_SEEDS: f64 = 0.75;
 /// How often the progress is printed without a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Runs the seeds from `first` on, until the last one, a failure or the end of the budget.
+/// The number of seeds of all systems in this shard. `None` if only the budget ends them.
+fn total(arguments: &SimArguments, works: &[Work]) -> Option<u64> {
+    works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count(arguments)?))
+}
+
+/// Runs the seeds of each system until its last one, its first failure or the end of the budget.
 fn run_seeds(
     arguments: &SimArguments,
-    request: &PlanRequest,
-    first: u64,
+    selection: &Selection,
+    works: &[Work],
     driver: &Driver,
-) -> (Sweep, SeedResults) {
-    let shard = arguments.shard.shard;
-    let asked = arguments.seeds.map(|seeds| shard.count(seeds));
+) -> Vec<(Sweep, SeedResults)> {
+    let asked = total(arguments, works);
     let bar = match asked {
         Some(count) => progress::counter(count, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}"),
         None => progress::spinner("{spinner} {pos} seeds, {elapsed}  {wide_msg}"),
     };
     let is_late = AtomicBool::new(false);
-    let positions = shard.positions(arguments.seeds.unwrap_or(u64::MAX));
-    let seeds = positions.map(|position| first.saturating_add(position)).enumerate();
-    let seeds = seeds.take_while(|(count, _)| *count == 0 || !is_late.load(Ordering::Relaxed));
-    let execute = |(count, seed)| {
-        let plan = request.drawn(seed).expect("what is right for one seed is right for all");
-        let settings = driver.settings(&plan, &seed_command(arguments, &plan));
-        (count, SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, count == 0))
+    let seeds = works.iter().map(|work| {
+        let positions = work.shard.positions(arguments.seed_count().unwrap_or(u64::MAX));
+        let seeds = positions.map(|position| work.plan.seed.0.saturating_add(position)).enumerate();
+        seeds.take_while(|(count, _)| *count == 0 || !is_late.load(Ordering::Relaxed))
+    });
+    let execute = |system: usize, (count, seed)| {
+        let work = &works[system];
+        let plan = work.request.drawn(seed).expect("what is right for one seed is right for all");
+        let settings = driver.settings(&plan, &work.seed_command(&plan));
+        let expected = selection.expected(&plan);
+        let run = SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, count == 0);
+        (count, if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run })
     };
-    let mut results = SeedResults::default();
+    let mut results: Vec<SeedResults> = works.iter().map(|_| SeedResults::default()).collect();
     let mut has_failure = false;
     let mut next_line = PROGRESS_INTERVAL;
-    let record = |sweep: &mut Sweep, (count, run): (usize, Option<SeedRun>)| {
+    let record = |system: usize, sweep: &mut Sweep, (count, run): (usize, Option<SeedRun>)| {
         let Some(run) = run else {
             // Only the first seed shows that the system is deterministic.
             return sweep
@@ -182,21 +250,21 @@ fn run_seeds(
             next_line = driver.elapsed() + PROGRESS_INTERVAL;
             errln!("{}{} seeds", bar.position(), asked.map(|count| format!("/{count}")).unwrap_or_default());
         }
-        if case.valid == Validity::Invalid {
-            bar.set_message(format!("{}: {}", case.name, case.summary));
+        if case.status == Status::Invalid {
+            bar.set_message(format!("{}: {}", selection.case_name(system, &case.name), case.summary));
             has_failure = true;
         }
         let time_to_shrink = arguments.budget.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
         sweep.is_over |= has_failure
             && !arguments.no_shrink
             && time_to_shrink.is_some_and(|time| driver.elapsed() >= time);
-        results.add(sweep, run, arguments.keep_going);
+        results[system].add(sweep, run, arguments.keep_going);
     };
-    let sweep = with_alarm(driver.shared.budget.left_for_simulations(), &is_late, || {
-        Sweep::run(seeds, driver.jobs(), &driver.interrupted, execute, record)
+    let sweeps = with_alarm(driver.shared.budget.left_for_simulations(), &is_late, || {
+        Sweep::run_in_turns(seeds.collect(), driver.jobs(), &driver.interrupted, execute, record)
     });
     bar.finish_and_clear();
-    (sweep, results)
+    sweeps.into_iter().zip(results).collect()
 }
 
 /// Calls `work`, and sets `alarm` if that takes longer than `time`.
@@ -213,25 +281,31 @@ fn with_alarm<T>(time: Option<Duration>, alarm: &AtomicBool, work: impl FnOnce()
 }
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
-fn many(arguments: &SimArguments, request: &PlanRequest, plan: &Plan, driver: &Driver) -> Exit {
-    let shard = arguments.shard.shard;
-    let (mut sweep, results) = run_seeds(arguments, request, plan.seed.0, driver);
-    let asked = arguments.seeds.map(|seeds| shard.count(seeds));
-    let expected = driver.required_cases(&mut sweep, asked);
+fn many(arguments: &SimArguments, selection: &Selection, works: &[Work], driver: &Driver) -> Exit {
     let length = arguments.budget.flags_with(arguments.seeds);
     let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
     let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
-    let command = plan::command("sim", plan, &arguments.plan);
-    let info = driver.suite_info(plan, &format!("{command}{length}{keep_going}{allow}"));
+    let flags = format!("{length}{keep_going}{allow}");
     let shrink = |plan: &Plan, settings: &Settings, run| {
         shrink::shrink_and_keep(arguments, plan, run, settings, driver)
     };
-    let SweepOutcome { mut suite, kept, difference } =
+    let (mut parts, mut kept, mut difference) = (Vec::new(), Vec::new(), None);
+    for (work, (mut sweep, results)) in works.iter().zip(run_seeds(arguments, selection, works, driver)) {
+        let expected = driver.required_cases(&mut sweep, work.count(arguments));
+        let info = driver.suite_info(&work.plan, &(plan::command("sim", &work.plan, &work.flags) + &flags));
+        let shard = arguments.shard.shard;
         match results.conclude(sweep, info, shard, expected, arguments.allow_nondeterminism, &shrink) {
-            Ok(outcome) => outcome,
+            Ok(SweepOutcome { suite, kept: runs, difference: own }) => {
+                parts.push(suite);
+                kept.extend(runs);
+                difference = difference.or(own);
+            }
             Err(error) => return fail(Exit::Harness, &error),
-        };
-    driver.add_budget_notes(&mut suite, asked);
+        }
+    }
+    let mut suite = selection.join(parts, &flags, driver);
+    driver.add_budget_notes(&mut suite, total(arguments, works));
+    sort_by_finding(&suite, &mut kept, |run| &run.outcome);
     let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {
         for run in &kept {
