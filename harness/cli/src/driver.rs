@@ -17,6 +17,7 @@ use rashomon_search::sweep::Sweep;
 use crate::exit::CommandError;
 use crate::kubernetes::REPEAT_WITH;
 use crate::output::flags::OutputArguments;
+use crate::output::progress;
 
 #[derive(Clone)]
 pub(crate) struct Driver {
@@ -59,6 +60,7 @@ impl Driver {
         let flags_of_parts = Arc::clone(&parts);
         ctrlc::set_handler(move || {
             if flag.swap(true, Ordering::Relaxed) {
+                progress::clear_before_exit();
                 std::process::exit(255);
             }
             for flag in flags_of_parts.lock().unwrap_or_else(PoisonError::into_inner).iter() {

@@ -1,6 +1,6 @@
 //! The progress of a run as events: the terminal and the log of a CI job show the same ones.
 
-use rashomon_core::{FaultId, FaultKind, NodeNames, Op, Time};
+use rashomon_core::{Disruption, FaultId, NodeId, NodeNames, Op, Time};
 use rashomon_results::trials::TrialResult;
 
 /// The parts of a run, in order.
@@ -57,7 +57,7 @@ pub enum Event<'a> {
     /// An op was recorded.
     Op(&'a Op),
     /// A fault is active; the text names its nodes or links.
-    Injected(FaultId, FaultKind, &'a str),
+    Injected(FaultId, &'a Disruption, &'a str),
     /// A fault is healed.
     Healed(FaultId),
     /// A trial has ended. This event is sent again if the checkers later attribute a violation to the trial.
@@ -70,8 +70,23 @@ pub enum Event<'a> {
     Problem(&'a str),
     /// The run is waiting for this, which may take minutes.
     Waiting(&'a str),
+    /// The state of the nodes at the tick that has just been sent.
+    Nodes(NodeStates<'a>),
     /// The time in the run, at least ten times a second.
     Tick(Time),
+}
+
+/// Which nodes run, and which one leads.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeStates<'a> {
+    /// The nodes that are neither dead nor paused.
+    pub running: &'a [NodeId],
+    /// The running nodes that have finished starting.
+    pub ready: &'a [NodeId],
+    /// The leader of the latest term, even if it no longer runs.
+    pub leader: Option<NodeId>,
+    /// The number of leader changes, which also grows if the same node is elected again.
+    pub leader_changes: u64,
 }
 
 /// Receives the events of a run.
@@ -106,17 +121,19 @@ impl Observer for Logged<'_> {
     fn event(&mut self, event: &Event<'_>) {
         match event {
             Event::Phase(phase) => tracing::info!("phase: {}", phase.title()),
-            Event::Injected(id, kind, target) => tracing::info!("fault {} injected: {kind} {target}", id.0),
+            Event::Injected(id, fault, target) => {
+                tracing::info!("fault {} injected: {} {target}", id.0, fault.kind())
+            }
             Event::Healed(id) => tracing::info!("fault {} healed", id.0),
             Event::Trial(result) => tracing::info!("trial: {result}"),
             Event::Violation(text) => tracing::warn!("violation: {text}"),
             Event::Problem(text) => tracing::warn!("{text}"),
             Event::Waiting(text) => tracing::info!("waiting for {text}"),
-            Event::Op(_) | Event::Tick(_) | Event::FreshCluster => {}
+            Event::Op(_) | Event::Nodes(_) | Event::Tick(_) | Event::FreshCluster => {}
         }
         match event {
-            Event::Injected(id, kind, target) => {
-                self.0.event(&Event::Injected(*id, *kind, &self.1.apply(target)));
+            Event::Injected(id, fault, target) => {
+                self.0.event(&Event::Injected(*id, fault, &self.1.apply(target)));
             }
             Event::Violation(text) => self.0.event(&Event::Violation(&self.1.apply(text))),
             Event::Problem(text) => self.0.event(&Event::Problem(&self.1.apply(text))),

@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use std::sync::Mutex;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use rashomon_core::{FabricKind, FaultKind};
 use rashomon_plan::draw::describe;
 use rashomon_plan::{Environment, Plan, PlanError};
@@ -85,7 +84,7 @@ struct Explore<'a> {
     system: usize,
     work: &'a Work,
     driver: Driver,
-    bar: &'a ProgressBar,
+    view: &'a progress::SuiteView,
 }
 
 #[derive(Default)]
@@ -145,15 +144,14 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
     }
 
-    let budget = arguments.budget.text().unwrap_or_default();
-    let bar = progress::spinner(&format!("{{spinner}} {{elapsed}} of {budget}, {{pos}} runs done"));
+    let view = progress::SuiteView::start("runs", None, arguments.budget.budget);
     let explore = |system: usize, driver| Explore {
         arguments,
         selection: &selection,
         system,
         work: &works[system],
         driver,
-        bar: &bar,
+        view: &view,
     };
     let search = |(turn, system): (usize, &usize)| {
         let part = driver.part(share(waiting.len() - turn), driver.jobs() / lanes);
@@ -166,7 +164,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         parts[system] = Some(part);
         ControlFlow::Continue(())
     });
-    bar.finish_and_clear();
+    view.finish();
     let parts = parts.into_iter().enumerate().map(|(system, part)| {
         part.unwrap_or_else(|| explore(system, driver.clone()).conclude(Sweep::default(), Results::default()))
     });
@@ -191,7 +189,7 @@ fn space(request: &PlanRequest, first: &Plan) -> SearchSpace {
 
 impl PlanRunner for Explore<'_> {
     fn log(&self, plan: &Plan, text: &str) {
-        self.bar.suspend(|| errln!("{:4} s  {}: {text}", self.driver.elapsed().as_secs(), self.name(plan)));
+        self.view.print(format!("{:4} s  {}: {text}", self.driver.elapsed().as_secs(), self.name(plan)));
     }
 
     fn run(&self, plan: &Plan, link: &SearchRun) -> Result<FinishedRun, RunError> {
@@ -201,8 +199,8 @@ impl PlanRunner for Explore<'_> {
         flags.fields.workload = Some(plan.workload.clone());
         self.log(plan, &describe(plan));
         let command = plan::command("explore", plan, &flags) + " --seeds 1";
-        let name = || (self.selection.is_several() || link.has_overlapped()).then(|| self.name(plan));
-        let observer = &mut progress::TrialLines::new(self.bar, name);
+        let is_named = || self.selection.is_several() || link.has_overlapped();
+        let observer = &mut self.view.trial_lines(&self.name(plan), plan, is_named);
         let settings = Settings { search: Some(link.clone()), ..self.driver.settings(plan, &command) };
         self.selection.run_live(plan, settings, observer, &self.driver.interrupted)
     }
@@ -222,11 +220,10 @@ impl Explore<'_> {
             Some(share) if self.selection.is_several() => format!("{:.0}s", share.as_secs_f64()),
             Some(_) | None => arguments.budget.text().unwrap_or_default(),
         };
-        self.bar.suspend(|| {
-            let Plan { system, seed, fabric, .. } = first;
-            errln!("exploring {} for {time} from seed {seed}, fabric {fabric}{limits}", system.name);
-            progress::list_roles(first);
-        });
+        let Plan { system, seed, fabric, .. } = first;
+        self.view
+            .print(format!("exploring {} for {time} from seed {seed}, fabric {fabric}{limits}", system.name));
+        self.view.list_roles(first);
         let search = Exploration {
             runner: self,
             budget: driver.shared.budget.clone(),
@@ -251,7 +248,7 @@ impl Explore<'_> {
                 }
                 results.add(run);
             }
-            self.bar.inc(1);
+            self.view.count_case();
         });
         results.error =
             error.map(|error| (if error.is_usage { Exit::Usage } else { Exit::Harness }, error.text));

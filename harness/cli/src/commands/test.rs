@@ -5,12 +5,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use rashomon_core::FabricKind;
 use rashomon_nemesis::select_trials;
 use rashomon_plan::{Environment, Plan, PlanError, Schedule};
 use rashomon_results::{Case, Note, NoteKind, Shard, Status, counted};
-use rashomon_run::progress::Observer;
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::{Sweep, seed_name};
 
@@ -196,12 +194,7 @@ impl ManyRuns<'_> {
     /// Executes the runs that fit into the budget. The systems take turns.
     fn execute(&self, runs: Vec<Runs<'_>>) -> Vec<(Sweep, Results)> {
         let ManyRuns { arguments, selection, driver, count } = self;
-        // With one job, each run shows its own progress line.
-        let bar = match (driver.jobs(), *count) {
-            (1, _) => ProgressBar::hidden(),
-            (_, Some(count)) => progress::counter(count, "{spinner} {pos}/{len} runs  {elapsed}"),
-            (_, None) => progress::spinner("{spinner} {pos} runs  {elapsed}"),
-        };
+        let view = progress::SuiteView::start("runs", *count, arguments.budget.budget);
         let all: Vec<Mutex<Results>> = runs.iter().map(|_| Mutex::default()).collect();
         let fitting = runs.into_iter().zip(&all).map(|(runs, results)| {
             runs.enumerate().map_while(move |(count, run)| {
@@ -212,11 +205,7 @@ impl ManyRuns<'_> {
         });
         let execute = |system, mut run: Run| {
             let name = selection.case_name(system, &run.name);
-            let mut observer: Box<dyn Observer> = if driver.jobs() == 1 {
-                progress::observer(&run.plan)
-            } else {
-                Box::new(progress::TrialLines::new(&bar, || Some(name.clone())))
-            };
+            let mut observer = view.observer(&name, &run.plan, driver.jobs());
             if selection.expected(&run.plan).is_some() && !arguments.full_length {
                 run.command += " --full-length";
             }
@@ -229,17 +218,17 @@ impl ManyRuns<'_> {
             match &outcome {
                 Ok(outcome) if arguments.output.prints_each_run() => print(outcome),
                 Ok(FinishedRun { verdict, folder, .. }) => {
-                    bar.suspend(|| errln!("{name}: {}, {}", verdict.status, folder.path().display()));
+                    view.print(format!("{name}: {}, {}", verdict.status, folder.path().display()));
                 }
-                Err(error) if selection.is_several() => bar.suspend(|| errln!("{name}: {error}")),
+                Err(error) if selection.is_several() => view.print(format!("{name}: {error}")),
                 Err(_) => {}
             }
             self.record(sweep, &mut lock(&all[system]), &run, outcome);
-            bar.inc(1);
+            view.count_case();
         };
         let sweeps =
             Sweep::run_in_turns(fitting.collect(), driver.jobs(), &driver.interrupted, execute, record);
-        bar.finish_and_clear();
+        view.finish();
         sweeps.into_iter().zip(all.iter().map(|results| std::mem::take(&mut *lock(results)))).collect()
     }
 

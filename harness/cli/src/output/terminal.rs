@@ -40,7 +40,7 @@ fn known_width() -> Option<usize> {
 /// a CI job, lines may be long.
 pub(crate) fn style() -> Style {
     let width = known_width().unwrap_or(Style::default().width);
-    Style { colour: has_colour(), width, verbose: rashomon_live::logging::is_verbose() }
+    Style { colour: has_colour(&io::stdout()), width, verbose: rashomon_live::logging::is_verbose() }
 }
 
 /// Whether a stream is a terminal that can move its cursor and show colours.
@@ -48,9 +48,9 @@ pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
-/// Whether to use colour on standard output.
-fn has_colour() -> bool {
-    is_terminal(&io::stdout()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
+/// Whether to use colour on a stream.
+pub(crate) fn has_colour(stream: &impl IsTerminal) -> bool {
+    is_terminal(stream) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
 /// Whether a write failed for a reason other than a closed pipe.

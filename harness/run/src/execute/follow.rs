@@ -92,6 +92,7 @@ impl Observer for Follower<'_> {
             Event::Phase(_)
             | Event::Injected(..)
             | Event::Healed(_)
+            | Event::Nodes(_)
             | Event::Trial(_)
             | Event::FreshCluster
             | Event::Waiting(_)

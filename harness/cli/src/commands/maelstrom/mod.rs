@@ -62,7 +62,13 @@ pub(crate) fn test(arguments: &MaelstromTestArguments) -> Result<Exit, CommandEr
     driver.shared.full_length = true;
     let settings = driver.settings(&test.plan, &command(test.plan.seed));
     let name = format!("maelstrom test {}", test.plan.system.name);
-    let mut observer = progress::observer(&test.plan);
+    // The lines of nodes and of the network would break up the live view.
+    let has_log = arguments.log_stderr || arguments.log_net_send || arguments.log_net_recv;
+    let mut observer = if has_log {
+        progress::log(&test.plan)
+    } else {
+        progress::observer_of_nodes(&test.plan, &test.config.nodes)
+    };
     let outcome = rashomon_run::maelstrom(test, &settings, observer.as_mut(), &driver.interrupted);
     drop(observer);
     Ok(conclude(outcome, &name, &arguments.output))

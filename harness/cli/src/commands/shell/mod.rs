@@ -74,6 +74,7 @@ impl Observer for Messages {
             | Event::Op(_)
             | Event::Injected(..)
             | Event::Healed(_)
+            | Event::Nodes(_)
             | Event::Trial(_)
             | Event::FreshCluster
             | Event::Tick(_) => return,

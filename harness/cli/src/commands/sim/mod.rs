@@ -14,7 +14,7 @@ use rashomon_results::{Baseline, Shard, Status};
 use rashomon_run::progress::NoObserver;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::shrink::sim::NotShrunk;
-use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Sweep, SweepOutcome};
+use rashomon_search::sweep::{Difference, SeedResults, SeedRun, Sweep, SweepOutcome, seed_name};
 
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
@@ -216,10 +216,7 @@ fn run_seeds(
     driver: &Driver,
 ) -> Vec<(Sweep, SeedResults)> {
     let asked = total(arguments, works);
-    let bar = match asked {
-        Some(count) => progress::counter(count, "{spinner} {pos}/{len} seeds, {eta} left  {wide_msg}"),
-        None => progress::spinner("{spinner} {pos} seeds, {elapsed}  {wide_msg}"),
-    };
+    let view = progress::SuiteView::start("seeds", asked, arguments.budget.budget);
     let is_late = AtomicBool::new(false);
     let seeds = works.iter().map(|work| {
         let positions = work.shard.positions(arguments.seed_count().unwrap_or(u64::MAX));
@@ -231,6 +228,7 @@ fn run_seeds(
         let plan = work.request.drawn(seed).expect("what is right for one seed is right for all");
         let settings = driver.settings(&plan, &work.seed_command(&plan));
         let expected = selection.expected(&plan);
+        let _running = view.begin(&selection.case_name(system, &seed_name(seed)));
         let run = SeedRun::unless(&is_late, &driver.shared.budget, plan, settings, count == 0);
         (count, if let Some(expected) = expected { run.map(|run| run.expecting(expected)) } else { run })
     };
@@ -245,13 +243,13 @@ fn run_seeds(
                 .extend((count == 0).then(|| "the --budget ended before the first seed".to_owned()));
         };
         let case = &run.case;
-        bar.inc(1);
-        if bar.is_hidden() && driver.elapsed() >= next_line {
+        let done = view.count_case();
+        if !progress::is_drawn() && driver.elapsed() >= next_line {
             next_line = driver.elapsed() + PROGRESS_INTERVAL;
-            errln!("{}{} seeds", bar.position(), asked.map(|count| format!("/{count}")).unwrap_or_default());
+            errln!("{done}{} seeds", asked.map(|count| format!("/{count}")).unwrap_or_default());
         }
         if case.status == Status::Invalid {
-            bar.set_message(format!("{}: {}", selection.case_name(system, &case.name), case.summary));
+            view.show_failure(format!("{}: {}", selection.case_name(system, &case.name), case.summary));
             has_failure = true;
         }
         let time_to_shrink = arguments.budget.budget.map(|budget| budget.mul_f64(SHARE_OF_SEEDS));
@@ -263,7 +261,7 @@ fn run_seeds(
     let sweeps = with_alarm(driver.shared.budget.left_for_simulations(), &is_late, || {
         Sweep::run_in_turns(seeds.collect(), driver.jobs(), &driver.interrupted, execute, record)
     });
-    bar.finish_and_clear();
+    view.finish();
     sweeps.into_iter().zip(results).collect()
 }
 

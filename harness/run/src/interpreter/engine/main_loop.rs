@@ -19,7 +19,7 @@ use crate::interpreter::capabilities::start_health_checks;
 use crate::interpreter::clients::Request;
 use crate::interpreter::policy::Insight;
 use crate::interpreter::{Completed, Fallible, Halt, Step, TICK, Watcher};
-use crate::progress::Event;
+use crate::progress::{Event, NodeStates};
 
 /// After this long, the run prints what it is waiting for.
 const LONG_WAIT: Duration = Duration::from_secs(10);
@@ -160,6 +160,12 @@ impl Interpreter<'_> {
             }
             self.reporter.report_wait(self.world, LONG_WAIT);
             self.reporter.observer.event(&Event::Tick(now));
+            self.reporter.observer.event(&Event::Nodes(NodeStates {
+                running: &self.world.running(),
+                ready: &self.world.ready(),
+                leader: self.faults.leader(&self.faults.nodes),
+                leader_changes: self.faults.leader_changes().unwrap_or(0),
+            }));
         }
         Ok(())
     }

@@ -133,7 +133,7 @@ impl Faults {
         } else {
             self.disturb(now);
         }
-        reporter.observer.event(&Event::Injected(id, disruption.kind(), description));
+        reporter.observer.event(&Event::Injected(id, disruption, description));
         Ok(())
     }
 
