@@ -2,7 +2,7 @@ name: Rashomon
 description: Searches a distributed system for bugs under faults. Needs a Linux runner.
 inputs:
   system:
-    description: The system file, or the name of a built-in system.
+    description: System files, built-in systems or families, separated by spaces; or `--all`.
     required: true
   budget:
     description: For how long to search.

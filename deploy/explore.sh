@@ -14,8 +14,11 @@ sudo=
 trap finish EXIT
 trap 'exit 255' INT TERM
 
+# SYSTEM is a list of words, unless it is one file with spaces in its name.
+# shellcheck disable=SC2086
+if [ -e "$SYSTEM" ]; then set -- "$SYSTEM"; else set -- $SYSTEM; fi
 # shellcheck disable=SC2086 # FLAGS is a list of words.
-set -- rashomon explore "$SYSTEM" --budget "${BUDGET:-10m}" --shard "${SHARD:-1/1}" --out "$OUT" \
+set -- rashomon explore "$@" --budget "${BUDGET:-10m}" --shard "${SHARD:-1/1}" --out "$OUT" \
     --junit "$OUT/junit.xml" --summary "$OUT/summary.md" ${FLAGS:-}
 # Only root can fall back to ext4 on a machine without FUSE.
 if [ "${AS_ROOT:-true}" = true ] && [ "$(id -u)" != 0 ] && sudo -n sh -c : 2>/dev/null; then

@@ -50,7 +50,7 @@ pub(super) enum Tag {
     Benchmark,
 }
 
-/// A list of steps. With `matrix`, `variants` or `systems`, it becomes several tests.
+/// A list of steps. With `matrix`, `variants` or `each-system`, it becomes several tests.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Case {
@@ -58,17 +58,9 @@ pub(super) struct Case {
     pub tags: Vec<Tag>,
     pub matrix: BTreeMap<String, Vec<String>>,
     pub variants: BTreeMap<String, Table>,
-    pub systems: Option<Systems>,
+    #[serde(rename = "each-system")]
+    pub each_system: bool,
     pub step: Vec<Spanned<Step>>,
-}
-
-/// A selection of the reference systems that the binary lists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Systems {
-    All,
-    /// The systems without a known flaw.
-    Correct,
 }
 
 /// At most one action, and the assertions that must hold after it.

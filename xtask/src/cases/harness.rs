@@ -9,7 +9,6 @@ use libtest_mimic::{Arguments, Trial};
 use serde_json::Value;
 
 use super::execute::execute;
-use super::format::Systems;
 use super::load::{Test, read_all};
 use super::sandbox::{Paths, stdout_of};
 use crate::retry;
@@ -56,16 +55,16 @@ fn trial(test: Test, paths: Paths) -> Trial {
     })
 }
 
-/// One test for each reference system if the case has the key `systems`, and otherwise the test itself.
+/// One test for each reference system if the case has the key `each-system`, and otherwise the test itself.
 fn for_each_system(test: &Test, rashomon: &Path) -> Result<Vec<Test>> {
-    let Some(selection) = test.systems else {
+    if !test.each_system {
         return Ok(vec![test.clone()]);
-    };
+    }
     let list = stdout_of(Command::new(rashomon).args(["list", "systems", "--json"]))?;
     let mut names = Vec::new();
     for system in serde_json::from_str::<Vec<Value>>(&list)? {
         let is_reference = system["file"].is_null();
-        if is_reference && (selection == Systems::All || system["flaw"].is_null()) {
+        if is_reference {
             names.push(system["name"].as_str().context("a system has no name")?.to_owned());
         }
     }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json_path::JsonPath;
 
 use super::assertions::{matching, regex};
-use super::format::{Case, Fixture, Step, Systems, Table, Tag};
+use super::format::{Case, Fixture, Step, Table, Tag};
 use super::sandbox::words;
 use super::variables::{BUILT_IN, expand};
 
@@ -20,8 +20,8 @@ pub(super) struct Test {
     pub tags: Vec<Tag>,
     pub fixture: Arc<Fixture>,
     pub variables: Table,
-    /// If set, the test stands for one test for each of these systems. Only the binary can list them.
-    pub systems: Option<Systems>,
+    /// Whether the test stands for one test for each reference system. Only the binary can list them.
+    pub each_system: bool,
     /// The steps, including those of `setup`, each with its file and line.
     pub steps: Vec<(String, Step)>,
 }
@@ -45,7 +45,7 @@ impl Test {
     pub(super) fn validate(&self) -> Result<()> {
         let mut variables = self.variables.clone();
         variables.extend(BUILT_IN.map(|name| (name.to_owned(), name.to_owned())));
-        if self.systems.is_some() {
+        if self.each_system {
             variables.insert("system".to_owned(), "system".to_owned());
         }
         for table in [&self.fixture.files, &self.fixture.env] {
@@ -114,7 +114,7 @@ pub(super) fn parse(file: &str, source: &str) -> Result<Vec<Test>> {
             tags: fixture.tags.iter().chain(&case.tags).copied().collect(),
             fixture: Arc::clone(&fixture),
             variables: fixture.variables.clone(),
-            systems: case.systems,
+            each_system: case.each_system,
             steps: steps.map(|step| (place(step.span().start), step.get_ref().clone())).collect(),
         };
         tests.extend(combinations(test, case));

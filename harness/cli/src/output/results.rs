@@ -117,7 +117,7 @@ pub(crate) fn conclude_suite(suite: &Suite, example: Option<&FinishedRun>, outpu
     } else {
         print_suite(suite, example);
         if suite.has_several_systems() {
-            outln!("  index   {}", output.out.join("index.html").display());
+            outln!("\n  index   {}", output.out.join("index.html").display());
         }
     }
     Exit::from(suite.status).max(kept).max(write_files(suite, &output.files))

@@ -129,6 +129,7 @@ fn suites_have_the_documented_fields() {
         "sim raft --seeds 30 --shard 1/2 --json -t 2s --rate 30",
         "sim raft --seeds 200 --bug leader-counts-twice --no-shrink --no-trace --json -t 3s",
         "test echo --times 2 --time-limit 300ms --json",
+        "sim raft redlock --seeds 2 -t 2s --rate 50 --baseline runs --json",
         "zoo echo --seeds 2 --json",
         "merge runs --json",
     ] {

@@ -47,6 +47,18 @@ fn manifests_have_the_files_and_flags_but_no_secret() {
 }
 
 #[test]
+fn a_job_takes_several_systems_along_but_not_their_baseline() {
+    let folder = tempfile::tempdir().unwrap();
+    run(&folder, "sim echo --seeds 1 --time-limit 1s --out monday").exits(0);
+    let file = folder.path().join("store.toml");
+    let ended = print(folder.path(), &format!("test echo {} --baseline monday --shards 2", file.display()));
+    let container = container(&ended.prints("a script"));
+    assert!(container["command"].to_string().ends_with(r#""--","test","echo","store.toml"]"#), "{container}");
+    assert_eq!(container["securityContext"]["privileged"], true);
+    run(&folder, "sim --all --baseline nowhere --kubernetes tests:1").exits(254).logs("--baseline: nowhere");
+}
+
+#[test]
 fn privileges_follow_the_faults() {
     let folder = tempfile::tempdir().unwrap();
     let context = |arguments| container(&print(folder.path(), arguments))["securityContext"].take();

@@ -33,6 +33,7 @@ mod results;
 mod scripted;
 mod shell;
 mod stored;
+mod suites;
 mod system_files;
 mod trace;
 mod trials;

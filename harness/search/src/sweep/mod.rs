@@ -123,6 +123,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn systems_take_turns_and_one_that_is_over_does_not_end_the_others() {
+        let mut order = Vec::new();
+        let record = |system, sweep: &mut Sweep, seed| {
+            order.push((system, seed));
+            sweep.is_over = system == 1;
+        };
+        Sweep::run_in_turns(vec![0..3, 0..3, 0..2], 1, &AtomicBool::new(false), |_, seed| seed, record);
+        assert_eq!(order, [(0, 0), (1, 0), (2, 0), (0, 1), (2, 1), (0, 2)]);
+    }
+
+    #[test]
     fn small_limits_reach_the_nodes() {
         crate::register_systems();
         let succeeded = |small_limits| {

@@ -1,5 +1,7 @@
 //! The grid of systems and faults as text.
 
+use std::cmp::Ordering;
+
 use rashomon_core::FaultKind;
 
 use super::page::Page;
@@ -7,8 +9,8 @@ use crate::Status;
 use crate::model::systems::Grid;
 use crate::text::describe;
 
-const LEGEND: &str = "a fault took effect in a run that was: + valid, X invalid, k known or expected, \
-                      ? unknown; - it had no effect; empty: not tried";
+const LEGEND: &str =
+    "worst run with the fault: + valid, X invalid, k known, ? unknown; - no effect; empty: not tried";
 
 /// The mark of a cell. It shows the worst result under the fault, and `-` if the fault had no effect.
 fn mark(status: Option<Status>) -> &'static str {
@@ -21,20 +23,22 @@ fn mark(status: Option<Status>) -> &'static str {
     }
 }
 
-/// The position of each column, if the headings take turns on this many `lines`.
+/// The position of each column. The headings of `lines` neighbouring columns form a staircase, and the next
+/// staircase begins after their longest name.
 fn positions(names: &[&str], lines: usize) -> Vec<usize> {
-    let mut positions: Vec<usize> = Vec::new();
-    for column in 0..names.len() {
-        let after_column = positions.last().map_or(0, |previous| previous + 3);
-        let after_name = column.checked_sub(lines).map_or(0, |left| positions[left] + names[left].len() + 2);
-        positions.push(after_column.max(after_name));
+    let (mut positions, mut end) = (Vec::new(), 0);
+    for staircase in names.chunks(lines) {
+        let start = end;
+        for (step, name) in staircase.iter().enumerate() {
+            positions.push(start + 2 * step);
+            end = end.max(start + 2 * step + name.len() + 2);
+        }
     }
     positions
 }
 
 impl Page {
-    /// Adds a row for each system. If the names of the faults do not fit on one line, they take turns on
-    /// several, and each begins above its column.
+    /// Adds a row for each system. The names of the faults take as many lines as the width requires.
     pub(super) fn grid(&mut self, grid: &Grid<'_>) {
         let systems: Vec<String> = grid.rows.iter().map(|row| describe::clean(row.system, 40)).collect();
         let widest =
@@ -46,13 +50,18 @@ impl Page {
                 positions(&names, *lines).into_iter().zip(&names).map(|(at, name)| at + name.len());
             ends.all(|end| heading.len() + end <= self.width)
         };
-        let lines = (1..=4).find(fits).unwrap_or(4).min(names.len().max(1));
+        let lines = (1..names.len()).find(fits).unwrap_or(names.len().max(1));
         let positions = positions(&names, lines);
         self.blank();
         for line in 0..lines {
             let mut text = if line + 1 == lines { heading.clone() } else { String::new() };
-            for (at, name) in positions.iter().zip(&names).skip(line).step_by(lines) {
-                text = format!("{text:0$}{name}", heading.len() + at);
+            for (column, (at, name)) in positions.iter().zip(&names).enumerate() {
+                let label = match (column % lines).cmp(&line) {
+                    Ordering::Less => "|",
+                    Ordering::Equal => name,
+                    Ordering::Greater => continue,
+                };
+                text = format!("{text:0$}{label}", heading.len() + at);
             }
             self.line(self.paint.faint(text.trim_end()));
         }

@@ -111,7 +111,10 @@ impl Page {
             let text = if finding.known.is_some() { title } else { finding.sentence.as_str() };
             let label = format!("{}: ", suite.label(group));
             self.bullet(&label, &format!("{text} ({})", occurrences(suite, cases[0], group)));
-            self.place("reason", finding.known.as_ref().map(EntryInfo::reason_line));
+            match &finding.known {
+                Some(entry) if group.is_expected() => self.bullet("reason  ", &entry.reason),
+                entry => self.place("reason", entry.as_ref().map(EntryInfo::reason_line)),
+            }
             if finding.known.is_none() && !is_example(cases[0]) {
                 self.place("again", cases[0].info.again());
             }

@@ -299,7 +299,9 @@ impl<'a> Reporter<'a> {
     }
 
     pub(crate) fn violation(&mut self, at: Time, violation: Violation) {
-        if self.record.violations.len() < MAX_KEPT {
+        // An expected violation that repeats must not hide that of another invariant.
+        let is_first = self.record.violations.iter().all(|(_, other)| other.invariant != violation.invariant);
+        if is_first || self.record.violations.len() < MAX_KEPT {
             let Violation { invariant, because } = violation;
             self.show_violation(invariant, &format!("{invariant}: {because}"));
             self.record.violations.push((at, BrokenInvariant { invariant: invariant.to_owned(), because }));
@@ -364,6 +366,20 @@ mod tests {
                 self.0.push((*text).to_owned());
             }
         }
+    }
+
+    #[test]
+    fn many_violations_of_one_invariant_hide_no_other() {
+        crate::register_systems();
+        let flags = PlanFile { version: 1, system: Some("raft".to_owned()), ..PlanFile::default() };
+        let plan = Plan::assemble(flags, None, None, Faults::default(), 1).unwrap();
+        let mut shown = Shown(Vec::new());
+        let mut reporter = Reporter::new(&plan, &mut shown, ActiveClock::default(), None);
+        for invariant in [["same-log"; MAX_KEPT + 1].as_slice(), &["one-leader"; 2]].concat() {
+            reporter.violation(Time::ZERO, Violation { invariant, because: String::new() });
+        }
+        assert_eq!(reporter.record.violations.len(), MAX_KEPT + 1);
+        assert_eq!(reporter.record.violations[MAX_KEPT].1.invariant, "one-leader");
     }
 
     #[test]
