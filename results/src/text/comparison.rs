@@ -4,17 +4,31 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::ops::Range;
 
+use crate::model::comparison::contrast::Contrast;
+use crate::model::comparison::rows::interval;
 use crate::model::comparison::summary::{Cell, Summary, verdict};
 use crate::model::comparison::{Comparison, MeasuredRun};
-use crate::model::measurement::joined;
-use crate::text::describe;
+use crate::model::measurement::{Reading, joined};
 use crate::text::terminal::{Align, Table, wrap};
+use crate::text::{describe, markdown};
+
+/// The head of a table of the figures that have changed since the baseline.
+pub(crate) const CHANGE_COLUMNS: [&str; 4] = ["figure", "baseline", "now", "change"];
+/// The longest title that stands above the names of the rows, in characters.
+const MAX_TITLE: usize = 20;
 
 impl Comparison {
-    /// The medians as tables for the terminal. Columns that do not fit into `width` go into further tables.
+    /// The answer and the medians, for the terminal. Columns that do not fit into `width` go into further
+    /// tables.
     pub fn for_terminal(&self, width: usize) -> String {
         let paragraph = |text: &str| wrap(text, width).join("\n");
-        self.text(paragraph, |summary| {
+        let answer: Vec<String> = self.answer().iter().map(|line| paragraph(line)).collect();
+        let changes = self.changed_figures(|heading, rows| {
+            let mut table = Table::new(&CHANGE_COLUMNS.map(|name| (name, Align::Left)));
+            rows.into_iter().for_each(|cells| table.row(cells.to_vec()));
+            format!("{}\n{}", paragraph(heading), table.render(width))
+        });
+        self.text(answer.join("\n"), changes, paragraph, |summary| {
             let fits = |columns: Range<usize>| {
                 table(summary, columns, width)
                     .render(usize::MAX)
@@ -29,47 +43,75 @@ impl Comparison {
                 tables.push(table(summary, first..end, width).render(width));
                 first = end;
             }
-            tables.join("\n\n")
+            let title = (!has_short_title(summary)).then(|| paragraph(&summary.title) + "\n");
+            title.unwrap_or_default() + &tables.join("\n\n")
         })
     }
 
-    pub(crate) fn markdown(&self) -> String {
+    /// The same as Markdown, for `comparison.md` and the page of a CI job.
+    pub fn markdown(&self) -> String {
+        let line =
+            |cells: &[String]| row("|", cells, |cell| format!(" {} |", cell.replace('|', "\\|"))).concat();
+        let mut answer = vec![format!("## {}: compare {}", self.status().1, escaped(&self.title()))];
+        answer.extend(self.answer().iter().map(|line| format!("**{}**", escaped(line))));
+        let changes = self.changed_figures(|heading, rows| {
+            let head = [CHANGE_COLUMNS, ["---"; 4]].map(|cells| cells.map(str::to_owned));
+            let lines: Vec<String> = head.iter().chain(&rows).map(|cells| line(cells)).collect();
+            format!("{}\n\n{}", escaped(heading), lines.join("\n"))
+        });
         let cell = |Cell { median, interval, .. }: &Cell| {
             if interval.is_empty() { median.clone() } else { format!("{median}<br><sub>{interval}</sub>") }
         };
-        let text = self.text(str::to_owned, |summary| {
+        let text = self.text(answer.join("\n\n"), changes, escaped, |summary| {
             let mut lines = vec![
                 row(&summary.title, &summary.columns, |(name, _)| name.clone()),
                 row("---", &summary.columns, |_| "---".to_owned()),
                 row("version", &summary.columns, |(_, runs)| runs[0].system_version.clone()),
                 row("runs", &summary.columns, |(_, runs)| verdict(runs).1),
             ];
+            lines.extend(summary.nodes().map(|nodes| row("nodes", &nodes, String::clone)));
             for (name, rows) in &summary.sections {
                 lines.push(row(&format!("**{name}**"), &summary.columns, |_| String::new()));
                 lines.extend(rows.iter().map(|(name, cells)| row(name, cells, cell)));
             }
-            let line = |cells: &Vec<String>| {
-                row("|", cells, |cell| format!(" {} |", cell.replace('|', "\\|"))).concat()
-            };
-            lines.iter().map(line).collect::<Vec<_>>().join("\n")
+            lines.iter().map(|cells| line(cells)).collect::<Vec<_>>().join("\n")
         });
-        text + "\n"
+        text + "\n\n"
     }
 
-    fn text(&self, paragraph: impl Fn(&str) -> String, table: impl Fn(&Summary<'_>) -> String) -> String {
+    /// Joins the parts of a text: the answer first, then its evidence, and the setup and the legend last.
+    fn text(
+        &self,
+        answer: String,
+        changes: Vec<String>,
+        paragraph: impl Fn(&str) -> String,
+        table: impl Fn(&Summary<'_>) -> String,
+    ) -> String {
         let summary = self.summary();
-        let mut parts = vec![paragraph(&self.setup)];
-        parts.extend(self.remarks().iter().map(|remark| paragraph(remark)));
+        let mut parts = vec![answer];
+        parts.extend(changes);
+        parts.extend(self.baseline_remarks().iter().chain(&self.remarks()).map(|remark| paragraph(remark)));
         parts.push(table(&summary));
-        parts.extend(summary.footnotes.iter().map(|footnote| paragraph(footnote)));
+        parts.extend(once(&self.setup).chain(&summary.footnotes).map(|footnote| paragraph(footnote)));
         parts.join("\n\n")
     }
 
-    /// A row for each run. The last column names the quantities that are lower bounds.
+    /// A table for each heading under which figures have changed since the baseline.
+    fn changed_figures(&self, table: impl Fn(&str, Vec<[String; 4]>) -> String) -> Vec<String> {
+        let groups = self.clear_changes();
+        groups
+            .iter()
+            .map(|(heading, contrasts)| table(heading, contrasts.iter().map(change_cells).collect()))
+            .collect()
+    }
+
+    /// A row for each run. With a baseline, it also has the changes of the medians to which the run belongs.
+    /// The last column names the quantities that are lower bounds.
     pub(crate) fn csv(&self) -> String {
         let keys: Vec<String> = self.quantities().into_iter().map(|quantity| quantity.key).collect();
         let labels: BTreeSet<&String> = self.runs.iter().flat_map(|run| run.labels.keys()).collect();
         let quoted = |text: &String| format!("\"{}\"", text.replace('"', "\"\""));
+        let changes = self.changes();
         let line = |run: &MeasuredRun| {
             let MeasuredRun { condition, system_version, seed, valid, complete, starved, readings, .. } = run;
             let value = condition.value.clone().unwrap_or_default();
@@ -79,6 +121,10 @@ impl Comparison {
             let numbers = keys.iter().map(|key| readings.get(key).map(|reading| reading.value.to_string()));
             let words = labels.iter().map(|name| run.labels.get(*name).map(quoted));
             cells.extend(numbers.chain(words).map(Option::unwrap_or_default));
+            if self.baseline.is_some() {
+                let own = changes.iter().filter(|change| change.applies_to(condition));
+                cells.extend(change_fields(&keys, &own.map(|change| &change.contrast).collect::<Vec<_>>()));
+            }
             let bounds = readings.iter().filter(|(_, reading)| reading.lower_bound);
             cells.push(bounds.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(" "));
             cells.join(",") + "\n"
@@ -86,17 +132,75 @@ impl Comparison {
         let first = "system,system_version,workload,value,fault,rate,seed,valid,complete,starved";
         let mut head = row(first, &keys, String::clone);
         head.extend(labels.iter().map(|name| joined(name, "_")));
+        if self.baseline.is_some() {
+            head.extend(keys.iter().flat_map(|key| [format!("{key}_baseline"), format!("{key}_change")]));
+            head.push("changed".to_owned());
+        }
         once(head.join(",") + ",lower_bounds\n").chain(self.runs.iter().map(line)).collect()
     }
 }
 
-/// The table of some columns of a summary. No heading takes more than half of `width`.
+/// For each key, the median of the baseline and the change of the median. Then the keys of clear changes.
+fn change_fields(keys: &[String], contrasts: &[&Contrast]) -> Vec<String> {
+    let mut fields = Vec::new();
+    for key in keys {
+        let medians =
+            contrasts.iter().find(|contrast| contrast.quantity.key == *key).map(|found| found.medians());
+        let numbers = medians.map(|[earlier, now]| [earlier.value, now.value - earlier.value]);
+        fields.extend(
+            numbers
+                .map(|numbers| numbers.map(|number| Reading::exact(number).value.to_string()))
+                .unwrap_or_default(),
+        );
+    }
+    let clear = contrasts.iter().filter(|contrast| contrast.is_clear());
+    fields.push(clear.map(|contrast| contrast.quantity.key.as_str()).collect::<Vec<_>>().join(" "));
+    fields
+}
+
+/// The cells of a changed figure, for [`CHANGE_COLUMNS`].
+pub(crate) fn change_cells(contrast: &Contrast) -> [String; 4] {
+    let quantity = &contrast.quantity;
+    let [earlier, now] = [&contrast.base, &contrast.other].map(|sample| {
+        match (quantity.show(sample.estimate.median), interval(quantity, sample.estimate)) {
+            (median, interval) if interval.is_empty() => median,
+            (median, interval) => format!("{median} ({interval})"),
+        }
+    });
+    let arrow = if contrast.is_higher() { "↑" } else { "↓" };
+    let change = contrast.ratio().map_or(arrow.to_owned(), |ratio| format!("{arrow}\u{a0}{ratio}"));
+    [quantity.name.clone(), earlier, now, change]
+}
+
+/// Escapes a sentence for Markdown, since parts of it come from programs and from the baseline. Names in
+/// backticks stay code.
+fn escaped(text: &str) -> String {
+    let is_name =
+        |part: &str| part.chars().all(|letter| letter.is_alphanumeric() || " -_/.".contains(letter));
+    let parts: Vec<&str> = text.split('`').collect();
+    let show = |(position, part): (usize, &&str)| {
+        let is_code = position % 2 == 1 && !part.is_empty() && is_name(part);
+        if is_code { format!("`{part}`") } else { markdown::text(part) }
+    };
+    parts.iter().enumerate().map(show).collect()
+}
+
+/// Whether the title fits above the names of the rows. A longer one gets a line of its own.
+fn has_short_title(summary: &Summary<'_>) -> bool {
+    summary.title.chars().count() <= MAX_TITLE
+}
+
+/// The table of some columns of a summary.
 fn table(summary: &Summary<'_>, columns: Range<usize>, width: usize) -> Table {
     let shown = &summary.columns[columns.clone()];
-    let names = row(&summary.title, shown, |(name, _)| name.clone());
-    let names: Vec<String> = names.iter().map(|name| describe::shortened(name, (width / 2).max(8))).collect();
+    let title = if has_short_title(summary) { &summary.title } else { "" };
+    let names =
+        row(&describe::clean(title, usize::MAX), shown, |(name, _)| describe::clean(name, usize::MAX));
     let mut table = Table::new(&names.iter().map(|name| (name.as_str(), Align::Left)).collect::<Vec<_>>());
     table.row(row("runs", shown, |(_, runs)| verdict(runs).1));
+    if let Some(nodes) = summary.nodes() {
+        table.row(row("nodes", &nodes[columns.clone()], String::clone));
+    }
     for (section, lines) in &summary.sections {
         for line in wrap(section, width) {
             table.heading(line);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite, XmlString};
 use rashomon_core::{Validity, Verdict};
 
+use crate::model::comparison::Comparison;
 use crate::model::trials::{TrialResult, TrialStatus};
 use crate::model::untested;
 use crate::store::{document, redact};
@@ -238,6 +239,34 @@ fn non_success(kind: NonSuccessKind, problem: &Problem) -> TestCaseStatus {
 
 fn problem(kind: &str, message: &str, text: &str) -> Problem {
     Problem { kind: kind.to_owned(), message: message.to_owned(), text: text.to_owned() }
+}
+
+/// The XML for a comparison: a case for each run, and one that only carries the answer.
+pub fn render_comparison(comparison: &Comparison, duration: Duration) -> String {
+    let answer = comparison.answer().join("\n");
+    let mut figures = case("figures", Outcome::Success);
+    figures.system_out = Some(xml(&answer));
+    let mut cases = vec![figures];
+    for run in &comparison.runs {
+        let again = format!("repeat it with: {}\n", run.command);
+        let problem = |kind| problem(kind, &run.summary, &format!("{}\n{again}", run.summary));
+        let outcome = match run.validity() {
+            Validity::Valid => Outcome::Success,
+            Validity::Unknown => Outcome::Error(problem("unknown")),
+            Validity::Invalid => Outcome::Failure(problem("invalid")),
+        };
+        let mut case = case(&format!("{}, seed {}", run.condition.fault, run.seed), outcome);
+        case.set_classname(xml(&comparison.subject(&run.condition))).set_system_out(xml(&again));
+        cases.push(case);
+    }
+    let missing = comparison.planned.saturating_sub(comparison.runs.len() as u64);
+    if missing > 0 {
+        let text = format!("{missing} of {} runs did not take place", comparison.planned);
+        cases.push(case("all cases ran", problems(&[text])));
+    }
+    let valid = comparison.valid().to_string();
+    let all = vec![("valid", valid), ("summary", answer), ("command", comparison.command.clone())];
+    file(format!("compare {}", comparison.title()).trim_end(), duration.as_secs_f64(), all, cases)
 }
 
 fn checked(verdict: &Verdict, noun: &str) -> Outcome {

@@ -4,7 +4,7 @@ pub(crate) mod describe;
 pub mod disruption;
 pub(crate) mod headline;
 
-mod comparison;
+pub(crate) mod comparison;
 #[cfg(feature = "junit")]
 pub mod junit;
 pub mod markdown;

@@ -147,9 +147,18 @@ pub(crate) fn print_suite(suite: &Suite, example: Option<&FinishedRun>) {
 
 /// Writes the files for a CI system.
 pub(crate) fn write_files(suite: &Suite, files: &FileArguments) -> Exit {
-    let junit = files.junit.as_deref().map(|path| (path, write_text(path, &junit::render_suite(suite))));
+    write_texts(files, || junit::render_suite(suite), || markdown::render(suite))
+}
+
+/// Writes the XML and the Markdown for a CI system, each only if its file was asked for.
+pub(crate) fn write_texts(
+    files: &FileArguments,
+    xml: impl Fn() -> String,
+    page: impl Fn() -> String,
+) -> Exit {
+    let junit = files.junit.as_deref().map(|path| (path, write_text(path, &xml())));
     // Several commands of one CI job share the file of its summary.
-    let summary = files.summary.as_deref().map(|path| (path, append_text(path, &markdown::render(suite))));
+    let summary = files.summary.as_deref().map(|path| (path, append_text(path, &page())));
     let mut exit = Exit::Valid;
     for (path, written) in junit.into_iter().chain(summary) {
         if let Err(error) = written {

@@ -7,6 +7,8 @@ const LEFT: f64 = 58.0;
 const RIGHT: f64 = 14.0;
 const TOP: f64 = 8.0;
 const BOTTOM: f64 = 22.0;
+/// The height of each further line of labels below a plot.
+const LABEL_LINE: f64 = 14.0;
 
 #[derive(Clone)]
 pub(super) struct Axis {
@@ -14,6 +16,8 @@ pub(super) struct Axis {
     to: f64,
     is_logarithmic: bool,
     ticks: Vec<(f64, String)>,
+    /// On how many lines the labels take turns, so that long ones do not overlap.
+    lines: usize,
 }
 
 impl Axis {
@@ -26,20 +30,22 @@ impl Axis {
         let numbers = (from / step).ceil() as i64..=(to / step).floor() as i64;
         let ticks =
             numbers.map(|number| (number as f64 * step * 1e6).round() / 1e6).map(|tick| (tick, label(tick)));
-        Axis { from, to, is_logarithmic: false, ticks: ticks.collect() }
+        Axis { from, to, is_logarithmic: false, ticks: ticks.collect(), lines: 1 }
     }
 
     /// An axis from 1 to the next power of ten.
     pub(super) fn logarithmic(highest: f64, label: impl Fn(f64) -> String) -> Axis {
         let to = highest.max(10.0).log10().ceil();
         let ticks = (0..=to as i32).map(|power| 10_f64.powi(power)).map(|tick| (tick, label(tick)));
-        Axis { from: 0.0, to, is_logarithmic: true, ticks: ticks.collect() }
+        Axis { from: 0.0, to, is_logarithmic: true, ticks: ticks.collect(), lines: 1 }
     }
 
-    /// An axis with these names at 0, 1, 2 and so on.
-    pub(super) fn named(names: impl Iterator<Item = String>) -> Axis {
+    /// An axis with these names at 0, 1, 2 and so on. Each has room for this many `letters`.
+    pub(super) fn named(names: impl Iterator<Item = String>, letters: usize) -> Axis {
         let ticks: Vec<_> = names.enumerate().map(|(position, name)| (position as f64, name)).collect();
-        Axis { from: -0.5, to: ticks.len() as f64 - 0.5, is_logarithmic: false, ticks }
+        let longest = ticks.iter().map(|(_, name)| name.chars().count()).max().unwrap_or(0);
+        let lines = longest.div_ceil(letters.max(1)).min(ticks.len()).max(1);
+        Axis { from: -0.5, to: ticks.len() as f64 - 0.5, is_logarithmic: false, ticks, lines }
     }
 
     fn share(&self, value: f64) -> f64 {
@@ -60,6 +66,11 @@ impl Chart {
     /// The part of this width that is left beside the labels.
     pub(super) fn inner_width(width: f64) -> f64 {
         width - LEFT - RIGHT
+    }
+
+    /// The height with all lines of labels.
+    pub(super) fn full_height(&self) -> f64 {
+        self.height + LABEL_LINE * (self.x.lines - 1) as f64
     }
 
     pub(super) fn x(&self, value: f64) -> f64 {
@@ -101,16 +112,17 @@ impl Chart {
                 path.grid d={ "M" (LEFT) " " (self.y(*tick)) "H" (self.width - RIGHT) } {}
                 text x=(LEFT - 6.0) y=(self.y(*tick)) dy="4" text-anchor="end" { (label) }
             }
-            @for (tick, label) in &self.x.ticks {
+            @for (number, (tick, label)) in self.x.ticks.iter().enumerate() {
+                @let below = 16.0 + LABEL_LINE * (number % self.x.lines) as f64;
                 path.grid d={ "M" (self.x(*tick)) " " (floor) "v5" } {}
-                text x=(self.x(*tick)) y=(floor + 16.0) text-anchor="middle" { (label) }
+                text x=(self.x(*tick)) y=(floor + below) text-anchor="middle" { (label) }
             }
         }
     }
 
     pub(super) fn draw(&self, label: &str, content: &Markup) -> Markup {
         html! {
-            svg viewBox={ "0 0 " (self.width) " " (self.height) } role="img" aria-label=(label) { (self.axes()) (content) }
+            svg viewBox={ "0 0 " (self.width) " " (self.full_height()) } role="img" aria-label=(label) { (self.axes()) (content) }
         }
     }
 }

@@ -7,10 +7,11 @@ use super::plots::{colour, tick};
 use crate::model::comparison::rows::{Median, Row};
 use crate::model::comparison::{Comparison, Condition, grouped};
 use crate::text::describe;
+use crate::text::terminal::wrap;
 
 /// Maximum number of runs with the same configuration that are drawn as dots.
 const MAX_DOTS: usize = 100;
-/// The number of letters that fit into the title of a file.
+/// The number of letters that fit into a line of the title of a file.
 const MAX_TITLE: usize = 70;
 /// The height of a line of text, and the approximate width of a letter, in pixels.
 const LINE: f64 = 18.0;
@@ -39,7 +40,9 @@ pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
     if row.cells.iter().any(|cell| cell.starved) {
         legend.push((String::new(), "* measured on a starved machine".to_owned()));
     }
-    let below = |line: usize| chart.height + LINE * (line as f64 + 3.0);
+    let title_lines = wrap(&title, MAX_TITLE);
+    let top = LINE * (title_lines.len() + 1) as f64;
+    let below = |line: usize| top + chart.full_height() + LINE * (line + 1) as f64;
     let height = below(legend.len()) - LINE / 2.0;
     let file = html! {
         svg xmlns="http://www.w3.org/2000/svg" width=(chart.width) height=(height)
@@ -47,8 +50,10 @@ pub(crate) fn standalone(comparison: &Comparison, row: &Row<'_>) -> String {
             title { (title) }
             style { (PreEscaped(include_str!("plot.css"))) }
             rect.ground width="100%" height="100%" rx="6" {}
-            text.title x="12" y="22" { (describe::shortened(&title, MAX_TITLE)) }
-            g transform={ "translate(0 " (2.0 * LINE) ")" } { (chart.axes()) (content) }
+            @for (line, text) in title_lines.iter().enumerate() {
+                text.title x="12" y=(22.0 + LINE * line as f64) { (text) }
+            }
+            g transform={ "translate(0 " (top) ")" } { (chart.axes()) (content) }
             @for (line, (class, text)) in legend.iter().enumerate() {
                 text class=(class) x="58" y=(below(line)) { (text) }
             }
@@ -74,7 +79,7 @@ fn plot(comparison: &Comparison, row: &Row<'_>, width: f64, height: f64) -> (Cha
     let highest = runs.filter_map(|run| Some(run.readings.get(&row.quantity.key)?.value)).fold(0.0, f64::max);
     let places = grouped(&comparison.runs, place);
     let letters = (Chart::inner_width(width) / LETTER) as usize / places.len();
-    let x = Axis::named(places.iter().map(|(name, _)| describe::shortened(name, letters.max(2))));
+    let x = Axis::named(places.iter().map(|(name, _)| describe::clean(name, MAX_TITLE)), letters);
     let chart = Chart { width, height, x, y: Axis::linear(0.0, highest * 1.2, 5.0, tick(&row.quantity)) };
     let has_lines = comparison.varied.is_some()
         && places

@@ -12,6 +12,7 @@ use crate::model::comparison::rows::Row;
 use crate::model::comparison::summary::{Cell, Summary, verdict};
 use crate::model::comparison::{Comparison, MeasuredRun, grouped};
 use crate::model::measurement::Metric;
+use crate::text::comparison::{CHANGE_COLUMNS, change_cells};
 use crate::text::describe;
 pub(crate) use distribution::standalone;
 
@@ -19,20 +20,13 @@ pub(crate) use distribution::standalone;
 const MAX_RUNS: usize = 500;
 
 pub(crate) fn render(comparison: &Comparison) -> String {
-    let systems = grouped(&comparison.runs, |condition| condition.system.as_str());
-    let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-    title.extend(comparison.varied.as_ref().map(|varied| format!(" by {varied}")));
+    let title = comparison.title();
+    let answer = comparison.answer();
     let complete: Vec<&MeasuredRun> = comparison.runs.iter().filter(|run| run.complete).collect();
     let faults = grouped(complete.iter().copied(), |condition| &condition.fault);
     let (rows, _) = comparison.shown_rows();
     let summary = comparison.summary();
-    let is_damaged =
-        comparison.valid() == Validity::Valid && comparison.runs.iter().any(|run| run.is_damaged);
-    let (class, heading) = if is_damaged {
-        (Validity::Unknown, "DAMAGED".to_owned())
-    } else {
-        (comparison.valid(), comparison.valid().to_string().to_uppercase())
-    };
+    let (class, heading) = comparison.status();
     let timeline = |number: usize| {
         let (fault, runs) = faults.get(number)?;
         Some(
@@ -63,8 +57,13 @@ pub(crate) fn render(comparison: &Comparison) -> String {
                     section #summary .verdict.(class) {
                         div.banner {
                             h1 { (heading) }
-                            div { p.summary { (title) } p.subject { (comparison.setup) } }
+                            div {
+                                @for line in &answer { p.summary { (line) } }
+                                p.subject { "Comparison of " (title) ". " (comparison.setup) }
+                            }
                         }
+                        (changes(comparison))
+                        @for remark in comparison.baseline_remarks() { p.details { (remark) } }
                         @for remark in comparison.remarks() { p.note { (remark) } }
                     }
                     (timeline(0).unwrap_or_default())
@@ -86,6 +85,32 @@ pub(crate) fn render(comparison: &Comparison) -> String {
     page.into_string()
 }
 
+/// The figures that have changed since the baseline.
+fn changes(comparison: &Comparison) -> Markup {
+    let groups = comparison.clear_changes();
+    html! {
+        @if !groups.is_empty() {
+            div.wide #changes { table.full.medians {
+                thead { tr { @for name in CHANGE_COLUMNS { th { (name) } } } }
+                tbody { @for (heading, contrasts) in &groups {
+                    tr { th colspan=(CHANGE_COLUMNS.len()) { (heading) } }
+                    @for contrast in contrasts {
+                        @let [name, earlier, now, change] = change_cells(contrast);
+                        tr {
+                            td { (name) } td { (earlier) } td { (now) }
+                            td { span class=[colour(contrast.is_better())] { (change) } }
+                        }
+                    }
+                } }
+            } }
+        }
+    }
+}
+
+fn colour(is_better: Option<bool>) -> Option<&'static str> {
+    is_better.map(|is_better| if is_better { "better" } else { "worse" })
+}
+
 fn table(summary: &Summary<'_>) -> Markup {
     html! {
         div.wide {
@@ -93,7 +118,7 @@ fn table(summary: &Summary<'_>) -> Markup {
                 thead { tr {
                     th { (summary.title) }
                     @for (name, runs) in &summary.columns {
-                        th { (name) br; small { (describe::clean(&runs[0].system_version, 30)) } }
+                        th { (name) br; small { (describe::clean(&runs[0].system_version, 200)) } }
                     }
                 } }
                 tbody {
@@ -103,6 +128,7 @@ fn table(summary: &Summary<'_>) -> Markup {
                             td { span.mark.(valid) { (text) } }
                         }
                     }
+                    @if let Some(nodes) = summary.nodes() { tr { td { "nodes" } @for count in nodes { td { (count) } } } }
                     @for (name, rows) in &summary.sections {
                         tr { th colspan=(summary.columns.len() + 1) { (name) } }
                         @for (name, cells) in rows {
@@ -116,8 +142,7 @@ fn table(summary: &Summary<'_>) -> Markup {
 }
 
 fn cell(cell: &Cell) -> Markup {
-    let class = cell.is_better.map(|is_better| if is_better { "better" } else { "worse" });
-    html! { td { span class=[class] { (cell.median) } " " small { (cell.interval) } } }
+    html! { td { span class=[colour(cell.is_better)] { (cell.median) } " " small { (cell.interval) } } }
 }
 
 fn distributions(comparison: &Comparison, rows: &[Row<'_>]) -> Markup {

@@ -1,5 +1,9 @@
 //! Runs of several systems or configurations under the same load and faults, side by side.
 
+mod answer;
+mod baseline;
+mod changes;
+pub(crate) mod contrast;
 mod damage;
 mod remarks;
 pub(crate) mod rows;
@@ -9,7 +13,7 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rashomon_core::Validity;
@@ -18,8 +22,17 @@ use serde::Serialize;
 use crate::html::comparison::{render, standalone};
 use crate::model::measurement::{Measurement, Reading};
 use crate::store::document;
+use crate::text::describe;
 use crate::{RunFolder, RunVerdict, StoreError};
+pub use baseline::Baseline;
+use changes::{Change, StoredChange};
 use rows::{PLOTS, Row};
+
+/// How the name of a comparison's folder begins, and the file in it that has all results.
+const FOLDER: &str = "comparison";
+const DOCUMENT: &str = "comparison.json";
+/// Maximum length of the value of an option, in characters.
+const MAX_OPTION: usize = 60;
 
 /// The runs that are compared. Stored as `comparison.json`.
 #[derive(Debug, Serialize)]
@@ -30,12 +43,17 @@ pub struct Comparison {
     pub command: String,
     /// One sentence that describes the setup of all runs.
     pub setup: String,
+    /// Whether the runs were simulations.
+    pub simulated: bool,
     /// The names of the settings that `--vary` changes between runs, if any.
     pub varied: Option<String>,
     /// How many runs were planned.
     pub planned: u64,
     /// The finished runs, in order of execution.
     pub runs: Vec<MeasuredRun>,
+    /// The earlier comparison against which changes are reported.
+    #[serde(skip)]
+    pub baseline: Option<Baseline>,
 }
 
 /// The configuration that a run tests. Runs with the same condition differ only in their seed.
@@ -53,10 +71,38 @@ pub struct Condition {
     pub rate: u32,
     /// The settings that the user has not varied, by name. Columns that differ in them are not compared.
     pub settings: BTreeMap<String, String>,
+    /// Everything but the seed that may explain a change since a baseline, by name. See [`option_text`].
+    pub options: BTreeMap<String, String>,
+    /// The nodes of the system.
+    #[serde(skip)]
+    pub size: Size,
     /// Whether the user has said which nodes the fault targets. Otherwise columns are compared only if it hit
     /// the same roles.
     #[serde(skip)]
     pub has_fixed_target: bool,
+}
+
+/// How many nodes a system has, and in which roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// The number of nodes.
+    pub nodes: u16,
+    /// The system's own number of nodes, if it got another one to match the other columns.
+    pub usual: Option<u16>,
+    /// Each role with its number of nodes.
+    pub roles: Vec<(String, usize)>,
+    /// The roles to which clients send no requests.
+    pub internal_roles: Vec<String>,
+}
+
+/// The value of an option as [`Condition::options`] has it. A checksum stands for a long text.
+pub fn option_text(value: &str) -> String {
+    let value = crate::store::redact(value);
+    if value.chars().count() > MAX_OPTION {
+        format!("checksum {:08x}", crc32c::crc32c(value.as_bytes()))
+    } else {
+        value.into_owned()
+    }
 }
 
 /// The verdict and the measurements of one run in a comparison.
@@ -69,6 +115,11 @@ pub struct MeasuredRun {
     pub(crate) seed: u64,
     pub(crate) valid: Validity,
     pub(crate) summary: String,
+    /// The titles of its violations. They do not depend on the seed.
+    pub(crate) findings: BTreeSet<String>,
+    /// The command that repeats this run alone.
+    #[serde(skip)]
+    pub command: String,
     /// What the checkers have verified, each as a sentence.
     pub promises: Vec<String>,
     /// Whether all that went wrong is damage beyond the promises of the system.
@@ -107,10 +158,13 @@ impl MeasuredRun {
         let beyond_promises = damage::note(&verdict);
         let deviations = verdict.notes.iter().filter(|note| note.kind == crate::NoteKind::Deviation);
         let complete = had_fault && !verdict.ended.is_aborted();
+        let is_excused =
+            (complete || verdict.valid == Validity::Invalid) && damage::is_excused(&verdict, &measurement);
         MeasuredRun {
+            findings: if is_excused { BTreeSet::new() } else { findings(&verdict) },
+            command: String::new(),
             promises: Vec::new(),
-            is_excused: (complete || verdict.valid == Validity::Invalid)
-                && damage::is_excused(&verdict, &measurement),
+            is_excused,
             beyond_promises: beyond_promises.map(|note| note.text.clone()),
             is_damaged: verdict
                 .checkers
@@ -139,10 +193,23 @@ impl MeasuredRun {
     }
 }
 
+/// The violations of a run. Each checker counts, so that an exceeded limit does not hide a lost write.
+fn findings(verdict: &RunVerdict) -> BTreeSet<String> {
+    let found = || verdict.findings.iter().filter(|finding| !finding.checkers.is_empty());
+    let mut titles: BTreeSet<String> = found().map(|finding| finding.symptom.clone()).collect();
+    for row in verdict.checkers.iter().filter(|row| row.valid == Validity::Invalid) {
+        if !found().any(|finding| finding.checkers.contains(&row.checker)) {
+            let anomaly = row.anomalies.first().map_or("invalid", |anomaly| &anomaly.name);
+            titles.insert(format!("{}: {anomaly}", row.checker));
+        }
+    }
+    titles.iter().map(|title| describe::shortened(title, 120)).collect()
+}
+
 impl Comparison {
     /// Creates a new folder in `out` for a comparison and its runs, and points `latest` to it.
     pub fn create_folder(out: &Path) -> Result<PathBuf, StoreError> {
-        let folder = RunFolder::create_fresh(out, "comparison")?.path().to_owned();
+        let folder = RunFolder::create_fresh(out, FOLDER)?.path().to_owned();
         let nodes = folder.join("nodes");
         std::fs::remove_dir(&nodes).map_err(StoreError::io(&nodes, "removing"))?;
         Ok(folder)
@@ -160,16 +227,26 @@ impl Comparison {
         struct Document<'a> {
             #[serde(flatten)]
             comparison: &'a Comparison,
+            answer: Vec<String>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            changes: Option<Vec<StoredChange<'a>>>,
             differences: Vec<String>,
             rows: Vec<Row<'a>>,
         }
-        Document { comparison: self, differences: self.differences(), rows: self.rows() }
+        let changes = self.baseline.as_ref().map(|_| self.changes().iter().map(Change::stored).collect());
+        Document {
+            comparison: self,
+            answer: self.answer(),
+            changes,
+            differences: self.differences(),
+            rows: self.rows(),
+        }
     }
 
     /// Writes `comparison.html`, `.json`, `.csv`, `.md` and the plots into this folder, and returns the path
     /// of the HTML file.
     pub fn write(&self, out: &Path) -> Result<PathBuf, StoreError> {
-        document::write(&out.join("comparison.json"), &self.document())?;
+        document::write(&out.join(DOCUMENT), &self.document())?;
         document::write_whole(&out.join("comparison.csv"), self.csv().as_bytes())?;
         document::write_whole(&out.join("comparison.md"), self.markdown().as_bytes())?;
         let plots = out.join(PLOTS);

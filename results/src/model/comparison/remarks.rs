@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::{RoleInfo, Validity};
 
-use super::{Comparison, MeasuredRun, grouped};
+use super::{Comparison, MeasuredRun, Size, grouped};
 use crate::model::measurement::LEADER;
 use crate::text::describe;
 
@@ -14,7 +14,9 @@ const MAX_VERDICTS: usize = 10;
 impl Comparison {
     /// The sentences that stand above the table.
     pub(crate) fn remarks(&self) -> Vec<String> {
-        let mut remarks = self.differences();
+        let mut remarks = self.failures();
+        remarks.extend(self.differences());
+        remarks.extend(self.different_sizes());
         remarks.extend(self.identical_columns());
         let beyond: BTreeSet<&String> =
             self.runs.iter().filter_map(|run| run.beyond_promises.as_ref()).collect();
@@ -22,7 +24,6 @@ impl Comparison {
         remarks.extend(self.weak_numbers());
         remarks.extend(self.deviations());
         remarks.extend(self.growing_queues());
-        remarks.extend(self.failures());
         remarks
     }
 
@@ -89,6 +90,23 @@ impl Comparison {
         Vec::from_iter((!differences.is_empty()).then(sentence))
     }
 
+    /// Even the same number of nodes is not the same size if they have different roles.
+    fn different_sizes(&self) -> Option<String> {
+        let columns = self.columns();
+        let sizes = self.by_result(&columns, |runs| show_size(&runs[0].condition.size));
+        let has_one_system =
+            self.runs.iter().all(|run| run.condition.system == self.runs[0].condition.system);
+        let is_plain = |runs: &Vec<&MeasuredRun>| {
+            let size = &runs[0].condition.size;
+            size.roles.len() < 2 && size.usual.is_none()
+        };
+        (sizes.len() > 1 && !has_one_system && !columns.iter().all(is_plain)).then(|| {
+            let sizes: Vec<String> =
+                sizes.iter().map(|(size, names)| format!("{size} for {names}")).collect();
+            format!("The clusters differ: {}.", sizes.join("; "))
+        })
+    }
+
     fn different_targets(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         for (fault, runs) in
@@ -96,9 +114,18 @@ impl Comparison {
         {
             let columns = grouped(runs, |condition| (&condition.system, &condition.value));
             if columns.iter().any(|(_, one)| columns.iter().any(|(_, other)| !have_same_roles(one, other))) {
+                let internal: BTreeSet<String> = columns
+                    .iter()
+                    .flat_map(|(_, runs)| runs)
+                    .filter_map(|run| {
+                        let (system, role) = (&run.condition.system, run.internal_leader_role()?);
+                        Some(format!(" The clients of {system} send no requests to its {role}s."))
+                    })
+                    .collect();
                 remarks.push(format!(
-                    "`{fault}` has hit different roles, as the row `target` shows. Such columns mark no winner. \
-                     Choose a role with --target."
+                    "`{fault}` has hit different roles, as the row `target` shows.{} Such columns mark no \
+                     winner. Choose a role with --target.",
+                    String::from_iter(internal)
                 ));
             }
         }
@@ -196,8 +223,41 @@ impl Comparison {
     }
 }
 
+impl MeasuredRun {
+    /// The roles that the first fault has hit. A leader or follower has its role: `leader (monitor)`.
+    pub(super) fn shown_targets(&self) -> Option<String> {
+        let role = self.measurement.leader_role.as_ref().map(|role| format!(" ({role})"));
+        Some(show_targets(&self.targets)? + &role.unwrap_or_default())
+    }
+
+    /// The role of the leader or follower that the fault has hit, if clients do not talk to that role.
+    fn internal_leader_role(&self) -> Option<&String> {
+        self.measurement.leader_role.as_ref().filter(|role| self.condition.size.internal_roles.contains(role))
+    }
+}
+
+/// `4 nodes`, `4 nodes instead of the usual 5`, or `3 monitors + 7 osds`.
+fn show_size(Size { nodes, usual, roles, .. }: &Size) -> String {
+    let count = |name: &str, count: usize| describe::counted(count as u64, name, &format!("{name}s"));
+    let text = match &roles[..] {
+        [] | [_] => count("node", usize::from(*nodes)),
+        roles => roles.iter().map(|(role, nodes)| count(role, *nodes)).collect::<Vec<_>>().join(" + "),
+    };
+    match usual {
+        Some(usual) if roles.len() > 1 => format!("{text} instead of the usual {usual} nodes"),
+        Some(usual) => format!("{text} instead of the usual {usual}"),
+        None => text,
+    }
+}
+
+/// The first few of some texts, and the number of the others.
+pub(super) fn a_few(texts: &[String], most: usize) -> String {
+    let more = (texts.len() > most).then(|| format!("and {} more", texts.len() - most));
+    texts.iter().take(most).cloned().chain(more).collect::<Vec<_>>().join("; ")
+}
+
 /// `a, b and c`.
-fn listed(names: &[String]) -> String {
+pub(super) fn listed(names: &[String]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         _ => names.concat(),
@@ -224,10 +284,11 @@ pub(super) fn have_same_roles(one: &[&MeasuredRun], other: &[&MeasuredRun]) -> b
     let are_alike = |runs: &[&MeasuredRun]| {
         runs.iter().flat_map(|run| &run.targets).all(|role| role == RoleInfo::PEER.name)
     };
+    // The leader of a role that gets no requests is not the leader that serves the clients of another system.
+    let is_internal = |runs: &[&MeasuredRun]| runs.iter().any(|run| run.internal_leader_role().is_some());
     one[0].condition.has_fixed_target && other[0].condition.has_fixed_target
-        || are_alike(one)
-        || are_alike(other)
-        || roles(one) == roles(other)
+        || is_internal(one) == is_internal(other)
+            && (are_alike(one) || are_alike(other) || roles(one) == roles(other))
 }
 
 /// The roles that a fault has hit, in words: `leader + 2 followers`.

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use rashomon_core::figure::Unit;
 use serde::Serialize;
 
+use super::contrast::Sample;
 use super::statistics::Estimate;
-use super::{Comparison, MeasuredRun, grouped};
+use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window, joined};
 
 /// The title of the section about the time before the fault.
@@ -111,7 +112,12 @@ impl Comparison {
     }
 }
 
-impl Row<'_> {
+impl<'a> Row<'a> {
+    /// The median in the column of this condition.
+    pub(super) fn cell(&self, Condition { system, value, .. }: &Condition) -> Option<&Median<'a>> {
+        self.cells.iter().find(|cell| cell.system == system && cell.value == value.as_deref())
+    }
+
     /// The heading above the row: `kill leader, during the fault`.
     pub(crate) fn heading(&self) -> String {
         match self.quantity.window {
@@ -154,6 +160,17 @@ impl<'a> Median<'a> {
         })
     }
 
+    pub(super) fn condition(&self) -> &'a Condition {
+        &self.complete[0].condition
+    }
+
+    /// The readings behind this median of `quantity`.
+    pub(super) fn sample(&self, quantity: &Quantity) -> Sample {
+        let readings = self.complete.iter().filter_map(|run| run.readings.get(&quantity.key).copied());
+        let rate = self.condition().rate;
+        Sample { readings: readings.collect(), estimate: self.estimate, is_starved: self.starved, rate }
+    }
+
     /// The median, with a mark if the machine was starved.
     pub(crate) fn marked_text(&self) -> String {
         format!("{}{}", self.text, if self.starved { " *" } else { "" })
@@ -161,7 +178,7 @@ impl<'a> Median<'a> {
 }
 
 /// Formats an interval as `310–420 ms`; empty if both ends are equal.
-fn interval(quantity: &Quantity, Estimate { low, high, .. }: Estimate) -> String {
+pub(crate) fn interval(quantity: &Quantity, Estimate { low, high, .. }: Estimate) -> String {
     if quantity.show(low) == quantity.show(high) {
         return String::new();
     }

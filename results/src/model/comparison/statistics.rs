@@ -17,7 +17,7 @@ pub(crate) struct Estimate {
     pub(crate) low: Reading,
     pub(crate) high: Reading,
     #[serde(skip)]
-    is_confident: bool,
+    pub(super) is_confident: bool,
 }
 
 /// How an estimate relates to another.
@@ -74,6 +74,30 @@ fn outside(count: usize) -> Option<usize> {
         sum <= TAIL
     });
     unlikely.last()
+}
+
+/// An upper bound for the probability that two samples from one distribution are this far apart.
+///
+/// This is Student's t-test. Ranks would not do: five runs on each side are never rarer than one in 126. The
+/// scale is logarithmic except near zero, because the spread of a time grows with its length. If `x` is the
+/// share of the variance that lies within the samples, the p-value is the incomplete beta function
+/// `I(x; df/2, 1/2)`, which is at most `x^(df/2)`.
+pub(super) fn chance(one: &[Reading], other: &[Reading]) -> f64 {
+    let medians = [one, other].map(|readings| Reading::percentile(readings.iter().copied(), 50));
+    let largest = medians.iter().flatten().map(|median| median.value.abs()).fold(0.0, f64::max);
+    let unit = (largest / 5.0).max(1e-6);
+    let squares = |readings: &[Reading]| {
+        let scaled = || readings.iter().map(|reading| (reading.value / unit).asinh());
+        let mean = scaled().sum::<f64>() / readings.len() as f64;
+        scaled().map(|value| (value - mean).powi(2)).sum::<f64>()
+    };
+    let all = [one, other].concat();
+    let total = squares(&all);
+    if total > 0.0 {
+        ((squares(one) + squares(other)) / total).powf(all.len() as f64 / 2.0 - 1.0)
+    } else {
+        1.0
+    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::Validity;
 use rashomon_core::figure::Better;
 
-use super::remarks::{have_same_roles, show_targets};
-use super::rows::{Median, Row};
+use super::answer::unfairness;
+use super::contrast::resolution;
+use super::rows::{Median, Row, STEADY};
 use super::statistics::Difference;
 use super::{Comparison, Condition, MeasuredRun, grouped};
 use crate::model::measurement::{Metric, Quantity, Reading, Window};
@@ -19,7 +20,7 @@ const LEGEND: &str = "Medians with 90% confidence intervals, or with the range o
 pub(crate) struct Summary<'a> {
     pub(crate) title: String,
     pub(crate) columns: Vec<(String, Vec<&'a MeasuredRun>)>,
-    /// The headings and rows of the table's sections: the steady state, and each window of each fault.
+    /// The headings and rows of the table's sections: each window of each fault, and the steady state.
     pub(crate) sections: Vec<(String, Vec<Line>)>,
     /// The paragraphs below the table.
     pub(crate) footnotes: Vec<String>,
@@ -54,10 +55,39 @@ impl Comparison {
         format!("{}{}", condition.system, value.unwrap_or_default())
     }
 
+    /// The systems, and what was varied: `raft, zab by nodes`.
+    pub(crate) fn title(&self) -> String {
+        let systems = grouped(&self.runs, |condition| condition.system.as_str());
+        let mut title = systems.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+        title.extend(self.varied.as_ref().map(|varied| format!(" by {varied}")));
+        title
+    }
+
+    /// The verdict as a heading, and the validity whose colour it has.
+    pub(crate) fn status(&self) -> (Validity, String) {
+        match self.valid() {
+            Validity::Valid if self.runs.iter().any(|run| run.is_damaged) => {
+                (Validity::Unknown, "DAMAGED".to_owned())
+            }
+            valid => (valid, valid.to_string().to_uppercase()),
+        }
+    }
+
     /// The runs of each column.
     pub(super) fn columns(&self) -> Vec<Vec<&MeasuredRun>> {
         let columns = grouped(&self.runs, |condition| (&condition.system, &condition.value));
         columns.into_iter().map(|(_, runs)| runs).collect()
+    }
+
+    /// For each column, the position of the column with which it is compared.
+    pub(super) fn bases(&self) -> Vec<usize> {
+        let columns = self.columns();
+        let conditions: Vec<&Condition> = columns.iter().map(|runs| &runs[0].condition).collect();
+        let has_one_system = conditions.iter().all(|condition| condition.system == conditions[0].system);
+        let base = |own: &&Condition| {
+            conditions.iter().position(|other| has_one_system || other.value == own.value).unwrap_or(0)
+        };
+        conditions.iter().map(base).collect()
     }
 
     pub(crate) fn summary(&self) -> Summary<'_> {
@@ -73,31 +103,33 @@ impl Comparison {
             None => system.clone(),
         };
         let columns = self.columns();
-        let base = |runs: &Vec<&MeasuredRun>| {
-            let has_same_value =
-                |other: &Vec<&MeasuredRun>| other[0].condition.value == runs[0].condition.value;
-            columns.iter().position(|other| systems.len() == 1 || has_same_value(other)).unwrap_or(0)
-        };
-        let bases: Vec<usize> = columns.iter().map(base).collect();
+        let bases = self.bases();
         let (rows, zero) = self.shown_rows();
         let mut sections = Vec::new();
         for rows in rows.chunk_by(|one, next| one.heading() == next.heading()) {
             let mut lines: Vec<Line> = rows.iter().map(|row| line(row, &columns, &bases)).collect();
             if rows[0].quantity.window == Window::Total {
-                lines.splice(
-                    ..0,
-                    words("target", rows[0].section, &columns, |run| show_targets(&run.targets)),
-                );
+                lines.splice(..0, words("target", rows[0].section, &columns, MeasuredRun::shown_targets));
                 lines.extend(labels(rows[0].section, &columns));
             }
             sections.push((rows[0].heading(), lines));
         }
+        // The results of the faults are what a reader looks for.
+        sections.sort_by_key(|(heading, _)| heading == STEADY);
         Summary {
             title,
             columns: columns.into_iter().map(|runs| (heading(&runs[0].condition), runs)).collect(),
             sections,
             footnotes: zero.into_iter().chain(self.promises()).chain([LEGEND.to_owned()]).collect(),
         }
+    }
+}
+
+impl Summary<'_> {
+    /// The number of nodes in each column, unless all have the same.
+    pub(crate) fn nodes(&self) -> Option<Vec<String>> {
+        let nodes: Vec<u16> = self.columns.iter().map(|(_, runs)| runs[0].condition.size.nodes).collect();
+        nodes.iter().any(|count| *count != nodes[0]).then(|| nodes.iter().map(u16::to_string).collect())
     }
 }
 
@@ -115,11 +147,7 @@ pub(crate) fn verdict(runs: &[&MeasuredRun]) -> (Validity, String) {
 
 /// The cells of a row. `bases` has for each column the position of the column with which it is compared.
 fn line(row: &Row<'_>, columns: &[Vec<&MeasuredRun>], bases: &[usize]) -> Line {
-    let median = |runs: &Vec<&MeasuredRun>| {
-        let Condition { system, value, .. } = &runs[0].condition;
-        row.cells.iter().find(|cell| cell.system == system && cell.value == value.as_deref())
-    };
-    let medians: Vec<Option<&Median<'_>>> = columns.iter().map(median).collect();
+    let medians: Vec<Option<&Median<'_>>> = columns.iter().map(|runs| row.cell(&runs[0].condition)).collect();
     let cells = medians.iter().zip(bases).enumerate().map(|(position, (median, base))| match median {
         Some(median) => Cell::new(&row.quantity, median, medians[*base].filter(|_| position != *base)),
         None => Cell::words(&[]),
@@ -188,15 +216,9 @@ impl Cell {
 
 /// How a median relates to that of the first column, if the two are comparable.
 fn difference(quantity: &Quantity, median: &Median<'_>, base: &Median<'_>) -> Difference {
-    let is = |metric: Metric| metric.to_string() == quantity.key;
-    let [own, other] = [median, base].map(|median| &median.complete[0].condition);
-    let is_fair = own.settings == other.settings
-        && (quantity.window == Window::Steady || have_same_roles(&median.complete, &base.complete));
-    if median.starved || base.starved || !is_fair {
+    if median.starved || base.starved || unfairness(quantity.window, median, base).is_some() {
         return Difference::Undecided;
     }
-    // Outages and recoveries are seen only through requests, which are up to twice their mean interval apart.
-    let is_sampled = [Metric::Outage, Metric::WriteOutage, Metric::Recovery].into_iter().any(is);
-    let rate = [own.rate, other.rate].into_iter().filter(|rate| is_sampled && *rate > 0).min();
-    median.estimate.against(base.estimate, rate.map_or(0.0, |rate| 2e3 / f64::from(rate)))
+    let rates = [median, base].map(|median| median.condition().rate);
+    median.estimate.against(base.estimate, resolution(quantity, rates))
 }

@@ -31,6 +31,8 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
             value: None,
             fault: "kill one".to_owned(),
             rate: 10,
+            options: BTreeMap::new(),
+            size: Size::default(),
             has_fixed_target: false,
         };
         runs.extend(
@@ -38,7 +40,16 @@ fn comparison(systems: &[(&str, &str, f64)]) -> Comparison {
         );
     }
     let planned = runs.len() as u64;
-    Comparison { version: 1, command: String::new(), setup: String::new(), varied: None, planned, runs }
+    Comparison {
+        version: 1,
+        command: String::new(),
+        setup: String::new(),
+        simulated: true,
+        varied: None,
+        planned,
+        runs,
+        baseline: None,
+    }
 }
 
 const SYSTEMS: [(&str, &str, f64); 6] = [

@@ -31,6 +31,9 @@ pub struct Measurement {
     pub is_behind: bool,
     /// The role of each node that the first fault has targeted: `leader`, `follower`, or another role.
     pub targets: Vec<String>,
+    /// In a system with several roles, the role of the leader or follower among the `targets`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader_role: Option<String>,
     /// The index of the event in the history with which the first fault began.
     pub first_fault_event: Option<u64>,
     pub(super) windows: Windows,
@@ -56,6 +59,8 @@ pub(super) struct Windows {
     pub(super) steady: Option<Range<Time>>,
     /// From the injection of each fault to its healing, in the order of the injections.
     pub(super) faults: Vec<Range<Time>>,
+    /// When the clients stopped.
+    pub(super) end: Option<Time>,
 }
 
 impl Windows {
@@ -83,6 +88,13 @@ impl Windows {
         spans.map(|span| span[1].since(span[0])).sum()
     }
 
+    /// Whether a sample is an open span that began after the clients had stopped. The last request of the
+    /// final checks leaves such a span, since the run ends with its reply. It was never under measurement.
+    fn is_leftover(&self, sample: &Sample) -> bool {
+        let since_end = |end: Time| sample.at.since(end).as_secs_f64() * 1e3;
+        sample.lower_bound && self.end.is_some_and(|end| sample.value < since_end(end))
+    }
+
     /// The window for which a sample of a figure counts.
     fn of_sample(&self, period: Period, time: Time) -> Option<Window> {
         match period {
@@ -102,8 +114,10 @@ impl Measurement {
         self.labels.extend(figures.labels.clone());
         for (figure, samples) in &figures.series {
             for window in [Window::Steady, Window::During, Window::After, Window::Total] {
-                let counts =
-                    |sample: &&Sample| self.windows.of_sample(figure.period, sample.at) == Some(window);
+                let counts = |sample: &&Sample| {
+                    self.windows.of_sample(figure.period, sample.at) == Some(window)
+                        && !self.windows.is_leftover(sample)
+                };
                 let samples: Vec<&Sample> = samples.iter().filter(counts).collect();
                 let quantity = Quantity::of(figure, window);
                 if let Some(reading) = reduce(figure.statistic, &samples)

@@ -176,6 +176,7 @@ impl Observations {
         Windows {
             steady: self.steady.map(|(until, ..)| self.start..until),
             faults: self.faults.iter().map(|(from, healed)| *from..healed.unwrap_or(Time::MAX)).collect(),
+            end: Some(self.end),
         }
     }
 

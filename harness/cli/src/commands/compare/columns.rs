@@ -21,6 +21,8 @@ pub(super) struct Column {
     pub(super) value: Option<String>,
     /// The flags of its plans.
     pub(super) flags: PlanArguments,
+    /// The number of nodes that it would have without the other columns, if that is another one.
+    pub(super) usual_nodes: Option<u16>,
     pub(super) fault_time: Option<Duration>,
     /// The varied parameters of the fault, such as `percent` for `--vary fault.percent`.
     pub(super) parameters: Map<String, Value>,
@@ -72,6 +74,7 @@ impl Column {
             system: system.to_owned(),
             value: None,
             flags,
+            usual_nodes: None,
             fault_time: arguments.fault_time,
             parameters: Map::new(),
             bug: None,

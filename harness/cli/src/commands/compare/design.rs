@@ -8,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use rashomon_core::generator::KeySizes;
-use rashomon_core::{FabricKind, NodeId, Roles, RuledOut, Value};
+use rashomon_core::{FabricKind, NodeId, Roles, RuledOut, Serves, Value};
 use rashomon_plan::{Plan, PlanError};
-use rashomon_results::comparison::Condition;
+use rashomon_results::comparison::{Condition, Size};
 use rashomon_results::{counted, untested};
 use serde_json::json;
 
 use super::columns::{Column, is_for_one_system};
 use super::faults::{DEFAULT_KINDS, Treatment, time, treatments};
 use super::flags::CompareArguments;
+use super::options::options;
 use super::targets::is_common;
 use crate::input::flags::PlanArguments;
 use crate::input::plan;
@@ -120,6 +121,9 @@ fn equalize(columns: &mut [Column], arguments: &CompareArguments) -> Result<(), 
     for (column, plan) in columns.iter_mut().zip(&own) {
         let fits = |nodes: &u16| Roles::assign(&plan.system.roles, &NodeId::first(*nodes)).is_ok();
         let nodes = smallest.filter(|nodes| are_alike && !plan.system.kind.is_program() && fits(nodes));
+        column.usual_nodes = (column.flags.fields.nodes.is_none()
+            && nodes.is_some_and(|nodes| nodes != plan.nodes))
+        .then_some(plan.nodes);
         let fields = &mut column.flags.fields;
         fields.nodes = fields.nodes.or(nodes);
         fields.workload = workload.clone().or(fields.workload.take());
@@ -229,9 +233,22 @@ impl Planned {
             fault: treatment.name.clone(),
             rate: plan.rate,
             settings,
+            options: options(arguments, column, treatment, &plan),
+            size: size(column, &plan),
             has_fixed_target: treatment.has_fixed_target,
         };
         Ok(Planned { condition, command: command.join(" "), plan, facts })
+    }
+}
+
+fn size(column: &Column, plan: &Plan) -> Size {
+    let roles = plan.roles();
+    let internal = roles.iter().filter(|(role, _)| role.serves == Serves::Nothing);
+    Size {
+        nodes: plan.nodes,
+        usual: column.usual_nodes,
+        roles: roles.iter().map(|(role, nodes)| (role.name.clone(), nodes.len())).collect(),
+        internal_roles: internal.map(|(role, _)| role.name.clone()).collect(),
     }
 }
 

@@ -7,6 +7,7 @@ use clap::Args;
 use rashomon_plan::Environment;
 
 use crate::input::flags::PlanArguments;
+use crate::output::flags::FileArguments;
 
 /// Compare outages, consistency and speed of systems under the same load and faults.
 ///
@@ -16,13 +17,14 @@ use crate::input::flags::PlanArguments;
 /// comparison gets a folder in --out, with `comparison.html`, `.json`, `.csv`, `.md`, plots, and its runs.
 ///
 /// `--set SYSTEM.NAME=VALUE` changes an option or a setting of only one system.
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   rashomon compare raft paxos zab --sim --seeds 20
   rashomon compare raft dynamo --sim --nemesis partition --rate 100
   rashomon compare raft etcd --nodes 3 --nemesis kill --target leader,follower --seeds 5
   rashomon compare raft --sim --nemesis loss --vary fault.percent=10,30,50 --seeds 20
+  rashomon compare raft --sim --nemesis kill --seeds 5 --baseline yesterday
   rashomon compare old.toml new.toml --max-outage 2s")]
 pub(crate) struct CompareArguments {
     #[command(flatten)]
@@ -61,6 +63,12 @@ pub(crate) struct CompareArguments {
     /// Print the results as JSON.
     #[arg(long)]
     pub(crate) json: bool,
+    /// Say what has changed since the comparison in this folder, such as an earlier --out. This never changes
+    /// the verdict.
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) baseline: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) files: FileArguments,
 }
 
 fn variable(text: &str) -> Result<(String, Vec<String>), &'static str> {

@@ -4,6 +4,7 @@ pub(crate) mod flags;
 mod columns;
 mod design;
 mod faults;
+mod options;
 mod targets;
 
 use std::ops::ControlFlow;
@@ -11,9 +12,9 @@ use std::ops::ControlFlow;
 use rashomon_checkers::registry::find;
 use rashomon_core::{Seed, Validity, Verdict};
 use rashomon_plan::{Plan, PlanError};
-use rashomon_results::comparison::{Comparison, MeasuredRun};
+use rashomon_results::comparison::{Baseline, Comparison, MeasuredRun};
 use rashomon_results::measurement::Metric;
-use rashomon_results::{RunVerdict, Status};
+use rashomon_results::{RunVerdict, Status, junit};
 use rashomon_run::RunError;
 use rashomon_run::progress::NoObserver;
 
@@ -21,11 +22,18 @@ use self::flags::CompareArguments;
 use crate::driver::Driver;
 use crate::exit::{CommandError, Exit, fail};
 use crate::input::plan;
-use crate::output::{progress, terminal};
+use crate::output::{progress, results, terminal};
 use design::{Design, Planned};
 
 pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     let design = Design::new(arguments)?;
+    let varied: Vec<String> =
+        columns::distinct_lists(arguments).into_iter().map(|(names, _)| names).collect();
+    let varied = (!varied.is_empty()).then(|| varied.join("/"));
+    let conditions: Vec<_> = design.runs.iter().map(|run| &run.condition).collect();
+    let read = |folder| Baseline::read(folder, &conditions, varied.as_deref(), arguments.sim);
+    let baseline = arguments.baseline.as_deref().map(read).transpose();
+    let baseline = baseline.map_err(|error| wrong("--baseline", error.to_string()))?;
     let plans = design.runs.iter().map(|run| &run.plan);
     let mut driver = Driver::start(arguments.environment(), plans, &arguments.out)?;
     driver.shared.out =
@@ -34,21 +42,23 @@ pub(crate) fn run(arguments: &CompareArguments) -> Result<Exit, CommandError> {
     // A trace costs some systems more than others. In virtual time, it changes no figure.
     driver.shared.no_trace = !arguments.sim;
     let words = std::env::args_os().skip(1).map(|word| plan::quoted(&word.to_string_lossy()));
-    let varied: Vec<String> =
-        columns::distinct_lists(arguments).into_iter().map(|(names, _)| names).collect();
     let mut comparison = Comparison {
         version: 1,
         command: [plan::program()].into_iter().chain(words).collect::<Vec<_>>().join(" "),
         setup: design.setup,
-        varied: (!varied.is_empty()).then(|| varied.join("/")),
+        simulated: arguments.sim,
+        varied,
         planned: arguments.seeds * design.runs.len() as u64,
         runs: Vec::new(),
+        baseline,
     };
     let exit = execute_all(&design.runs, arguments, &mut comparison, &driver)
         .max(Status::from(comparison.valid()).into());
     if driver.is_interrupted() {
         errln!("interrupted after {} of {} runs", comparison.runs.len(), comparison.planned);
     }
+    let xml = || junit::render_comparison(&comparison, driver.elapsed());
+    let exit = exit.max(results::write_texts(&arguments.files, xml, || comparison.markdown()));
     if comparison.runs.is_empty() {
         return Ok(exit);
     }
@@ -80,9 +90,9 @@ fn execute_all(
         let plan = Plan { seed: Seed(planned.plan.seed.0.wrapping_add(round)), ..planned.plan.clone() };
         let command = format!("{} --seed {}", planned.command, plan.seed);
         let verdict = execute_one(&plan, &command, arguments.sim, round, driver);
-        (planned, plan, verdict)
+        (planned, plan, command, verdict)
     };
-    driver.for_each(rounds, execute, |(planned, plan, verdict)| {
+    driver.for_each(rounds, execute, |(planned, plan, command, verdict)| {
         let name = format!(
             "{}, {}, seed {}",
             comparison.subject(&planned.condition),
@@ -117,6 +127,7 @@ fn execute_all(
         let mut run =
             MeasuredRun::new(planned.condition.clone(), driver.version(&plan), plan.seed.0, verdict);
         run.promises = promises;
+        run.command = command;
         comparison.runs.push(run);
         ControlFlow::Continue(())
     });

@@ -116,6 +116,7 @@ pub(super) struct Meter {
     pub(super) sides: Sides,
     /// The role of each node that the first fault has targeted.
     targets: Vec<String>,
+    leader_role: Option<String>,
     first_fault_event: Option<u64>,
     leader_changes: Option<u64>,
     last_ok: Time,
@@ -151,6 +152,7 @@ impl Meter {
         let seen = Observations { end, cut_off, unsent, recoveries, memory: used.memory, ..self.seen };
         let mut measurement = seen.measure();
         measurement.targets = self.targets;
+        measurement.leader_role = self.leader_role;
         measurement.first_fault_event = self.first_fault_event;
         measurement.add(&self.sides.figures(&seen.requests));
         (seen, measurement)
@@ -214,6 +216,7 @@ impl Meter {
                 if self.seen.faults.is_empty() {
                     self.first_fault_event = Some(before.index);
                     self.targets = targets::roles(fault, disruption, cluster);
+                    self.leader_role = targets::leader_role(disruption, cluster);
                     // A leader that only loses some messages need not be replaced.
                     let stops_leader = fault.target() == Some(Target::Leader)
                         && (fault.kind().is_outage() || fault.kind().ends_process());

@@ -17,6 +17,13 @@ pub(super) fn roles(fault: &Fault, disruption: &Disruption, cluster: &Cluster<'_
     nodes(disruption, cluster).into_iter().map(name).collect()
 }
 
+/// The role of the leader, if the system has several roles and the fault targets a node with that role.
+pub(super) fn leader_role(disruption: &Disruption, cluster: &Cluster<'_>) -> Option<String> {
+    let role = cluster.roles.of(cluster.leader?)?;
+    let is_hit = nodes(disruption, cluster).into_iter().any(|node| cluster.roles.of(node) == Some(role));
+    (is_hit && cluster.roles.iter().count() > 1).then(|| role.name.clone())
+}
+
 fn nodes(disruption: &Disruption, cluster: &Cluster<'_>) -> Vec<NodeId> {
     match disruption {
         Disruption::Links { kind: FaultKind::Partition | FaultKind::Isolate, .. } => hit(disruption, cluster),

@@ -1,0 +1,238 @@
+//! The sentences with which a comparison begins: what differs, by how much, and how certain that is.
+
+use rashomon_core::Validity;
+
+use super::baseline::Baseline;
+use super::changes::{Change, Findings};
+use super::contrast::{Certainty, Contrast};
+use super::remarks::{a_few, have_same_roles, listed};
+use super::rows::{Median, Row};
+use super::{Comparison, MeasuredRun};
+use crate::model::measurement::{Metric, Window};
+use crate::text::describe::{self, counted};
+
+/// One figure in a column and in the column with which that is compared.
+struct Gap {
+    heading: String,
+    /// The names of the base and of the other column.
+    subjects: [String; 2],
+    contrast: Contrast,
+    /// Why the columns cannot be compared in this figure, if they cannot.
+    unfairness: Option<String>,
+}
+
+impl Comparison {
+    /// The first lines of every output: what has failed, what has changed since the baseline, and how the
+    /// columns differ.
+    pub(crate) fn answer(&self) -> Vec<String> {
+        let findings = self.baseline.as_ref().map(|baseline| self.findings(baseline));
+        let mut lines = Vec::from_iter(self.failure(findings.as_ref()));
+        if let Some((baseline, findings)) = self.baseline.as_ref().zip(findings) {
+            lines.push(change(&self.changes()));
+            lines.push(self.options(baseline));
+            if !findings.not_seen_again.is_empty() {
+                lines.push(format!("Not seen again: {}.", a_few(&findings.not_seen_again, 5)));
+            }
+        }
+        match self.columns().len() {
+            1 if self.baseline.is_none() => lines.extend(self.result_of_one_column()),
+            _ => lines.extend(self.difference_of_columns()),
+        }
+        lines
+    }
+
+    /// The verdict and its reason, unless it is valid.
+    fn failure(&self, findings: Option<&Findings>) -> Option<String> {
+        let valid = self.valid();
+        let worst: Vec<&MeasuredRun> = self.runs.iter().filter(|run| run.validity() == valid).collect();
+        let (word, total) = (valid.to_string().to_uppercase(), counted(self.planned, "run", "runs"));
+        let Some(first) = worst.first() else {
+            return Some(format!("{word}: only {} of {total} took place.", self.runs.len()));
+        };
+        let mut line = format!("{word} in {} of {total}.", worst.len());
+        match (valid, findings) {
+            (Validity::Valid, _) => return None,
+            (Validity::Invalid, Some(Findings { new, still_there, .. })) => {
+                for (label, titles) in [("New", new), ("Still there", still_there)] {
+                    line.extend((!titles.is_empty()).then(|| format!(" {label}: {}.", a_few(titles, 3))));
+                }
+            }
+            _ => {
+                let summary = describe::shortened(&first.summary, 120);
+                line.extend([" ", &self.subject(&first.condition), ": ", summary.trim_end_matches('.'), "."]);
+            }
+        }
+        Some(line)
+    }
+
+    fn options(&self, baseline: &Baseline) -> String {
+        match &self.changed_options(baseline)[..] {
+            [] => "The options and versions are those of the baseline.".to_owned(),
+            changed => format!("Differs from the baseline: {}.", a_few(changed, 20)),
+        }
+    }
+
+    /// Without anything to compare, the answer is the outage of each fault, or else the speed.
+    fn result_of_one_column(&self) -> Option<String> {
+        let rows = self.rows();
+        let has_faults = self.runs.iter().any(|run| !run.targets.is_empty())
+            || rows.iter().any(|row| row.quantity.window == Window::During);
+        let metrics =
+            if has_faults { &[Metric::Outage][..] } else { &[Metric::Throughput, Metric::SteadyMedian] };
+        let is_main = |row: &&Row<'_>| metrics.iter().any(|metric| metric.to_string() == row.quantity.key);
+        let rows: Vec<&Row<'_>> = rows.iter().filter(is_main).collect();
+        let first = &rows.first()?.cells[0];
+        let show = |row: &&Row<'_>| {
+            let cell = &row.cells[0];
+            let interval =
+                if cell.interval.is_empty() { String::new() } else { format!(" ({})", cell.interval) };
+            let fault = if has_faults { format!(" under {}", row.section) } else { String::new() };
+            format!("{} {}{interval}{fault}", row.quantity.name, cell.marked_text())
+        };
+        let certainty = match first.runs {
+            1 => "That is from one run".to_owned(),
+            runs if first.estimate.is_confident => format!("Medians of {runs} runs, with 90% intervals"),
+            runs => format!("Medians of {runs} runs, with their range"),
+        };
+        let figures: Vec<String> = rows.iter().map(show).collect();
+        Some(format!("{}: {}. {certainty}.", self.subject(first.condition()), listed(&figures)))
+    }
+
+    /// The largest difference between columns that can be compared, and the columns that cannot.
+    fn difference_of_columns(&self) -> Vec<String> {
+        let (fair, unfair): (Vec<Gap>, Vec<Gap>) =
+            self.gaps().into_iter().partition(|gap| gap.unfairness.is_none());
+        let contrasts: Vec<&Contrast> = fair.iter().map(|gap| &gap.contrast).collect();
+        let mut lines = Vec::new();
+        if !fair.is_empty() {
+            let sentence = |position: usize| {
+                let gap = &fair[position];
+                format!("{}, {}.", gap.sentence(), gap.contrast.certainty_clause())
+            };
+            let nothing = if unfair.is_empty() { "the columns" } else { "the comparable columns" };
+            let nothing = format!("No figure clearly differs between {nothing}");
+            lines.push(conclusion(&contrasts, sentence, &nothing, ["difference is", "differences are"]));
+        }
+        if let Some(gap) = unfair.first() {
+            let [base, other] = &gap.subjects;
+            let reason = gap.unfairness.as_deref().unwrap_or_default();
+            lines.push(format!("{}, but {other} is not comparable with {base}: {reason}.", gap.sentence()));
+        }
+        lines
+    }
+
+    /// Every figure of every column that has a base, the largest differences first.
+    fn gaps(&self) -> Vec<Gap> {
+        let (rows, _) = self.shown_rows();
+        let columns = self.columns();
+        let mut pairs = Vec::new();
+        for (position, base) in
+            self.bases().into_iter().enumerate().filter(|(position, base)| position != base)
+        {
+            for row in &rows {
+                let [base, other] = [base, position].map(|column| row.cell(&columns[column][0].condition));
+                pairs.extend(base.zip(other).map(|(base, other)| (row, base, other)));
+            }
+        }
+        let gap = |&(row, base, other): &(&Row<'_>, &Median<'_>, &Median<'_>)| {
+            let quantity = &row.quantity;
+            Gap {
+                heading: row.heading(),
+                subjects: [base, other].map(|cell| self.subject(cell.condition())),
+                contrast: Contrast::new(quantity, base.sample(quantity), other.sample(quantity), pairs.len()),
+                unfairness: unfairness(quantity.window, other, base),
+            }
+        };
+        let mut gaps: Vec<Gap> = pairs.iter().map(gap).collect();
+        gaps.sort_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
+        gaps
+    }
+}
+
+impl Gap {
+    /// `kill leader: outage is 604 ms for zab against 322 ms for raft (+88%)`.
+    fn sentence(&self) -> String {
+        let Gap { heading, subjects: [base, other], contrast, .. } = self;
+        let [of_base, of_other] = contrast.shown();
+        let (name, ratio) = (&contrast.quantity.name, in_brackets(contrast));
+        format!("{heading}: {name} is {of_other} for {other} against {of_base} for {base}{ratio}")
+    }
+}
+
+/// Says why a median cannot be compared with that of another column, if it cannot.
+pub(super) fn unfairness(window: Window, median: &Median<'_>, base: &Median<'_>) -> Option<String> {
+    let [own, other] = [median, base].map(|median| &median.condition().settings);
+    let mut reasons = Vec::new();
+    if window != Window::Steady && !have_same_roles(&median.complete, &base.complete) {
+        reasons.push(match median.complete[0].shown_targets() {
+            Some(targets) if median.complete.iter().all(|run| run.targets == median.complete[0].targets) => {
+                format!("the fault hit its {targets}")
+            }
+            _ => "the fault hit other roles".to_owned(),
+        });
+    }
+    let names = own.keys().chain(other.keys().filter(|name| !own.contains_key(*name)));
+    for name in names.filter(|name| own.get(*name) != other.get(*name)) {
+        let [own, other] = [own, other].map(|all| all.get(name).map_or("the default", String::as_str));
+        reasons.push(format!("`{name}` is {own} instead of {other}"));
+    }
+    (!reasons.is_empty()).then(|| listed(&reasons))
+}
+
+/// The largest change since the baseline.
+fn change(changes: &[Change<'_>]) -> String {
+    if changes.is_empty() {
+        return "No figure was measured both now and in the baseline.".to_owned();
+    }
+    let sentence = |position: usize| {
+        let Change { heading, contrast, .. } = &changes[position];
+        let verb = match (contrast.is_clear(), contrast.is_higher()) {
+            (true, true) => "has grown",
+            (true, false) => "has fallen",
+            (false, _) => "went",
+        };
+        let ([earlier, now], name) = (contrast.shown(), &contrast.quantity.name);
+        let (ratio, certainty) = (in_brackets(contrast), contrast.certainty_clause());
+        format!("{heading}: {name} {verb} from {earlier} to {now}{ratio}, {certainty}.")
+    };
+    let contrasts: Vec<&Contrast> = changes.iter().map(|change| &change.contrast).collect();
+    conclusion(&contrasts, sentence, "No figure has changed since the baseline", ["change is", "changes are"])
+}
+
+/// Chooses what to say about some contrasts, which are sorted by weight. `sentence` describes the one at a
+/// position. `nothing` is said only if the runs were good enough to show a difference.
+fn conclusion(
+    contrasts: &[&Contrast],
+    sentence: impl Fn(usize) -> String,
+    nothing: &str,
+    [one, many]: [&str; 2],
+) -> String {
+    let count = |test: fn(&Contrast) -> bool| contrasts.iter().filter(|contrast| test(contrast)).count();
+    let first = |test: fn(&Contrast) -> bool| contrasts.iter().position(|contrast| test(contrast));
+    if let Some(position) = first(Contrast::is_clear) {
+        let more = count(Contrast::is_clear) as u64 - 1;
+        let more = (more > 0).then(|| format!(" {more} more {} clear.", if more == 1 { one } else { many }));
+        return sentence(position) + &more.unwrap_or_default();
+    }
+    let (total, level) = (contrasts.len(), count(Contrast::is_level));
+    let tested =
+        count(|contrast| matches!(contrast.certainty, Certainty::WithinSpread | Certainty::Doubtful));
+    let untested = total - tested - count(|contrast| contrast.certainty == Certainty::Identical);
+    if untested > tested {
+        let is_open = |contrast: &Contrast| !contrast.is_level();
+        return sentence(first(is_open).unwrap_or_default());
+    }
+    let evidence = if tested == 0 {
+        format!("all {total} are exactly the same")
+    } else if level == total {
+        format!("all {total} are within the spread of the runs, or within 5%")
+    } else {
+        format!("{level} of {total} are within the spread of the runs, and the rest is uncertain")
+    };
+    let suspect = first(Contrast::is_suspect).map(|position| format!(" {}", sentence(position)));
+    format!("{nothing}: {evidence}.{}", suspect.unwrap_or_default())
+}
+
+fn in_brackets(contrast: &Contrast) -> String {
+    contrast.ratio().map(|ratio| format!(" ({ratio})")).unwrap_or_default()
+}

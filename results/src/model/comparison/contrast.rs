@@ -1,0 +1,162 @@
+//! Whether one figure differs between two groups of runs: two columns, or a column and its baseline.
+//!
+//! A mark in the table only needs two intervals that are apart. Among dozens of figures, some are apart by
+//! chance. So a sentence that reports a difference needs a test that allows for the number of figures.
+
+use rashomon_core::figure::{Better, Unit};
+use serde::Serialize;
+
+use super::statistics::{Difference, Estimate, chance};
+use crate::model::measurement::{Metric, Quantity, Reading};
+
+/// The accepted probability that any of the figures of two equal systems passes the test.
+const FALSE_POSITIVES: f64 = 0.05;
+/// The smallest difference that counts, as a share of the larger median. Some figures have almost no spread.
+const SMALLEST: f64 = 0.05;
+/// A difference of this share is worth mentioning even if it is uncertain.
+const LARGE: f64 = 1.0 / 3.0;
+
+/// The readings of one figure in runs that differ only in their seed.
+pub(crate) struct Sample {
+    pub(crate) readings: Vec<Reading>,
+    pub(crate) estimate: Estimate,
+    pub(crate) is_starved: bool,
+    /// The rate of requests that the runs had; 0 is unlimited.
+    pub(crate) rate: u32,
+}
+
+/// What the runs say about a difference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Certainty {
+    /// It is larger than the spread of the runs, and too large for chance.
+    Clear,
+    /// The intervals are apart, but among so many figures that may be chance.
+    Doubtful,
+    WithinSpread,
+    /// Both sides have the same readings, as simulations with the same seeds do.
+    Identical,
+    TooFewRuns,
+    Starved,
+    LowerBound,
+}
+
+/// One figure on two sides.
+pub(crate) struct Contrast {
+    pub(crate) quantity: Quantity,
+    pub(crate) base: Sample,
+    pub(crate) other: Sample,
+    pub(crate) certainty: Certainty,
+}
+
+/// The smallest difference that runs with these rates can measure. Outages and recoveries are seen only
+/// through requests, which are up to twice their mean interval apart.
+pub(super) fn resolution(quantity: &Quantity, rates: [u32; 2]) -> f64 {
+    let sampled = [Metric::Outage, Metric::WriteOutage, Metric::Recovery];
+    let is_sampled = sampled.iter().any(|metric| metric.to_string() == quantity.key);
+    let rate = rates.into_iter().filter(|rate| is_sampled && *rate > 0).min();
+    rate.map_or(0.0, |rate| 2e3 / f64::from(rate))
+}
+
+impl Contrast {
+    /// Tests one of as many figures as `tested`.
+    pub(super) fn new(quantity: &Quantity, base: Sample, other: Sample, tested: usize) -> Contrast {
+        let difference = other.estimate.against(base.estimate, resolution(quantity, [base.rate, other.rate]));
+        let certainty = match difference {
+            _ if base.readings == other.readings => Certainty::Identical,
+            _ if base.is_starved || other.is_starved => Certainty::Starved,
+            _ if !base.estimate.is_confident || !other.estimate.is_confident => Certainty::TooFewRuns,
+            Difference::Undecided => Certainty::LowerBound,
+            Difference::WithinNoise => Certainty::WithinSpread,
+            _ if size(&base, &other) < SMALLEST => Certainty::WithinSpread,
+            // This is the correction of Bonferroni.
+            _ if chance(&base.readings, &other.readings) * tested as f64 <= FALSE_POSITIVES => {
+                Certainty::Clear
+            }
+            Difference::Lower | Difference::Higher => Certainty::Doubtful,
+        };
+        Contrast { quantity: quantity.clone(), base, other, certainty }
+    }
+
+    pub(crate) fn medians(&self) -> [Reading; 2] {
+        [self.base.estimate.median, self.other.estimate.median]
+    }
+
+    /// The two medians with their unit.
+    pub(crate) fn shown(&self) -> [String; 2] {
+        self.medians().map(|median| self.quantity.show(median))
+    }
+
+    pub(crate) fn is_clear(&self) -> bool {
+        self.certainty == Certainty::Clear
+    }
+
+    /// Whether the runs show that there is no difference beyond their spread.
+    pub(super) fn is_level(&self) -> bool {
+        matches!(self.certainty, Certainty::WithinSpread | Certainty::Identical)
+    }
+
+    /// Whether the runs leave open if a large difference between the medians is real.
+    pub(super) fn is_suspect(&self) -> bool {
+        let [base, other] = self.medians();
+        let resolution = resolution(&self.quantity, [self.base.rate, self.other.rate]);
+        !self.is_clear()
+            && !self.is_level()
+            && size(&self.base, &self.other) >= LARGE
+            && (other.value - base.value).abs() > resolution
+    }
+
+    pub(crate) fn is_higher(&self) -> bool {
+        self.other.estimate.median.value > self.base.estimate.median.value
+    }
+
+    /// Whether the other side is better than the base, if the figure has a better direction.
+    pub(crate) fn is_better(&self) -> Option<bool> {
+        let better = self.quantity.better;
+        (better != Better::Neither).then(|| self.is_higher() == (better == Better::Higher))
+    }
+
+    /// How much the difference matters to a reader. An outage is what clients notice first, and several other
+    /// figures only follow it.
+    pub(super) fn weight(&self) -> f64 {
+        let factor = match self.quantity.better {
+            _ if self.quantity.key == Metric::Outage.to_string() => 3.0,
+            Better::Lower | Better::Higher => 1.0,
+            Better::Neither => 0.5,
+        };
+        factor * size(&self.base, &self.other)
+    }
+
+    /// The other median relative to the base: `+76%`, `×12` or `÷73`. `None` if a ratio would mislead.
+    pub(crate) fn ratio(&self) -> Option<String> {
+        let medians = self.medians();
+        let has_ratio = medians.iter().all(|median| median.value > 0.0 && !median.lower_bound);
+        (has_ratio && self.quantity.unit != Unit::Percent).then(|| {
+            match medians[1].value / medians[0].value {
+                ratio @ 10.0.. => format!("×{ratio:.0}"),
+                ratio @ ..0.1 => format!("÷{:.0}", ratio.recip()),
+                ratio => format!("{:+.0}%", 100.0 * (ratio - 1.0)),
+            }
+        })
+    }
+
+    /// The end of a sentence about the difference, which says how certain it is.
+    pub(super) fn certainty_clause(&self) -> String {
+        let runs = self.base.readings.len().min(self.other.readings.len());
+        match self.certainty {
+            Certainty::Clear => format!("more than the spread of {runs} runs"),
+            Certainty::Doubtful => "which may be chance; more --seeds would tell".to_owned(),
+            Certainty::WithinSpread => format!("within the spread of {runs} runs"),
+            Certainty::Identical => "the same in every run".to_owned(),
+            Certainty::TooFewRuns => "which may be noise: both sides need 5 runs (--seeds)".to_owned(),
+            Certainty::Starved => "which may be noise: the machine was starved".to_owned(),
+            Certainty::LowerBound => "which is uncertain: some runs show only a lower bound".to_owned(),
+        }
+    }
+}
+
+/// The difference of the medians as a share of the larger one.
+fn size(base: &Sample, other: &Sample) -> f64 {
+    let [base, other] = [base, other].map(|sample| sample.estimate.median.value);
+    (other - base).abs() / base.abs().max(other.abs()).max(f64::MIN_POSITIVE)
+}
