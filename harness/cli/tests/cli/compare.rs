@@ -202,6 +202,38 @@ fn the_table_says_how_its_columns_differ() {
 }
 
 #[test]
+fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
+    let folder = tempfile::tempdir().unwrap();
+    let compare = |arguments: &str| {
+        let short = "--sim --nemesis kill --rate 50 --steady-time 500ms --fault-time 2s";
+        let ended = crate::support::run(&folder, &format!("compare {arguments} {short}"));
+        ended.exits(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let text = compare("raft zab --seeds 5");
+    let first = text.split(". ").next().unwrap();
+    assert!(first.contains("for zab against") && first.ends_with("more than the spread of 5 runs"), "{text}");
+    let text = compare("raft primary_backup ceph");
+    for part in [
+        "ceph is not comparable with raft: the fault hit its leader (monitor)",
+        "send no requests to its monitors",
+        "4 nodes instead of the usual 5 for raft; 1 view-service + 3 servers for primary_backup; 3 monitors",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    let text = compare("raft ceph --nodes 10");
+    assert!(text.contains("ceph is not comparable with raft: the fault hit its leader (monitor)."), "{text}");
+}
+
+#[test]
+fn a_time_in_doubt_that_has_ended_is_no_lower_bound() {
+    let (code, runs, stderr) = compare("two_phase_commit --nemesis kill --fault-time 1s --seeds 3");
+    assert_eq!(code, 0, "{stderr}");
+    for run in &runs {
+        assert_within(run, "longest_time_in_doubt_ms", 0.0, 3000.0);
+    }
+}
+
+#[test]
 fn an_experiment_hides_no_bug_that_it_does_not_explain() {
     let short = "--nodes 5 --rate 20 --steady-time 500ms --fault-time 1s";
     for (arguments, code) in [

@@ -187,4 +187,6 @@ fn a_comparison_has_the_documented_fields() {
     let folder = tempfile::tempdir().unwrap();
     let comparison = json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --seeds 2 --json");
     document(&comparison, &fields("Comparison"), "comparison");
+    let later = json(folder.path(), "compare raft --sim --nemesis kill --rate 20 --baseline runs --json");
+    document(&later, &fields("Comparison"), "comparison");
 }

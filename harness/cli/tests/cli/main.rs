@@ -11,6 +11,7 @@ mod book;
 mod check;
 mod commands;
 mod compare;
+mod compare_nights;
 mod crash_reports;
 mod embedded;
 mod events;

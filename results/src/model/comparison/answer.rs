@@ -109,9 +109,10 @@ impl Comparison {
                 let gap = &fair[position];
                 format!("{}, {}.", gap.sentence(), gap.contrast.certainty_clause())
             };
-            let nothing = if unfair.is_empty() { "the columns" } else { "the comparable columns" };
-            let nothing = format!("No figure clearly differs between {nothing}");
+            let columns = if unfair.is_empty() { "the columns" } else { "the comparable columns" };
+            let nothing = format!("No figure clearly differs between {columns}");
             lines.push(conclusion(&contrasts, sentence, &nothing, ["difference is", "differences are"]));
+            lines.extend(trade_off(&fair).map(|gap| format!("In return, {}.", gap.sentence())));
         }
         if let Some(gap) = unfair.first() {
             let [base, other] = &gap.subjects;
@@ -136,9 +137,12 @@ impl Comparison {
         }
         let gap = |&(row, base, other): &(&Row<'_>, &Median<'_>, &Median<'_>)| {
             let quantity = &row.quantity;
+            // The name of the other column already says what was varied.
+            let value = base.value.filter(|_| base.system == other.system);
+            let of_base = value.map_or_else(|| self.subject(base.condition()), str::to_owned);
             Gap {
                 heading: row.heading(),
-                subjects: [base, other].map(|cell| self.subject(cell.condition())),
+                subjects: [of_base, self.subject(other.condition())],
                 contrast: Contrast::new(quantity, base.sample(quantity), other.sample(quantity), pairs.len()),
                 unfairness: unfairness(quantity.window, other, base),
             }
@@ -157,6 +161,14 @@ impl Gap {
         let (name, ratio) = (&contrast.quantity.name, in_brackets(contrast));
         format!("{heading}: {name} is {of_other} for {other} against {of_base} for {base}{ratio}")
     }
+}
+
+/// The largest clear difference that favours the other one of the two columns that differ most.
+fn trade_off(gaps: &[Gap]) -> Option<&Gap> {
+    let mut clear = gaps.iter().filter(|gap| gap.contrast.is_clear());
+    let first = clear.next()?;
+    let is_better = first.contrast.is_better()?;
+    clear.find(|gap| gap.subjects == first.subjects && gap.contrast.is_better() == Some(!is_better))
 }
 
 /// Says why a median cannot be compared with that of another column, if it cannot.
@@ -179,7 +191,7 @@ pub(super) fn unfairness(window: Window, median: &Median<'_>, base: &Median<'_>)
     (!reasons.is_empty()).then(|| listed(&reasons))
 }
 
-/// The largest change since the baseline.
+/// The change since the baseline that matters most.
 fn change(changes: &[Change<'_>]) -> String {
     if changes.is_empty() {
         return "No figure was measured both now and in the baseline.".to_owned();
@@ -215,8 +227,7 @@ fn conclusion(
         return sentence(position) + &more.unwrap_or_default();
     }
     let (total, level) = (contrasts.len(), count(Contrast::is_level));
-    let tested =
-        count(|contrast| matches!(contrast.certainty, Certainty::WithinSpread | Certainty::Doubtful));
+    let tested = count(|contrast| matches!(contrast.certainty, Certainty::WithinNoise | Certainty::Doubtful));
     let untested = total - tested - count(|contrast| contrast.certainty == Certainty::Identical);
     if untested > tested {
         let is_open = |contrast: &Contrast| !contrast.is_level();
@@ -225,9 +236,9 @@ fn conclusion(
     let evidence = if tested == 0 {
         format!("all {total} are exactly the same")
     } else if level == total {
-        format!("all {total} are within the spread of the runs, or within 5%")
+        format!("all {total} are within the noise")
     } else {
-        format!("{level} of {total} are within the spread of the runs, and the rest is uncertain")
+        format!("{level} of {total} are within the noise, and the rest is uncertain")
     };
     let suspect = first(Contrast::is_suspect).map(|position| format!(" {}", sentence(position)));
     format!("{nothing}: {evidence}.{}", suspect.unwrap_or_default())

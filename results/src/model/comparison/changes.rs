@@ -67,7 +67,8 @@ impl<'a> Change<'a> {
 }
 
 impl Comparison {
-    /// Every figure that the baseline has too, the largest changes first. Empty without a baseline.
+    /// Every figure that the baseline has too, the largest changes first, but improvements after the
+    /// others. Empty without a baseline.
     pub(crate) fn changes(&self) -> Vec<Change<'_>> {
         let Some(baseline) = &self.baseline else { return Vec::new() };
         let rows = self.rows();
@@ -85,6 +86,7 @@ impl Comparison {
             });
         }
         changes.sort_by(|one, other| other.contrast.weight().total_cmp(&one.contrast.weight()));
+        changes.sort_by_key(|change| change.contrast.is_clear() && change.contrast.is_better() == Some(true));
         changes
     }
 

@@ -33,11 +33,15 @@ pub(crate) enum Certainty {
     Clear,
     /// The intervals are apart, but among so many figures that may be chance.
     Doubtful,
-    WithinSpread,
+    /// The intervals overlap, or the difference is too small to measure or to matter.
+    WithinNoise,
     /// Both sides have the same readings, as simulations with the same seeds do.
     Identical,
+    /// A side has too few runs for an interval.
     TooFewRuns,
+    /// A side was measured on a starved machine.
     Starved,
+    /// The true values behind lower bounds could decide it either way.
     LowerBound,
 }
 
@@ -67,8 +71,8 @@ impl Contrast {
             _ if base.is_starved || other.is_starved => Certainty::Starved,
             _ if !base.estimate.is_confident || !other.estimate.is_confident => Certainty::TooFewRuns,
             Difference::Undecided => Certainty::LowerBound,
-            Difference::WithinNoise => Certainty::WithinSpread,
-            _ if size(&base, &other) < SMALLEST => Certainty::WithinSpread,
+            Difference::WithinNoise => Certainty::WithinNoise,
+            _ if size(&base, &other) < SMALLEST => Certainty::WithinNoise,
             // This is the correction of Bonferroni.
             _ if chance(&base.readings, &other.readings) * tested as f64 <= FALSE_POSITIVES => {
                 Certainty::Clear
@@ -93,7 +97,7 @@ impl Contrast {
 
     /// Whether the runs show that there is no difference beyond their spread.
     pub(super) fn is_level(&self) -> bool {
-        matches!(self.certainty, Certainty::WithinSpread | Certainty::Identical)
+        matches!(self.certainty, Certainty::WithinNoise | Certainty::Identical)
     }
 
     /// Whether the runs leave open if a large difference between the medians is real.
@@ -146,7 +150,7 @@ impl Contrast {
         match self.certainty {
             Certainty::Clear => format!("more than the spread of {runs} runs"),
             Certainty::Doubtful => "which may be chance; more --seeds would tell".to_owned(),
-            Certainty::WithinSpread => format!("within the spread of {runs} runs"),
+            Certainty::WithinNoise => "which is within the noise".to_owned(),
             Certainty::Identical => "the same in every run".to_owned(),
             Certainty::TooFewRuns => "which may be noise: both sides need 5 runs (--seeds)".to_owned(),
             Certainty::Starved => "which may be noise: the machine was starved".to_owned(),

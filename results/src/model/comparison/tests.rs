@@ -103,3 +103,89 @@ fn a_figure_is_in_every_file() {
     assert!(csv.contains(",hops,level,lower_bounds\n") && csv.contains(",2,\"strict\",\n"), "{csv}");
     assert!(csv.contains(",,\"strict\",\n"), "{csv}");
 }
+
+#[test]
+fn long_headings_are_not_cut() {
+    let name = "a-system-with-a-name-that-takes-most-of-a-line";
+    let varied = "election-min/election-max/heartbeat/snapshot-every";
+    let mut comparison = comparison(&[("base", "set", 1.0), (name, "set", 2.0)]);
+    comparison.varied = Some(varied.to_owned());
+    let text = comparison.for_terminal(80);
+    let table = text.split("\n\n").find(|part| part.contains("5/5 valid")).unwrap();
+    assert!(table.contains(name) && table.contains(varied), "{text}");
+    let rows = comparison.rows();
+    for picture in [render(&comparison), standalone(&comparison, &rows[0])] {
+        assert!(picture.contains(&format!(">{name}</text>")) && !picture.contains('…'), "{picture}");
+    }
+}
+
+/// One system with a run for each of these numbers of hops, and with `others` more figures that never change.
+fn night(hops: &[f64], others: usize) -> Comparison {
+    let mut night = comparison(&[("base", "set", 1.0)]);
+    let condition = night.runs[0].condition.clone();
+    let run = |(seed, hops): (u64, &f64)| {
+        let mut verdict =
+            RunVerdict::new(Vec::new(), Vec::new(), Vec::new(), Totals::default(), Ended::TimeLimit);
+        verdict.valid = Validity::Valid;
+        let mut figures = Figures::default();
+        let figure = Figure::new("hops", Unit::Number, Statistic::Mean).over(Period::WholeRun);
+        figures.add(&figure, Time::ZERO, *hops);
+        for number in 0..others {
+            let other = Figure { name: format!("other {number}").into(), ..figure.clone() };
+            figures.add(&other, Time::ZERO, 1.0);
+        }
+        verdict.measurement.get_or_insert_default().add(&figures);
+        MeasuredRun::new(condition.clone(), String::new(), seed, verdict)
+    };
+    night.runs = (0..).zip(hops).map(run).collect();
+    night.planned = hops.len() as u64;
+    night
+}
+
+fn with_baseline(mut now: Comparison, earlier: &Comparison) -> Comparison {
+    let folder = tempfile::tempdir().unwrap();
+    document::write(&folder.path().join(DOCUMENT), &earlier.document()).unwrap();
+    now.baseline = Some(Baseline::read(folder.path(), &[&now.runs[0].condition], None, true).unwrap());
+    now
+}
+
+#[test]
+fn a_change_must_exceed_the_spread_and_what_chance_gives_among_all_figures() {
+    let usual = [10.0, 11.0, 12.0, 13.0, 14.0];
+    for (earlier, now, others, expected) in [
+        (&usual[..], &usual[..], 0, "are exactly the same"),
+        (&usual, &[9.0, 12.0, 13.0, 15.0, 16.0], 0, "No figure has changed"),
+        (&usual, &[15.0, 16.0, 17.0, 18.0, 19.0], 0, "hops has grown from 12 to 17 (+42%)"),
+        (&usual, &[15.0, 16.0, 17.0, 18.0, 19.0], 100, "No figure has changed"),
+        (&usual, &[15.0, 19.0, 20.0, 21.0, 40.0], 100, "from 12 to 20 (+67%), which may be chance"),
+        (&usual, &[30.0, 32.0, 34.0, 36.0, 38.0], 100, "hops has grown"),
+        (&usual, &[0.0; 5], 100, "hops has fallen from 12 to 0"),
+        (&[100.0; 5], &[102.0; 5], 0, "No figure has changed"),
+        (&usual, &[50.0], 100, "from 12 to 50 (+317%), which may be noise"),
+    ] {
+        let answer = with_baseline(night(now, others), &night(earlier, others)).answer();
+        assert!(answer[0].contains(expected), "{now:?} among {others}: {answer:?}");
+    }
+}
+
+#[test]
+fn a_starved_baseline_shows_no_change_and_claims_no_equality() {
+    let mut earlier = night(&[10.0, 11.0, 12.0, 13.0, 14.0], 0);
+    earlier.runs[2].starved = true;
+    let answer = with_baseline(night(&[30.0; 5], 0), &earlier).answer();
+    assert!(answer[0].ends_with("which may be noise: the machine was starved."), "{answer:?}");
+}
+
+#[test]
+fn the_texts_of_a_baseline_are_harmless() {
+    let mut earlier = night(&[1.0], 0);
+    let hostile = "\u{1b}[2J<script>[a](b)`<i>`";
+    earlier.runs[0].system_version = hostile.to_owned();
+    earlier.runs[0].findings.insert(hostile.to_owned());
+    let now = with_baseline(night(&[1.0], 0), &earlier);
+    let terminal = now.for_terminal(200);
+    assert!(terminal.matches("<script>").count() == 2 && !terminal.contains('\u{1b}'), "{terminal}");
+    let markdown = now.markdown();
+    assert!(["<script>", "[a](b)", "<i>"].iter().all(|part| !markdown.contains(part)), "{markdown}");
+    assert!(!render(&now).contains("<script>[a]"));
+}

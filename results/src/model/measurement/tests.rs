@@ -153,6 +153,20 @@ fn a_figure_has_a_value_for_each_window_in_which_it_was_observed() {
 }
 
 #[test]
+fn only_a_span_that_was_open_when_the_clients_stopped_is_a_lower_bound() {
+    let doubt = Figure::new("doubt", Unit::Milliseconds, Statistic::Max).over(Period::SinceFault);
+    for (open_since, expected) in [(9001, "5.00 s"), (8999, "≥ 5.00 s")] {
+        let mut measurement = Observations { end: ms(9000), ..run(&[], &[(1000, 6000)]) }.measure();
+        let mut figures = Figures::default();
+        figures.add_span(&doubt, ms(1000)..ms(6000));
+        figures.add_open_span(&doubt, ms(open_since)..ms(9100));
+        measurement.add(&figures);
+        let Measured { quantity, reading } = &measurement.figures[0];
+        assert_eq!(quantity.show(*reading), expected);
+    }
+}
+
+#[test]
 fn each_window_has_its_own_throughput_and_latency() {
     let run = run(&[(1000, 2000)], &[(1000, 2000)]);
     assert_eq!(shown(&run, [Metric::DuringThroughput, Metric::DuringMedian]), ["0", "505 ms"]);
