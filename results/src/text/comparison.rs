@@ -87,6 +87,9 @@ impl Comparison {
         paragraph: impl Fn(&str) -> String,
         table: impl Fn(&Summary<'_>) -> String,
     ) -> String {
+        if self.runs.is_empty() {
+            return answer;
+        }
         let summary = self.summary();
         let mut parts = vec![answer];
         parts.extend(changes);

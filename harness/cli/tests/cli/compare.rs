@@ -212,6 +212,8 @@ fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
     let text = compare("raft zab --seeds 5");
     let first = text.split(". ").next().unwrap();
     assert!(first.contains("for zab against") && first.ends_with("more than the spread of 5 runs"), "{text}");
+    let partition = "compare raft dynamo --sim --nemesis partition --rate 50 --seeds 5 --json";
+    crate::support::run(&folder, partition).prints("But share of stale reads is");
     let text = compare("raft primary_backup ceph");
     for part in [
         "ceph is not comparable with raft: the fault hit its leader (monitor)",
@@ -226,10 +228,12 @@ fn the_answer_comes_first_and_names_a_leader_that_serves_no_client() {
 
 #[test]
 fn a_time_in_doubt_that_has_ended_is_no_lower_bound() {
-    let (code, runs, stderr) = compare("two_phase_commit --nemesis kill --fault-time 1s --seeds 3");
-    assert_eq!(code, 0, "{stderr}");
-    for run in &runs {
-        assert_within(run, "longest_time_in_doubt_ms", 0.0, 3000.0);
+    // With the usual delays, the last reply of a run is faster than its decision.
+    let arguments =
+        "compare two_phase_commit --sim --nemesis kill --fault-time 1s --rate 100 --seeds 3 --json";
+    let comparison: Value = crate::support::run(tempfile::tempdir().unwrap(), arguments).exits(0).json();
+    for seed in 0..3 {
+        assert_within(&comparison["runs"][seed], "longest_time_in_doubt_ms", 0.0, 1500.0);
     }
 }
 

@@ -112,7 +112,7 @@ impl Comparison {
             let columns = if unfair.is_empty() { "the columns" } else { "the comparable columns" };
             let nothing = format!("No figure clearly differs between {columns}");
             lines.push(conclusion(&contrasts, sentence, &nothing, ["difference is", "differences are"]));
-            lines.extend(trade_off(&fair).map(|gap| format!("In return, {}.", gap.sentence())));
+            lines.extend(trade_off(&fair).map(|gap| format!("But {} ({}).", gap.figure(), gap.heading)));
         }
         if let Some(gap) = unfair.first() {
             let [base, other] = &gap.subjects;
@@ -156,10 +156,12 @@ impl Comparison {
 impl Gap {
     /// `kill leader: outage is 604 ms for zab against 322 ms for raft (+88%)`.
     fn sentence(&self) -> String {
-        let Gap { heading, subjects: [base, other], contrast, .. } = self;
-        let [of_base, of_other] = contrast.shown();
-        let (name, ratio) = (&contrast.quantity.name, in_brackets(contrast));
-        format!("{heading}: {name} is {of_other} for {other} against {of_base} for {base}{ratio}")
+        format!("{}: {}{}", self.heading, self.figure(), in_brackets(&self.contrast))
+    }
+
+    fn figure(&self) -> String {
+        let ([base, other], [of_base, of_other]) = (&self.subjects, self.contrast.shown());
+        format!("{} is {of_other} for {other} against {of_base} for {base}", self.contrast.quantity.name)
     }
 }
 

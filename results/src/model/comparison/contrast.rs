@@ -131,14 +131,14 @@ impl Contrast {
         factor * size(&self.base, &self.other)
     }
 
-    /// The other median relative to the base: `+76%`, `×12` or `÷73`. `None` if a ratio would mislead.
+    /// The other median relative to the base: `+76%`, `×12` or `1/73`. `None` if a ratio would mislead.
     pub(crate) fn ratio(&self) -> Option<String> {
         let medians = self.medians();
         let has_ratio = medians.iter().all(|median| median.value > 0.0 && !median.lower_bound);
         (has_ratio && self.quantity.unit != Unit::Percent).then(|| {
             match medians[1].value / medians[0].value {
                 ratio @ 10.0.. => format!("×{ratio:.0}"),
-                ratio @ ..0.1 => format!("÷{:.0}", ratio.recip()),
+                ratio @ ..0.1 => format!("1/{:.0}", ratio.recip()),
                 ratio => format!("{:+.0}%", 100.0 * (ratio - 1.0)),
             }
         })
