@@ -15,9 +15,14 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, exp
 ///
 /// Each value is appended once. An `append` takes the value, and returns `[offset, value]`. A `read` returns
 /// all values. The reads at the end of a run each ask for a specific replica.
+///
+/// After a `close`, the same client appends `{"value": value, "open": false}`. That must fail unless another
+/// append has opened the file again.
 #[derive(Debug, Default)]
 pub struct AppendOnly {
     appended: i64,
+    /// The thread and the file of the latest `close`, until that thread has tried to append.
+    closed: Option<(usize, String)>,
 }
 
 /// How many files are in use at a time.
@@ -29,18 +34,18 @@ impl AppendOnly {
         name: "append-only",
         summary: "append values to files, flush them, and read the files",
         notes: "A file is a list of numbers, and only one client at a time may write to it. `append_file` \
-                opens the file if necessary, and returns once the value is flushed. Every later `read_file` \
-                must show the value at the returned offset. `close_file` lets another client write. It also \
+                opens the file if necessary, and returns once the value is flushed. With `\"open\":false`, \
+                it must fail with error 22 if the client has closed the file. Every later `read_file` must \
+                show the value at the returned offset. `close_file` lets another client write. It also \
                 succeeds if the file is not open.\n\n\
-                To reveal differences between replicas, the final reads have a field `replica`, from 0 to \
-                2. A system with fewer replicas takes that number modulo its number of replicas.\n\n\
+                The final reads have a field `replica`, as in `files`.\n\n\
                 An offset counts values, from 0. No value may appear twice. A value whose append has an \
                 unknown outcome may appear and vanish again, but the final reads of a file must all be \
                 equal.",
         ops: &["append", "close", "read"],
         requests: &[
             RequestExample {
-                request: r#"{"type":"append_file","key":"0","value":7}"#,
+                request: r#"{"type":"append_file","key":"0","value":7,"open":true}"#,
                 reply: r#"{"type":"append_file_ok","offset":3}"#,
             },
             RequestExample {
@@ -55,19 +60,36 @@ impl AppendOnly {
         checkers: &["append-only", "stats", "availability"],
         make: || AppendOnly::over(Keys::new(ACTIVE_FILES)),
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
-        fields: &[Field::unique("value")],
+        fields: &[Field::unique("value"), Field::optional("open", "true")],
         ..WorkloadInfo::DEFAULT
     };
+}
+
+/// The number of an `append`, and whether the append may open its file.
+fn parts(append: &Invocation) -> (&Value, bool) {
+    (append.value.get("value").unwrap_or(&append.value), append.value["open"] != false)
 }
 
 impl KeyedWorkload for AppendOnly {
     const HAS_LEASES: bool = true;
 
+    fn covers(write: &Invocation, _earlier: &Invocation) -> bool {
+        parts(write).1
+    }
+
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
+        if let Some((thread, key)) = self.closed.take_if(|(thread, _)| context.free.contains(thread)) {
+            self.appended += 1;
+            let value = json!({"value": self.appended, "open": false});
+            return Next::Do(thread, Invocation::new("append", key, value));
+        }
         let thread = context.thread();
         let key = keys.draw(context.rng);
         let (f, value) = match context.rng.random_range(0..40_u8) {
-            0 => ("close", Value::Null),
+            0 => {
+                self.closed = Some((thread, key.clone()));
+                ("close", Value::Null)
+            }
             1..=12 => ("read", Value::Null),
             _ => {
                 self.appended += 1;
@@ -80,7 +102,13 @@ impl KeyedWorkload for AppendOnly {
     fn request(&self, invocation: &Invocation) -> Request {
         let key = json!(invocation.key);
         match &*invocation.f {
-            "append" => Request::new("append_file", [("key", key), ("value", invocation.value.clone())]),
+            "append" => {
+                let (value, may_open) = parts(invocation);
+                Request::new(
+                    "append_file",
+                    [("key", key), ("value", value.clone()), ("open", may_open.into())],
+                )
+            }
             "close" => Request::new("close_file", [("key", key)]),
             _ => read_file(invocation),
         }
@@ -91,7 +119,7 @@ impl KeyedWorkload for AppendOnly {
             "append" => {
                 expect_type(reply, "append_file_ok")?;
                 let offset = reply.get("offset").and_then(Value::as_u64);
-                Ok(json!([offset.ok_or("append_file_ok without an offset")?, invocation.value]))
+                Ok(json!([offset.ok_or("append_file_ok without an offset")?, parts(invocation).0]))
             }
             "close" => expect_type(reply, "close_file_ok").map(|()| Value::Null),
             _ => {
@@ -102,10 +130,17 @@ impl KeyedWorkload for AppendOnly {
     }
 
     fn is_write(&self, invocation: &Invocation) -> bool {
-        invocation.f == "append"
+        invocation.f == "append" && parts(invocation).1
     }
 
     fn final_reads(&self, keys: &Keys) -> Vec<Invocation> {
         read_every_replica(keys)
+    }
+
+    fn adopt(&mut self, invocation: &mut Invocation) -> Result<(), String> {
+        if let (value, true) = parts(invocation) {
+            invocation.value = value.clone();
+        }
+        Ok(())
     }
 }

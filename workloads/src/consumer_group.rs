@@ -17,7 +17,8 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 ///
 /// A member's processing of messages takes effect together with its commit, as in a transaction. So each
 /// message must be in exactly one successful commit. A client that does not know the outcome of an operation
-/// is replaced by a new client, which takes over its producer name.
+/// is replaced by a new client, which takes over its producer name. Now and then, a client also asks for a
+/// new epoch by itself.
 ///
 /// The operations are `init` with the producer's name; `subscribe` with all logs, which returns those of this
 /// member; `send` and `poll` as in [`Kafka`]; and `commit` with the generation and the first and last offset
@@ -58,7 +59,7 @@ impl ConsumerGroup {
                 themselves. `subscribe` returns the logs that are assigned to the client, each with the \
                 next offset to process. `generation` numbers these assignments.\n\n\
                 `commit_offsets` stores the offset of the last processed message. It must fail if a newer \
-                generation has begun, since the log may now belong to another client.\n\n\
+                generation has begun.\n\n\
                 `init_producer` fences off earlier producers with the same name: none of their messages may \
                 follow a message of the new producer. At the end of the run, every node is polled without a \
                 generation.\n\n\
@@ -124,7 +125,7 @@ impl Generator<Invocation> for ConsumerGroup {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let thread = context.thread();
         let client = self.clients.entry(thread).or_default();
-        let Some(epoch) = client.epoch else {
+        let Some(epoch) = client.epoch.filter(|_| !context.rng.random_ratio(1, 50)) else {
             return Next::Do(thread, invocation("init", json!(producer(thread))));
         };
         let kind = context.rng.random_range(0..20_u8);
@@ -133,6 +134,8 @@ impl Generator<Invocation> for ConsumerGroup {
             // A member without a log may get one later.
             Some(_) if kind == 0 && client.consumer.next.is_empty() => invocation("subscribe", json!(LOGS)),
             Some(generation) if kind < 4 && !client.first.is_empty() => {
+                // A few commits name an earlier generation, and must fail.
+                let generation = generation.saturating_sub(context.rng.random_ratio(1, 6).into());
                 invocation("commit", json!({"generation": generation, "offsets": client.processed()}))
             }
             Some(generation) if kind >= 12 && !client.consumer.next.is_empty() => {

@@ -26,6 +26,8 @@ pub struct Election {
     numbers: Numbers,
     /// The clients that have created a znode to stand for election, by client number.
     candidates: BTreeMap<usize, Candidate>,
+    /// The znode that each client has just deleted. The client writes to it once more, which must fail.
+    deleted: BTreeMap<usize, String>,
     /// The client that got the latest successful reply, which is preferred for the next operation. A waiting
     /// client is not preferred. Nor is a primary that has just resigned, so that others see its end before it
     /// joins again.
@@ -66,7 +68,7 @@ impl Election {
                 `/election/` in `watches` and `events`.\n\
                 4. It sends `sync` until an event arrives, and then lists the children again.\n\n\
                 A candidate leaves by deleting its child, by closing its session, or by letting the session \
-                expire. The reply to `connect` has `\"closed\":false` if the client's previous session may \
+                expire. A write to a deleted child must fail. The reply to `connect` has `\"closed\":false` if the client's previous session may \
                 not have ended yet.",
         ops: &["connect", "create", "children", "get", "sync", "set", "delete"],
         requests: &[
@@ -149,6 +151,13 @@ impl Generator<Invocation> for Election {
         let Some(client) = self.sessions.session(thread) else {
             return Next::Do(thread, self.sessions.connect(thread));
         };
+        if let Some(path) = self.deleted.remove(&thread) {
+            let mut write = invocation("delete", json!({ "path": path, "client": client }));
+            if context.rng.random_bool(0.5) {
+                (write.f, write.value["value"]) = ("set".into(), self.numbers.draw(context.rng).into());
+            }
+            return Next::Do(thread, write);
+        }
         let Some(Candidate { path, step }) = self.candidates.get(&thread) else {
             let value = self.numbers.draw(context.rng);
             let fields = json!({ "path": PREFIX, "value": value, "mode": "sequential", "client": client });
@@ -180,6 +189,19 @@ impl Generator<Invocation> for Election {
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
+        let writer = self.candidates.get_mut(&thread).filter(|_| matches!(op.f.as_str(), "set" | "delete"));
+        match (writer, op.kind) {
+            // Keep the session even if the error says that it has ended. The next requests show whether that
+            // is true, and whether the write had an effect after all.
+            (Some(candidate), Kind::Fail) => {
+                candidate.step = Step::List;
+                return;
+            }
+            (Some(candidate), Kind::Ok) if op.f == "delete" => {
+                self.deleted.insert(thread, candidate.path.clone());
+            }
+            _ => {}
+        }
         self.sessions.update(thread, op);
         if op.kind != Kind::Ok {
             return;

@@ -15,8 +15,8 @@ use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, Workloa
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
 /// acknowledged.
 ///
-/// So sets stay small, and are often empty. The final reads are invoked with [`Phase::Final`], and only
-/// they must show what was acknowledged.
+/// So sets stay small, and are often empty. A few removals name an element that does not exist, and must
+/// fail. The final reads are invoked with [`Phase::Final`], and only they must show what was acknowledged.
 #[derive(Debug)]
 pub struct RemovalSet {
     keys: Keys,
@@ -29,6 +29,8 @@ pub struct RemovalSet {
 
 /// How many sets are in use at a time.
 const ACTIVE_KEYS: usize = 3;
+/// An element that is never added.
+const MISSING: i64 = 0;
 
 impl RemovalSet {
     /// The name, the requests and the checkers of this workload.
@@ -76,6 +78,7 @@ impl Generator<Invocation> for RemovalSet {
         let present = self.present.entry(key.clone()).or_default();
         let invocation = match context.rng.random_range(0..5_u8) {
             0 => Invocation::new("read", key, Value::Null),
+            1 if context.rng.random_ratio(1, 8) => Invocation::new("remove", key, MISSING),
             1 | 2 if !present.is_empty() => {
                 let element = present.swap_remove(context.rng.random_range(0..present.len()));
                 Invocation::new("remove", key, element)
@@ -92,7 +95,7 @@ impl Generator<Invocation> for RemovalSet {
         let Some(key) = &op.key else { return };
         match (op.kind, op.f.as_str()) {
             (Kind::Info, _) => self.keys.info(key),
-            (Kind::Ok, "add") | (Kind::Fail, "remove") => {
+            (Kind::Ok, "add") | (Kind::Fail, "remove") if op.value != MISSING => {
                 self.present.entry(key.clone()).or_default().push(op.value.clone());
             }
             (Kind::Invoke | Kind::Ok | Kind::Fail, _) => {}
@@ -167,7 +170,8 @@ mod tests {
                 panic!("the workload is endless")
             };
             match &*f {
-                "add" => assert!(added.insert(value.to_string())),
+                "add" => assert!(value != MISSING && added.insert(value.to_string())),
+                "remove" if value == MISSING => continue,
                 "remove" => assert!(added.contains(&value.to_string()) && removed.insert(value.to_string())),
                 _ => continue,
             }

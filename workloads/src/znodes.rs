@@ -45,6 +45,9 @@ struct Client {
     versions: BTreeMap<String, Value>,
     /// The request that it waits for.
     asked: Value,
+    /// The path after that of its latest sequential node, until the client has read it. A create that ran
+    /// twice has left a node there.
+    successor: Option<String>,
 }
 
 impl Client {
@@ -60,12 +63,21 @@ impl Client {
 
 /// How many nodes there are of each kind that are not sequential.
 const NODES: u8 = 4;
+/// The path of a sequential node, without its number.
+const SEQUENTIAL: &str = "/s";
 
 /// The error with which a server reports that a session has expired.
 const EXPIRED: ErrorCode = ErrorCode::Abort;
 
 pub(crate) fn invocation(f: &'static str, value: Value) -> Invocation {
     Invocation { f: f.into(), key: None, value, node: None }
+}
+
+/// The path with the next number, for the path of a sequential node.
+fn successor(path: &str) -> Option<String> {
+    let digits = path.strip_prefix(SEQUENTIAL)?;
+    let next = digits.parse::<u64>().ok()?.checked_add(1)?;
+    Some(format!("{SEQUENTIAL}{next:0width$}", width = digits.len()))
 }
 
 fn is_strings(value: &Value) -> bool {
@@ -166,6 +178,10 @@ impl Generator<Invocation> for Znodes {
         if client.session.is_none() || client.is_over || kind == 0 {
             return Next::Do(thread, self.connect(thread));
         }
+        if let Some(path) = client.successor.take() {
+            let fields = json!({ "path": path, "watch": false, "client": client.known() });
+            return Next::Do(thread, invocation("get", fields));
+        }
         let number = context.rng.random_range(0..NODES);
         let is_ephemeral = context.rng.random_bool(0.5);
         let path = format!("/{}{number}", if is_ephemeral { 'e' } else { 'p' });
@@ -175,7 +191,7 @@ impl Generator<Invocation> for Znodes {
         let invocation = match kind {
             0..4 => invocation(
                 "create",
-                json!({ "path": "/s", "value": value, "mode": "sequential", "client": known }),
+                json!({ "path": SEQUENTIAL, "value": value, "mode": "sequential", "client": known }),
             ),
             4..20 => {
                 let mode = if is_ephemeral { "ephemeral" } else { "persistent" };
@@ -208,6 +224,9 @@ impl Generator<Invocation> for Znodes {
                     (client.session, client.is_over) = (op.value["id"].as_u64(), false);
                     client.watches.clear();
                 }
+                if op.f == "create" {
+                    client.successor = op.value["path"].as_str().and_then(successor);
+                }
                 let events = op.value["events"].as_array();
                 client
                     .watches
@@ -218,7 +237,8 @@ impl Generator<Invocation> for Znodes {
                     client.watches.push(watched);
                 }
                 let version = if op.f == "get" { &op.value["node"]["version"] } else { &op.value["version"] };
-                if version.is_u64() {
+                // Sequential nodes are never changed, and their names are not used again.
+                if version.is_u64() && successor(path).is_none() {
                     client.versions.insert(path.to_owned(), version.clone());
                 }
             }
@@ -304,7 +324,9 @@ impl Workload for Znodes {
             return Err("a version is an integer".to_owned());
         }
         match typed["mode"].as_str() {
-            Some("sequential") if path != "/s" => return Err("sequential nodes have the path /s".to_owned()),
+            Some("sequential") if path != SEQUENTIAL => {
+                return Err("sequential nodes have the path /s".to_owned());
+            }
             Some(_) if name.starts_with("s0") => {
                 return Err("that name is reserved for sequential nodes".to_owned());
             }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_core::history::Pair;
-use rashomon_core::{History, Kind, Value, Verdict};
+use rashomon_core::{History, Kind, Process, Value, Verdict};
 use serde::Deserialize;
 
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, by_key, completed, impossible_read, wrong};
+use crate::describe::node;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 
@@ -16,7 +17,8 @@ use crate::undecided::Undecided;
 ///
 /// Operations on files of values:
 ///
-/// - `append` with a unique value, which returns `[offset, value]` when the value is flushed;
+/// - `append` with a unique value, which returns `[offset, value]` when the value is flushed. With
+///   `{"value": value, "open": false}`, it needs a file that is open already;
 /// - `read`, which returns all values. A *final* read has the value `{"replica": r}`, and is done when all
 ///   faults are over and the system has had time to repair its files;
 /// - `close`.
@@ -26,6 +28,7 @@ use crate::undecided::Undecided;
 /// - *lost-append*: a final read does not show a flushed value at its offset;
 /// - *stale-read*: a non-final read misses a value that was flushed before the read began;
 /// - *two-writers*: two values were flushed at the same offset;
+/// - *append-after-close*: an append found the file open, although its client had closed it;
 /// - *different-replicas*: final reads of a file differ;
 /// - *wrong-order*: a read shows A before B, although B was flushed before A was appended;
 /// - *duplicate-append*: a read shows a value twice;
@@ -37,10 +40,11 @@ use crate::undecided::Undecided;
 pub struct AppendOnly;
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 7] = [
+const ORDER: [&str; 8] = [
     "lost-append",
     "stale-read",
     "two-writers",
+    "append-after-close",
     "different-replicas",
     "wrong-order",
     "duplicate-append",
@@ -53,6 +57,10 @@ struct File<'h> {
     appends: BTreeMap<i64, Pair<'h>>,
     flushed: Vec<Flushed<'h>>,
     reads: Vec<Read<'h>>,
+    /// The latest successful `close` of each process.
+    closes: BTreeMap<Process, Pair<'h>>,
+    /// The successful appends that needed an open file, each after the latest `close` of its process.
+    after_close: Vec<[Pair<'h>; 2]>,
 }
 
 /// A flushed value and its offset in the file.
@@ -77,7 +85,8 @@ impl<'h> File<'h> {
         let result = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| &op.value);
         match (pair.invoke.f.as_str(), result) {
             ("append", result) => {
-                let value = pair.invoke.value.as_i64().ok_or_else(malformed)?;
+                let asked = &pair.invoke.value;
+                let value = asked.get("value").unwrap_or(asked).as_i64().ok_or_else(malformed)?;
                 if self.appends.insert(value, pair).is_some() {
                     return Err(wrong(&pair, format!("{value} was appended before")));
                 }
@@ -85,6 +94,8 @@ impl<'h> File<'h> {
                     let echo = <(usize, i64)>::deserialize(result).ok().filter(|(_, echo)| *echo == value);
                     let (offset, _) = echo.ok_or_else(malformed)?;
                     self.flushed.push(Flushed { offset, value, pair });
+                    let close = self.closes.get(&pair.invoke.process).filter(|_| asked["open"] == false);
+                    self.after_close.extend(close.map(|close| [*close, pair]));
                 }
                 Ok(size_of::<Flushed<'_>>() + size_of::<(i64, Pair<'_>)>())
             }
@@ -93,6 +104,10 @@ impl<'h> File<'h> {
                 let is_final = pair.invoke.value.get("replica").is_some();
                 self.reads.push(Read { values, is_final, pair });
                 Ok(size_of::<Read<'_>>())
+            }
+            ("close", Some(_)) => {
+                self.closes.insert(pair.invoke.process, pair);
+                Ok(size_of::<(Process, Pair<'_>)>())
             }
             ("read" | "close", _) => Ok(0),
             _ => Err(malformed()),
@@ -110,6 +125,26 @@ impl<'h> File<'h> {
                     other.value, flushed.value, flushed.offset
                 )
             });
+        }
+    }
+
+    /// Checks that a closed file stays closed until an append opens it. The writer may be a process or a node,
+    /// so both must be the same, and any other append in between may have opened the file.
+    fn check_closes(&self, anomalies: &mut Anomalies) {
+        for [close, append] in self.after_close.iter().filter(|[close, append]| node(close) == node(append)) {
+            let may_open = |other: &Pair<'_>| {
+                other.invoke.index != append.invoke.index
+                    && other.invoke.index < completed(append)
+                    && (other.outcome() == Kind::Info || close.invoke.index < completed(other))
+            };
+            if !self.appends.values().any(may_open) {
+                anomalies.report("append-after-close", [*close, *append], || {
+                    format!(
+                        "an append (op {}) found the file open, but its client had closed it (op {})",
+                        append.invoke.index, close.invoke.index
+                    )
+                });
+            }
         }
     }
 
@@ -212,6 +247,7 @@ impl Decide for AppendOnly {
         for file in &mut files {
             file.flushed.order_by(|flushed| completed(&flushed.pair));
             file.check_offsets(&mut anomalies);
+            file.check_closes(&mut anomalies);
             for read in &file.reads {
                 budget.check(read.pair.invoke.index, 0)?;
                 compared += file.check_flushed(read, &mut anomalies);

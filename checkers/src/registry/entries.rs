@@ -237,7 +237,8 @@ pub(super) static CHECKERS: &[CheckerEntry] = &[
     CheckerEntry::new("kafka", |_| Box::new(Kafka))
         .provisional(&["lost-write", "stuck-replica", "lost-commit", "unseen"])
         .on(Data::Logs),
-    CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup)).provisional(&["never-processed"]),
+    CheckerEntry::new("consumer-group", |_| Box::new(ConsumerGroup))
+        .provisional(&["never-processed", "lost-write"]),
     CheckerEntry::new("watch", |_| Box::new(Watch)),
     CheckerEntry::new("files", |_| Box::new(Files)).of("file"),
     CheckerEntry::new("append-only", |_| Box::new(AppendOnly)).of("file"),

@@ -57,6 +57,22 @@ fn values_that_are_not_flushed_may_disappear() {
 }
 
 #[test]
+fn a_closed_file_stays_closed_until_an_append_opens_it() {
+    let closed = append(0, 0, 7) + &read("[7]") + "0 invoke close node=n1\n0 ok close node=n1\n";
+    let late = "0 invoke append {\"value\":9,\"open\":false} node=n1\n0 ok append [2,9] node=n1\n";
+    assert_invalid(APPEND_ONLY, &(closed.clone() + late), &[("append-after-close", &[4, 5, 6, 7])]);
+    for text in [
+        closed.clone() + &late.replace("ok", "fail"),
+        closed.clone() + &late.replace("n1", "n2"),
+        closed.clone() + &append(1, 1, 8) + late,
+        closed.replace("ok close", "fail close") + late,
+        "1 invoke append 8\n1 info append 8\n".to_owned() + &closed + late,
+    ] {
+        assert_valid(APPEND_ONLY, &text);
+    }
+}
+
+#[test]
 fn a_file_has_two_writers() {
     let both = append(0, 0, 7) + &append(1, 0, 8);
     let verdict = assert_invalid(

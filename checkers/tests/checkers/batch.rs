@@ -2,7 +2,8 @@
 //! definitions.
 
 use proptest::prelude::*;
-use rashomon_core::{Class, Kind, Validity, Value};
+use rashomon_checkers::{Budget, by_name};
+use rashomon_core::{Class, History, Kind, Validity, Value};
 use serde_json::json;
 
 use crate::cases::cases;
@@ -49,6 +50,23 @@ fn the_output_after_a_success_is_that_of_a_serial_run() {
         assert_eq!(verdict.class, Class::Safety);
     }
     assert_invalid("batch", &(submit(JOB) + &status("succeeded", 4)), &[("wrong-counter", &[0, 1, 2, 3])]);
+}
+
+#[test]
+fn a_refused_upload_stores_nothing() {
+    let verdict = |first: &str| {
+        let upload = |text: &str, outcome: &str| {
+            let value = json!({"file": 1, "part": 0, "text": text});
+            format!("{} invoke upload {value}\n{0} {outcome} upload\n", text.len())
+        };
+        let text = upload("a", first) + &upload("bb", "fail") + &succeeded() + &output(RIGHT);
+        let mut ops = rashomon_checkers::notation::history(&text).ops().to_vec();
+        ops[3].error = Some("n1: the part exists (21)".to_owned());
+        by_name("batch").unwrap().check(&History::new(ops).unwrap(), &Budget::unlimited())
+    };
+    assert_eq!(verdict("ok").valid, Validity::Valid);
+    assert_eq!(verdict("info").valid, Validity::Valid);
+    assert_eq!(verdict("fail").anomalies[0].because, "part 0 of file 1 exists, but its upload was refused");
 }
 
 #[test]

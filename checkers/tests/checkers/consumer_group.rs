@@ -44,6 +44,20 @@ fn members_process_every_message_once() {
 }
 
 #[test]
+fn polls_that_never_return_a_message() {
+    let last = "9 invoke poll [[\"poll\",null,{\"k\":0}]]\n9 ok poll [[\"poll\",{}]]\n";
+    assert_invalid(GROUP, &(send(0, 0, 7) + last), &[("lost-write", &[0, 1, 2, 3])]);
+    for text in [
+        send(0, 0, 7) + &poll(1, "[]"),
+        send(0, 0, 7) + &poll(1, "[[0,7]]") + last,
+        send(0, 0, 7) + "nemesis info kill\n" + last,
+        last.to_owned() + &send(0, 0, 7),
+    ] {
+        assert_unknown(GROUP, &text, "no message was processed");
+    }
+}
+
+#[test]
 fn never_processed() {
     let sent = send(0, 0, 7) + &send(0, 1, 8) + &send(0, 2, 9);
     let text = sent + &commit(1, 0, 0) + &commit(2, 2, 2);

@@ -80,6 +80,15 @@ fn each_candidate_needs_a_create_and_a_higher_number() {
 }
 
 #[test]
+fn a_set_that_failed_has_no_effect() {
+    let second = write("set", 4).replace("\"version\":1", "\"version\":2");
+    let first = |outcome| format!("5 invoke set {{\"path\":\"/e/n1\"}}\n5 {outcome} set null\n");
+    assert_finds(&(first("info") + &second), &[]);
+    assert_finds(&(first("fail") + &second), &["invented-version"]);
+    assert_finds(&(first("fail") + &write("set", 4)), &[]);
+}
+
+#[test]
 fn a_waiting_candidate_is_notified() {
     let node = json!({ "node": { "value": 1, "version": 0, "modified": 1 } });
     let of_node = op(2, "get", json!({ "path": "/e/n1", "watch": true }), 2, node);

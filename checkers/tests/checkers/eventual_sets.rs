@@ -105,6 +105,17 @@ fn histories_without_final_reads_are_unknown() {
     }
 }
 
+#[test]
+fn only_an_element_that_may_exist_can_be_removed() {
+    let text = |outcome, element| {
+        two_elements("[1]", "[1]") + &format!("\n5 invoke remove {element}\n5 {outcome} remove {element}")
+    };
+    assert_valid(OR_SET, &text("ok", 2));
+    assert_valid(OR_SET, &text("fail", 3));
+    assert_valid(OR_SET, &text("info", 3));
+    assert_invalid(OR_SET, &text("ok", 3), &[("phantom-element", &[10, 11])]);
+}
+
 fn act(f: u8, one: u8, two: u8) -> (&'static str, Value, Value) {
     match f % 5 {
         0 | 1 => ("add", json!(one % 5), Value::Null),
@@ -157,7 +168,10 @@ fn reported(history: &History) -> [usize; 5] {
         counts[0] += usize::from(lost);
         counts[1] += usize::from(!lost && resurrected);
         counts[2] += usize::from(!lost && !resurrected && quiet(true) && quiet(false));
-        counts[3] += usize::from(reads.iter().any(|read| times(read, element) > 0 && !possible(read)));
+        let is_removed_early = removed().any(|removal| removal.outcome() == Kind::Ok && !possible(removal));
+        counts[3] += usize::from(
+            is_removed_early || reads.iter().any(|read| times(read, element) > 0 && !possible(read)),
+        );
         counts[4] += usize::from(reads.iter().any(|read| times(read, element) > 1));
     }
     counts

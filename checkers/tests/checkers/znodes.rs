@@ -71,6 +71,29 @@ fn a_read_shows_the_last_change_of_its_state() {
 }
 
 #[test]
+fn a_create_adds_one_sequential_node() {
+    let asked = ",\"path\":\"/s\",\"value\":7,\"mode\":\"sequential\"";
+    let created = op(1, "create", asked, 5, ",\"path\":\"/s1\"");
+    let shows = |path, modified| {
+        get(2, path, 6, Some((7, 0, modified))).replace("\"version\"", "\"owner\":1,\"version\"")
+    };
+    assert_valid(ZNODES, &(created.clone() + &shows("/s1", 5) + &get(2, "/s2", 6, None)));
+    // Its session may have ended.
+    assert_valid(ZNODES, &(created.clone() + &get(2, "/s1", 6, None)));
+    assert_invalid(ZNODES, &(created.clone() + &shows("/s2", 6)), &[("invented-node", &[2, 3])]);
+    let perhaps = create(3, "/a", 8, "persistent", 4) + &created.replace("ok create", "info create");
+    assert_valid(ZNODES, &(perhaps + &shows("/s2", 6)));
+}
+
+#[test]
+fn a_read_must_succeed_in_a_session() {
+    let failed = get(2, "/a", 6, None).replace("ok get", "fail get");
+    let last = get(3, "/b", 6, None).replace("{\"id\":3}", "null");
+    let text = create(1, "/a", 7, "persistent", 5) + &failed + &last;
+    assert_unknown(ZNODES, &text, "`get` never succeeded in a session");
+}
+
+#[test]
 fn a_write_must_explain_what_a_read_shows() {
     let writes = create(1, "/a", 7, "persistent", 5);
     assert_invalid(

@@ -77,6 +77,7 @@ impl Batch {
         summary: "upload a text, and count its words by one job after the other",
         notes: "`--input FILE` names the text, and the result is written to `counts.txt` in the folder of \
                 the run. Clients upload the text in parts, and each part is one input split of the job. \
+                Another text for an existing part must be refused, with error 21. \
                 Words are separated by ASCII white space. The step `[\"sum\", n]` adds up the counts of \
                 each word, using n partitions, and `counter` is the total number of words. Jobs otherwise \
                 work as in `batch`.",

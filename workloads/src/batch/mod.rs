@@ -36,6 +36,8 @@ pub struct Batch {
     /// The user's functions that process the text. `None` if the jobs count its words.
     functions: Option<SerialRun>,
     uploaded: usize,
+    /// The number of uploads to files that no job reads.
+    spare_uploads: usize,
     open: Vec<Job>,
     submitted: usize,
     succeeded: Vec<usize>,
@@ -68,6 +70,8 @@ struct Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     New,
+    /// The system has refused the job. The next request asks for its status, which must not exist.
+    Refused,
     Running,
     Succeeded,
     /// The job has missed its deadline, and the last request for its status is in progress.
@@ -133,28 +137,42 @@ impl Batch {
         Invocation::new(f, job.to_string(), Value::Null)
     }
 
-    fn next_request(&self, job: &Job, rng: &mut Rng) -> Invocation {
+    /// An upload to a file that no job reads. Each such file gets two different texts. The second shows
+    /// whether the first was stored.
+    fn spare_upload(&mut self) -> Invocation {
+        let (file, text) = (1 + self.spare_uploads / 2, ["1\tso", "1\tbe"][self.spare_uploads % 2]);
+        self.spare_uploads += 1;
+        upload(file, 0, text)
+    }
+
+    fn next_request(&mut self, position: usize, rng: &mut Rng) -> Invocation {
+        let job = &self.open[position];
         match job.phase {
             Phase::New => match self.text.get(self.uploaded) {
-                Some(text) => {
-                    let value = json!({"file": 0, "part": self.uploaded, "text": text});
-                    Invocation { f: "upload".into(), key: None, value, node: None }
-                }
+                Some(text) => upload(0, self.uploaded, text),
                 None => Invocation::new("submit", job.id.to_string(), job.description.clone()),
             },
+            Phase::Refused => status(job.id, Value::Null),
             Phase::Succeeded => self.read(job.id),
             Phase::Overdue | Phase::Ended => status(job.id, "overdue".into()),
+            Phase::Running if self.spare_uploads % 2 == 1 => self.spare_upload(),
             // Some requests look for partial output, for results that change, and for a submit that is not
-            // idempotent.
+            // idempotent. Others look for an upload whose reply is wrong.
             Phase::Running => match (rng.random_range(0..16), latest(&self.succeeded, 8).choose(rng)) {
                 (0, _) if self.text.is_empty() => self.read(job.id),
                 (1, Some(ended)) if self.text.is_empty() => self.read(*ended),
+                (0 | 1, _) if !self.text.is_empty() && self.closing.is_none() => self.spare_upload(),
                 (2, _) if job.id > 2 => status(job.id - 2, Value::Null),
                 (3, _) => Invocation::new("submit", job.id.to_string(), job.description.clone()),
                 _ => status(job.id, Value::Null),
             },
         }
     }
+}
+
+fn upload(file: usize, part: usize, text: &str) -> Invocation {
+    let value = json!({"file": file, "part": part, "text": text});
+    Invocation { f: "upload".into(), key: None, value, node: None }
 }
 
 fn status(job: usize, value: Value) -> Invocation {
@@ -191,7 +209,7 @@ impl Generator<Invocation> for Batch {
         {
             job.phase = Phase::Overdue;
         }
-        Next::Do(thread, self.next_request(&self.open[position], context.rng))
+        Next::Do(thread, self.next_request(position, context.rng))
     }
 
     fn update(&mut self, thread: usize, op: &Op) {
@@ -203,6 +221,8 @@ impl Generator<Invocation> for Batch {
             job.phase = Phase::Ended;
         }
         match (job.phase, op.value["state"].as_str()) {
+            (Phase::New, _) if op.kind == Kind::Fail && op.f == "submit" => job.phase = Phase::Refused,
+            (Phase::Refused, _) => job.phase = Phase::New,
             _ if op.kind != Kind::Ok => {}
             (Phase::New, _) if op.f == "upload" => (self.uploaded, job.due) = (self.uploaded + 1, Time::ZERO),
             _ if job_of(op.key.as_ref()) != Some(job.id) => {}

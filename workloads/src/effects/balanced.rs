@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::RngExt;
+use rand::seq::IteratorRandom;
 use rashomon_core::generator::{GeneratorContext, Invocation, Next};
 use rashomon_core::{Kind, Op, Time};
 use serde_json::json;
@@ -25,7 +26,8 @@ const AT_ONCE: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Weight {
     Unknown,
-    Changing,
+    /// A request is changing the weight. If it fails, the weight stays as given here, if that was known.
+    Changing(Option<u64>),
     Known(u64),
     /// A request with an unknown outcome may still change the weight, at any time until the faults are over.
     InDoubt,
@@ -68,8 +70,9 @@ impl Balanced {
             self.next_change = None;
             let pair = rng.random_range(0..pairs);
             // The first backend is never drained, so one is always left.
-            return cluster
-                .configure(pair, rng.random_range(u64::from(pair % cluster.backends.len() == 0)..=4));
+            let allowed = u64::from(pair % cluster.backends.len() == 0)..=4;
+            let others = allowed.filter(|weight| self.weights[pair] != Weight::Known(*weight));
+            return cluster.configure(pair, others.choose(rng).expect("only one weight is left out"));
         }
         cluster.call(rng.random_ratio(1, 3), &json!([["any", rng.random_range(1..=9)]]))
     }
@@ -91,9 +94,13 @@ impl Balanced {
             && let Some(weight) = self.weights.get_mut(balancer * cluster.backends.len() + backend)
         {
             *weight = match (*weight, op.kind) {
-                (Weight::InDoubt, _) | (_, Kind::Info) | (Weight::Changing, Kind::Invoke) => Weight::InDoubt,
-                (_, Kind::Invoke) => Weight::Changing,
+                (Weight::InDoubt, _) | (_, Kind::Info) | (Weight::Changing(_), Kind::Invoke) => {
+                    Weight::InDoubt
+                }
+                (Weight::Known(before), Kind::Invoke) => Weight::Changing(Some(before)),
+                (Weight::Unknown, Kind::Invoke) => Weight::Changing(None),
                 (_, Kind::Ok) => op.value["weight"].as_u64().map_or(Weight::Unknown, Weight::Known),
+                (Weight::Changing(Some(before)), Kind::Fail) => Weight::Known(before),
                 (_, Kind::Fail) => Weight::Unknown,
             };
         }

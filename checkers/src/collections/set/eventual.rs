@@ -21,7 +21,8 @@ use crate::undecided::Undecided;
 ///   adds ended before the removal;
 /// - *divergent reads*: one final read shows it and another does not, although both began after all changes
 ///   had ended;
-/// - *phantom* and *duplicate* elements, in any read: as for [`Set`](super::Set).
+/// - *phantom* and *duplicate* elements, in any read: as for [`Set`](super::Set). An element is also a
+///   phantom if its removal succeeds although no add explains it.
 ///
 /// Each is *invalid*. A change that ended `info` may have happened or not, but the final reads must agree on
 /// it. *Unknown* when no final read shows an element.
@@ -120,6 +121,9 @@ impl Decide for EventualSet {
             } else if let Some(reads) = element.finals.divergent {
                 anomalies.add("divergent-reads", || divergent(element, reads));
             }
+            if let Some(removal) = element.phantom_removal.filter(|_| !element.is(State::Phantom)) {
+                anomalies.add("phantom-element", || phantom_removal(element, removal));
+            }
             for (state, name) in
                 [(State::Phantom, "phantom-element"), (State::Duplicate, "duplicate-element")]
             {
@@ -179,6 +183,14 @@ fn resurrected(element: &Element<'_>, [removal, read]: [Pair<'_>; 2]) -> Anomaly
     );
     let ops = element.adds.first().copied().into_iter().chain([removal, read]).collect();
     anomaly("resurrected-element", because, ops, [("element".to_owned(), value.clone())])
+}
+
+fn phantom_removal(element: &Element<'_>, removal: Pair<'_>) -> Anomaly {
+    let value = &element.value;
+    let because =
+        format!("remove {value} (op {}) succeeded, but {value} had not been added", removal.invoke.index);
+    let ops = element.adds.first().copied().into_iter().chain([removal]).collect();
+    anomaly("phantom-element", because, ops, [("element".to_owned(), value.clone())])
 }
 
 fn divergent(element: &Element<'_>, [shown, missing]: [Pair<'_>; 2]) -> Anomaly {

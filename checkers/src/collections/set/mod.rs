@@ -139,6 +139,8 @@ struct Element<'h> {
     phantom: Option<Pair<'h>>,
     /// The first read that shows it twice.
     duplicate: Option<Pair<'h>>,
+    /// The first successful removal that no add explains.
+    phantom_removal: Option<Pair<'h>>,
 }
 
 /// The operations on one element, collected while the history is read. Reads are indices into the set's
@@ -220,9 +222,11 @@ impl<'h> Element<'h> {
             adds.iter().any(|add| add.outcome() != Kind::Fail && add.invoke.index < completed(read))
         };
         let phantom = shown.iter().map(|place| at(*place)).find(|read| !is_explained(read));
+        let phantom_removal =
+            removals.iter().copied().find(|removal| removal.outcome() == Kind::Ok && !is_explained(removal));
         let final_reads = finals.0.iter().map(|place| (at(*place), shown.binary_search(place).is_ok()));
         let finals = FinalReads::new(&final_reads, &adds, &removals, finals.1);
-        Element { value, visibility, finals, phantom, duplicate: duplicate.map(at), adds }
+        Element { value, visibility, finals, phantom, duplicate: duplicate.map(at), phantom_removal, adds }
     }
 
     fn is(&self, state: State) -> bool {

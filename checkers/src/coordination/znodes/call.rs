@@ -97,15 +97,28 @@ impl<'h> Call<'h> {
         matches!(self.pair.invoke.f.as_str(), "create" | "set" | "delete")
     }
 
+    /// The session that owns the node of this `create`, unless the node is persistent.
+    pub(super) fn owner(&self) -> Option<u64> {
+        let is_ephemeral = ["ephemeral", "sequential"].contains(&self.asked.mode.as_str());
+        self.asked.client.filter(|_| is_ephemeral).map(|session| session.id)
+    }
+
+    /// Whether this write can have changed the node at `path`. Only its answer names a sequential node.
+    pub(super) fn may_change(&self, path: &str) -> bool {
+        match self.answer.as_ref().and_then(|answer| answer.path.as_ref()) {
+            _ if self.asked.mode != "sequential" => path == self.asked.path,
+            Some(created) => path == created,
+            None => path.starts_with(&self.asked.path),
+        }
+    }
+
     /// Whether this request can leave the node in this state, whatever its answer was.
     pub(super) fn may_write(&self, node: Node) -> bool {
-        let Asked { version, client, ref mode, .. } = self.asked;
+        let Asked { version, client, .. } = self.asked;
         let is_in_order = client.is_none_or(|session| session.zxid < node.modified);
         let fits = if self.pair.invoke.f == "create" {
-            let owner = client
-                .filter(|_| ["ephemeral", "sequential"].contains(&mode.as_str()))
-                .map(|session| session.id);
-            (node.version, node.created.unwrap_or(node.modified), node.owner) == (0, node.modified, owner)
+            (node.version, node.created.unwrap_or(node.modified), node.owner)
+                == (0, node.modified, self.owner())
         } else {
             node.version.checked_sub(1).is_some_and(|before| version.is_none_or(|version| version == before))
                 && node.created < Some(node.modified)

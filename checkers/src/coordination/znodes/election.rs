@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_core::{History, Kind, Verdict};
 
 use super::call::{Answer, Call};
-use super::{check_order, check_views, parse};
+use super::{check_order, check_successes, check_views, parse};
 use crate::Budget;
 use crate::anomalies::{Anomalies, Decide, completed, wrong};
 use crate::sort::OrderBy;
@@ -21,11 +21,12 @@ use crate::undecided::Undecided;
 pub struct Election;
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 8] = [
+const ORDER: [&str; 9] = [
     "two-primaries",
     "lost-candidate",
     "stale-candidate",
     "invented-candidate",
+    "invented-version",
     "repeated-name",
     "wrong-order",
     "view-goes-back",
@@ -238,6 +239,32 @@ impl<'c> Candidates<'c> {
     }
 }
 
+/// Checks that the version of a candidate counts only the sets that may have happened.
+fn check_versions(calls: &[Call<'_>], answers: &[Success<'_>], anomalies: &mut Anomalies) {
+    let mut sets: BTreeMap<&str, Vec<&Call<'_>>> = BTreeMap::new();
+    for set in calls.iter().filter(|call| call.pair.invoke.f == "set") {
+        sets.entry(name(&set.asked.path)).or_default().push(set);
+    }
+    for op in answers {
+        let Some(version) = op.answer.version.or(op.answer.node.map(|node| node.version)) else { continue };
+        let begun = sets.get(op.name()).into_iter().flatten();
+        let (failed, possible): (Vec<&Call<'_>>, Vec<_>) = begun
+            .take_while(|set| set.index() < completed(&op.call.pair))
+            .partition(|set| set.pair.outcome() == Kind::Fail);
+        if version > possible.len() as u64 {
+            let ops = failed.iter().map(|set| set.pair).chain([op.call.pair]);
+            anomalies.report("invented-version", ops, || {
+                format!(
+                    "op {} shows {} with version {version}, but only {} of its sets may have happened",
+                    op.call.index(),
+                    op.name(),
+                    possible.len()
+                )
+            });
+        }
+    }
+}
+
 /// Returns an error unless all operations concern the sequential children of one parent.
 fn check_paths(calls: &[Call<'_>]) -> Result<(), String> {
     let mut common = None;
@@ -289,6 +316,7 @@ impl Decide for Election {
         }
         candidates.check_origins(&calls, &mut anomalies);
         candidates.check_lifetimes(&calls, &mut anomalies);
+        check_versions(&calls, &answers, &mut anomalies);
         let mut events = 0;
         for own in sessions.values() {
             check_views(&own.iter().map(|op| op.call).collect::<Vec<_>>(), &mut anomalies);
@@ -298,7 +326,12 @@ impl Decide for Election {
             answers.iter().filter_map(|op| candidates.elected(*op)).collect::<BTreeSet<_>>().len();
         let count = candidates.first.len();
         let facts = format!("{primaries} of {count} candidates became the primary, with {events} events");
-        let tested = if primaries > 0 { Ok("") } else { Err("") };
+        let successes = check_successes(&calls);
+        let tested = match &successes {
+            Err(reason) => Err(reason.as_str()),
+            Ok(()) if primaries > 0 => Ok(""),
+            Ok(()) => Err(""),
+        };
         let counts = [("candidates", count), ("primaries", primaries), ("events", events)];
         Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
     }

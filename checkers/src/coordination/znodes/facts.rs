@@ -102,14 +102,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             // A `set` does not change the owner.
             "set" => None,
             "get" => Some(state.call.answer.as_ref().and_then(|answer| answer.node?.owner)),
-            _ => Some(
-                state
-                    .call
-                    .asked
-                    .client
-                    .filter(|_| state.call.asked.mode == "ephemeral")
-                    .map(|client| client.id),
-            ),
+            _ => Some(state.call.owner()),
         };
         let states = self.paths.get(path).into_iter().flat_map(|states| states.range(..=zxid).rev());
         let owner = states.map(|(_, state)| state).find_map(owner).flatten();
@@ -128,7 +121,7 @@ impl<'c, 'h> Facts<'c, 'h> {
             let has_answer = writer.answer.as_ref().is_none_or(|write| {
                 (write.zxid, write.version.unwrap_or_default()) == (node.modified, node.version)
             }) && writer.may_write(node);
-            let has_path = writer.asked.path == path && writer.pair.outcome() != Kind::Fail;
+            let has_path = writer.may_change(path) && writer.pair.outcome() != Kind::Fail;
             has_path && has_answer && writer.index() < completed(&call.pair) && node.modified <= answer.zxid
         });
         let state = State { node: Some((node.value, node.version)), call };
@@ -168,7 +161,7 @@ impl<'c, 'h> Facts<'c, 'h> {
         let Some((created, origin)) = origin else { return };
         let owner = match &origin.answer {
             Some(Answer { node: Some(first), .. }) => first.owner,
-            _ => origin.asked.client.filter(|_| origin.asked.mode == "ephemeral").map(|session| session.id),
+            _ => origin.owner(),
         };
         let is_same = (node.created.unwrap_or(created), node.owner) == (created, owner);
         // An indeterminate create may have replaced the node.

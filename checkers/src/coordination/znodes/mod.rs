@@ -117,6 +117,17 @@ fn check_views(calls: &[&Call<'_>], anomalies: &mut Anomalies) {
     }
 }
 
+/// Returns an error if some kind of read has never succeeded in a session. The final reads have no session, so
+/// their success would hide that.
+fn check_successes(calls: &[Call<'_>]) -> Result<(), String> {
+    let mut has_succeeded: BTreeMap<&str, bool> = BTreeMap::new();
+    for call in calls.iter().filter(|call| call.asked.client.is_some() && !call.is_write()) {
+        *has_succeeded.entry(&call.pair.invoke.f).or_default() |= call.answer.is_some();
+    }
+    let never = has_succeeded.iter().find(|(_, has_succeeded)| !**has_succeeded);
+    never.map_or(Ok(()), |(f, _)| Err(format!("`{f}` never succeeded in a session")))
+}
+
 impl Decide for Znodes {
     fn name(&self) -> &'static str {
         "znodes"
@@ -156,7 +167,12 @@ impl Decide for Znodes {
         let reads = reads.iter().filter(|call| call.answer.is_some()).count();
         let facts =
             format!("{writes} writes, {reads} reads and {events} events in {} sessions", sessions.len());
-        let tested = if writes > 0 && reads > 0 { Ok("") } else { Err("") };
+        let successes = check_successes(&calls);
+        let tested = match &successes {
+            Err(reason) => Err(reason.as_str()),
+            Ok(()) if writes > 0 && reads > 0 => Ok(""),
+            Ok(()) => Err(""),
+        };
         let counts = [("writes", writes), ("reads", reads), ("events", events), ("sessions", sessions.len())];
         Ok(anomalies.conclude(self.name(), &ORDER, &facts, tested, &counts))
     }

@@ -5,8 +5,9 @@
 //!
 //! **Where a reply comes from.** A job exists only through a `submit` that was not refused and began before
 //! the reply ended (`phantom`). An id has one content: a `submit` or `upload` that reuses the id for other
-//! content is refused and has no effect (`reused`). Every id or word in an output occurs at least as often in
-//! the serial run of that content (`wrong-rows`, `duplicate`).
+//! content is refused and has no effect (`reused`). A refused `upload` does not take its id (`phantom`).
+//! Every id or word in an output occurs at least as often in the serial run of that content (`wrong-rows`,
+//! `duplicate`).
 //!
 //! **Changes of state.** A job is `running`, and then `succeeded` or `failed` for ever (`changed`). Once it
 //! succeeds, its counter and its output match the serial run exactly (`wrong-counter`, `lost`). Before that,
@@ -26,7 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Class, History, Kind, Value, Verdict};
+use rashomon_core::rpc::ErrorCode;
+use rashomon_core::{Class, History, Kind, Op, Value, Verdict};
 
 use super::claims::Claims;
 use super::{Span, report};
@@ -82,6 +84,8 @@ struct Jobs {
     by_id: BTreeMap<u64, Job>,
     /// The texts of each file and part.
     parts: BTreeMap<(u64, u64), Claims<String>>,
+    /// For each file and part, an upload that was refused because the part exists.
+    taken: BTreeMap<(u64, u64), Span>,
     /// The ids of the jobs whose results other jobs read in a join.
     joined: BTreeSet<u64>,
     /// The distinct outputs. Each is stored once, because many jobs may count the words of the same large
@@ -96,6 +100,9 @@ impl Jobs {
         let (name, text) = ((upload["file"].as_u64()?, upload["part"].as_u64()?), upload["text"].as_str()?);
         self.bytes += text.len();
         self.parts.entry(name).or_default().add(text.to_owned(), pair);
+        if pair.completion.and_then(Op::error_code) == Some(ErrorCode::KeyAlreadyExists) {
+            self.taken.insert(name, Span::of(pair));
+        }
         Some(())
     }
 
@@ -135,12 +142,21 @@ impl Jobs {
     }
 
     /// Determines the text of each uploaded part of a file, where the history leaves no doubt about it.
-    /// Reports parts for which two different uploads were acknowledged.
+    /// Reports parts for which two different uploads were acknowledged, and those that exist although all
+    /// uploads were refused.
     fn inputs(&self, findings: &mut Findings) -> Inputs<'_> {
         let mut inputs = Inputs::default();
         for ((file, part), uploads) in &self.parts {
             let first = uploads.all().iter().min_by_key(|upload| (upload.is_refused, upload.sent.invoked));
             inputs.uploads.extend(first.map(|upload| ((*file, *part), (upload.sent, upload.is_refused))));
+            if let Some((first, taken)) = first.zip(self.taken.get(&(*file, *part)))
+                && first.is_refused
+                && first.sent.precedes(*taken)
+            {
+                report(findings, "phantom", &[first.sent, *taken], || {
+                    format!("part {part} of file {file} exists, but its upload was refused")
+                });
+            }
             if let Some(both) = uploads.conflict() {
                 report(findings, "reused", &both, || {
                     format!("part {part} of file {file} was accepted again, with another text")

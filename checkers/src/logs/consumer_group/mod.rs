@@ -12,7 +12,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::Budget;
-use crate::anomalies::{Anomalies, Decide, anomaly, wrong};
+use crate::anomalies::{Anomalies, Decide, anomaly, completed, wrong};
+use crate::nemesis::first_fault;
 use crate::sort::OrderBy;
 use crate::undecided::Undecided;
 use coordinator::{Subscription, check_epochs, check_generations};
@@ -37,6 +38,7 @@ use polls::Poll;
 ///   that producer;
 /// - *inconsistent-offsets*, *garbage-read*, *poll-skip*, *nonmonotonic-poll*, *nonmonotonic-send*: as for
 ///   `Kafka`. A message may have several offsets, since a producer need not be idempotent;
+/// - *lost-write*: no poll ever returns a message, up to the final polls of a run without faults;
 /// - *stale-generation*: a commit or a subscription succeeds in a generation that had ended before it began;
 ///   *shared-log*: two members of a generation have the same log;
 /// - *wrong-offset*: a member does not resume right after the last commit; *wrong-epoch*: a new process gets
@@ -49,7 +51,8 @@ use polls::Poll;
 pub struct ConsumerGroup;
 
 /// The names of its anomalies, the most serious first.
-const ORDER: [&str; 12] = [
+const ORDER: [&str; 13] = [
+    "lost-write",
     "never-processed",
     "processed-twice",
     "fenced-message",
@@ -104,9 +107,8 @@ struct Facts<'h> {
     subscriptions: Vec<Subscription<'h>>,
     /// The generation of each successful commit.
     commits: Vec<(u64, Pair<'h>)>,
-    /// Whether a final poll, which reads outside any generation of the group, has reached the end of its
-    /// logs.
-    has_final_poll: bool,
+    /// The last final poll that has reached the end of its logs. It reads outside any generation of the group.
+    final_poll: Option<Pair<'h>>,
 }
 
 impl<'h> Facts<'h> {
@@ -186,7 +188,9 @@ impl<'h> Facts<'h> {
             return None;
         };
         let (asked, count) = (&pair.invoke.value[0], logs.values().map(Vec::len).sum());
-        self.has_final_poll |= count == 0 && asked[1].is_null() && asked[2].is_object();
+        if count == 0 && asked[1].is_null() && asked[2].is_object() {
+            self.final_poll = Some(pair);
+        }
         for (name, entries) in logs {
             if asked[2].is_object() && asked[2].get(name).is_none() {
                 return None;
@@ -198,6 +202,27 @@ impl<'h> Facts<'h> {
             log.polls.push(Poll { from: asked[2][name].as_u64(), entries, pair });
         }
         Some(count)
+    }
+
+    /// Reports the first acknowledged message of each log if no poll has returned any message. A single poll
+    /// may be stale, so that takes all of them, up to a final poll before the index `first_fault`.
+    fn check_progress(&self, first_fault: u64, anomalies: &mut Anomalies) {
+        let Some(last) = self.final_poll.filter(|poll| completed(poll) < first_fault) else { return };
+        if self.logs.values().flat_map(|log| &log.polls).any(|poll| !poll.entries.is_empty()) {
+            return;
+        }
+        for (name, log) in &self.logs {
+            let Some(&((offset, message), send)) = log.acknowledged.first() else { continue };
+            let is_asked = last.invoke.value[0][2][name].as_u64().is_some_and(|from| from <= offset);
+            if is_asked && completed(&send) < last.invoke.index {
+                add(anomalies, "lost-write", name, [send, last], |[send, poll]| {
+                    format!(
+                        "the send of {message} (op {send}) was acknowledged, but no poll ever returned a \
+                         message, not even at the end (op {poll})"
+                    )
+                });
+            }
+        }
     }
 }
 
@@ -318,11 +343,12 @@ impl Decide for ConsumerGroup {
             log.check_polls(name, &mut anomalies);
             log.check_starts(name, &facts.subscriptions, &mut anomalies);
         }
+        facts.check_progress(first_fault(history), &mut anomalies);
         check_generations(&facts.subscriptions, &facts.commits, &mut anomalies);
         for (name, epochs) in &facts.epochs {
             check_epochs(name, epochs, &mut anomalies);
         }
-        let unseen: usize = facts.logs.values().filter(|_| facts.has_final_poll).map(Log::unseen).sum();
+        let unseen: usize = facts.logs.values().filter(|_| facts.final_poll.is_some()).map(Log::unseen).sum();
         let messages: usize = facts.logs.values().map(|log| log.messages.len()).sum();
         let summary = format!("{processed} of {messages} messages processed, {} logs", facts.logs.len());
         let verdict = match anomalies.verdict(self.name(), &ORDER, &summary) {

@@ -45,8 +45,9 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         operations: "`add` element; `remove` element; `read` -> list of all elements; final reads as for \
             `g-set`.",
         indeterminate: "an `add` or `remove` may have happened or not.",
-        anomalies: "resurrected-element in final reads, and those of `g-set`. A removed element may stay in \
-            the set if its `add` had not ended when the `remove` began.",
+        anomalies: "resurrected-element in final reads, and those of `g-set`. A successful `remove` \
+            without an `add` is a phantom-element. A removed element may stay if its `add` had not ended \
+            when the `remove` began.",
         source: "Shapiro et al., *Conflict-free Replicated Data Types*, 2011: the observed-remove set.",
     },
     Description {

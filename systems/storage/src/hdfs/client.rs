@@ -1,6 +1,6 @@
 //! The client library: applications are linked to it, and each of these nodes runs one.
 
-use rashomon_core::rpc::RpcError;
+use rashomon_core::rpc::{ErrorCode, RpcError};
 use rashomon_core::{Node, NodeId, Ticket};
 use rashomon_kit::few_entries;
 use serde_json::{Value, json};
@@ -141,7 +141,12 @@ impl Node<HdfsProtocol> for Client {
 
     fn on_request(&mut self, ticket: Ticket, request: Request, cx: &mut Cx<'_>) {
         match request {
-            Request::AppendFile { key, value } => self.append(ticket, &key, value, cx),
+            Request::AppendFile { key, open: Some(false), .. }
+                if !self.writers.iter().any(|writer| writer.writes(&key)) =>
+            {
+                cx.refuse(ticket, RpcError::new(ErrorCode::PreconditionFailed, "the file is not open here"));
+            }
+            Request::AppendFile { key, value, .. } => self.append(ticket, &key, value, cx),
             Request::CloseFile { key } => match self.writer(|writer| writer.writes(&key)) {
                 Some(writer) => writer.close(Some(ticket), cx),
                 None => cx.reply(ticket, Reply::CloseFileOk),

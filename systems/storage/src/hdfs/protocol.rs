@@ -266,6 +266,8 @@ pub enum Request {
         key: String,
         /// The value.
         value: i64,
+        /// If false, the file must be open here already.
+        open: Option<bool>,
     },
     /// Close a file if it is open here.
     CloseFile {

@@ -1,8 +1,9 @@
 //! Every request matters: a system that mishandles one type of request is not valid.
 //!
 //! Each workload runs against the mutants of a correct system, without faults. A mutant must be invalid. One
-//! that refuses a request may be unknown instead, if its verdict names that request. `survivors.txt` lists
-//! the others.
+//! that refuses a request may be unknown instead, if its verdict names that request. That includes a mutant
+//! which makes the system refuse requests, for example because it forgets their session. `survivors.txt`
+//! lists the exceptions.
 
 mod world;
 
@@ -48,8 +49,15 @@ fn plan(workload: &str, faults: &str, seed: u64) -> Plan {
     Plan::assemble(parse("test", &text).unwrap(), None, None, Faults::default(), seed).unwrap()
 }
 
-fn verdict(plan: &Plan, mutant: &Mutant) -> RunVerdict {
-    in_wrapped_simulation(plan, &mut MutantWorld::start(plan, Some(mutant)))
+/// Runs a mutant. Returns its verdict, and the types of request that it refuses.
+fn run(plan: &Plan, mutant: &Mutant) -> (RunVerdict, Vec<String>) {
+    let mut world = MutantWorld::start(plan, Some(mutant));
+    let verdict = in_wrapped_simulation(plan, &mut world);
+    let refused = match mutant.mutation {
+        Mutation::Refuses => vec![mutant.request.clone()],
+        _ => world.failing().cloned().collect(),
+    };
+    (verdict, refused)
 }
 
 /// Runs the correct system, and returns all its mutants that behave differently.
@@ -72,12 +80,14 @@ fn mutants(workload: &WorkloadInfo, plan: &Plan) -> Vec<Mutant> {
     workload.requests.iter().flat_map(of_request).filter(applies).collect()
 }
 
-fn is_caught(workload: &WorkloadInfo, mutant: &Mutant, verdict: &RunVerdict) -> bool {
+fn is_caught(workload: &WorkloadInfo, refused: &[String], verdict: &RunVerdict) -> bool {
     // A verdict names the operation, such as `commit` for the request `commit_offsets`.
-    let is_named = |op: &&str| mutant.request.starts_with(op) && verdict.summary.contains(&format!("`{op}`"));
+    let is_named = |op: &&str| {
+        refused.iter().any(|request| request.starts_with(op)) && verdict.summary.contains(&format!("`{op}`"))
+    };
     match verdict.valid {
         Validity::Invalid => true,
-        Validity::Unknown => mutant.mutation == Mutation::Refuses && workload.ops.iter().any(is_named),
+        Validity::Unknown => workload.ops.iter().any(is_named),
         Validity::Valid => false,
     }
 }
@@ -89,8 +99,8 @@ fn only_the_listed_mutants_survive() {
     for workload in all() {
         let plan = plan(workload.name, "[]", 1);
         for mutant in mutants(workload, &plan) {
-            let verdict = verdict(&plan, &mutant);
-            if is_caught(workload, &mutant, &verdict) {
+            let (verdict, refused) = run(&plan, &mutant);
+            if is_caught(workload, &refused, &verdict) {
                 continue;
             }
             if let Some(line) = survivors().find(|line| is_listed_in(line, workload.name, &mutant)) {
@@ -115,7 +125,7 @@ fn assert_allowed(workload: &str, mutation: Mutation, request: &str) {
     let mutant = mutants.find(|mutant| mutant.request == request).unwrap().one_in(5);
     for faults in ["[]", r#"["pause"]"#, r#"["kill"]"#, r#"["power-off"]"#] {
         for seed in 0..5 {
-            let verdict = verdict(&plan(workload, faults, seed), &mutant);
+            let (verdict, _) = run(&plan(workload, faults, seed), &mutant);
             assert_eq!(verdict.valid, Validity::Valid, "{faults}, seed {seed}: {}", verdict.summary);
         }
     }

@@ -104,6 +104,10 @@ pub(super) struct MutantWorld<'a> {
     replies: VecDeque<(Time, Event)>,
     /// The number of requests of the mutant's type.
     requests: u64,
+    /// The type of the open request of each process.
+    asked: BTreeMap<u64, String>,
+    /// For each type of request, how many more have got an error than a result.
+    failures: BTreeMap<String, i64>,
 }
 
 impl<'a> MutantWorld<'a> {
@@ -120,12 +124,34 @@ impl<'a> MutantWorld<'a> {
             last_writes: BTreeMap::new(),
             replies: VecDeque::new(),
             requests: 0,
+            asked: BTreeMap::new(),
+            failures: BTreeMap::new(),
         }
     }
 
     /// The calls that the cluster has got.
     pub(super) fn calls(&self) -> impl Iterator<Item = &Call> {
         self.calls.iter().map(|(_, call)| call)
+    }
+
+    /// The types of request of which clients have seen more errors than results.
+    pub(super) fn failing(&self) -> impl Iterator<Item = &String> {
+        self.failures.iter().filter(|(_, surplus)| **surplus > 0).map(|(request, _)| request)
+    }
+
+    fn next_event(&mut self, until: Time) -> Option<Event> {
+        loop {
+            let due = self.replies.front().map(|(time, _)| *time).filter(|time| *time <= until);
+            match self.cluster.poll(due.unwrap_or(until)) {
+                Some(Event::Completion { process, outcome }) => {
+                    if let Some(outcome) = self.complete(process, outcome) {
+                        return Some(Event::Completion { process, outcome });
+                    }
+                }
+                Some(event) => return Some(event),
+                None => return due.and_then(|_| self.replies.pop_front()).map(|(_, reply)| reply),
+            }
+        }
     }
 
     /// Gives a call the next sequence number, so that the cluster does not take it for a retry.
@@ -210,6 +236,7 @@ fn aborted() -> Outcome {
 
 impl World for MutantWorld<'_> {
     fn call(&mut self, call: Call) {
+        self.asked.insert(call.process, call.body["type"].as_str().unwrap_or_default().to_owned());
         let Some(mutant) = self.mutant.filter(|mutant| call.body["type"] == mutant.request) else {
             return self.forward(&call, None);
         };
@@ -230,18 +257,13 @@ impl World for MutantWorld<'_> {
     }
 
     fn poll(&mut self, until: Time) -> Option<Event> {
-        loop {
-            let due = self.replies.front().map(|(time, _)| *time).filter(|time| *time <= until);
-            match self.cluster.poll(due.unwrap_or(until)) {
-                Some(Event::Completion { process, outcome }) => {
-                    if let Some(outcome) = self.complete(process, outcome) {
-                        return Some(Event::Completion { process, outcome });
-                    }
-                }
-                Some(event) => return Some(event),
-                None => return due.and_then(|_| self.replies.pop_front()).map(|(_, reply)| reply),
-            }
+        let event = self.next_event(until)?;
+        if let Event::Completion { process, outcome } = &event {
+            let request = self.asked.remove(process).expect("the call is open");
+            *self.failures.entry(request).or_default() +=
+                if matches!(outcome, Outcome::Fail(_) | Outcome::Info(_)) { 1 } else { -1 };
         }
+        Some(event)
     }
 
     fn nodes(&self) -> &[NodeId] {
