@@ -62,7 +62,7 @@ fn a_closed_file_stays_closed_until_an_append_opens_it() {
     let late = "0 invoke append {\"value\":9,\"open\":false} node=n1\n0 ok append [2,9] node=n1\n";
     assert_invalid(APPEND_ONLY, &(closed.clone() + late), &[("append-after-close", &[4, 5, 6, 7])]);
     for text in [
-        closed.clone() + &late.replace("ok", "fail"),
+        closed.clone() + &late.replace("0 ok", "0 fail"),
         closed.clone() + &late.replace("n1", "n2"),
         closed.clone() + &append(1, 1, 8) + late,
         closed.replace("ok close", "fail close") + late,

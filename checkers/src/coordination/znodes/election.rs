@@ -245,7 +245,7 @@ fn check_versions(calls: &[Call<'_>], answers: &[Success<'_>], anomalies: &mut A
     for set in calls.iter().filter(|call| call.pair.invoke.f == "set") {
         sets.entry(name(&set.asked.path)).or_default().push(set);
     }
-    for op in answers {
+    for op in answers.iter().filter(|op| matches!(op.f(), "set" | "get")) {
         let Some(version) = op.answer.version.or(op.answer.node.map(|node| node.version)) else { continue };
         let begun = sets.get(op.name()).into_iter().flatten();
         let (failed, possible): (Vec<&Call<'_>>, Vec<_>) = begun
