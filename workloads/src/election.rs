@@ -68,7 +68,7 @@ impl Election {
                 `/election/` in `watches` and `events`.\n\
                 4. It sends `sync` until an event arrives, and then lists the children again.\n\n\
                 A candidate leaves by deleting its child, by closing its session, or by letting the session \
-                expire. A write to a deleted child must fail. The reply to `connect` has `\"closed\":false` if the client's previous session may \
+                expire. The reply to `connect` has `\"closed\":false` if the client's previous session may \
                 not have ended yet.",
         ops: &["connect", "create", "children", "get", "sync", "set", "delete"],
         requests: &[
