@@ -128,8 +128,8 @@ impl<'h> File<'h> {
         }
     }
 
-    /// Checks that a closed file stays closed until an append opens it. The writer may be a process or a node,
-    /// so both must be the same, and any other append in between may have opened the file.
+    /// Checks that a closed file stays closed until an append opens it. The writer may be a process or a
+    /// node, so both must be the same. Any other append in between may have opened the file.
     fn check_closes(&self, anomalies: &mut Anomalies) {
         for [close, append] in self.after_close.iter().filter(|[close, append]| node(close) == node(append)) {
             let may_open = |other: &Pair<'_>| {

@@ -117,8 +117,8 @@ fn check_views(calls: &[&Call<'_>], anomalies: &mut Anomalies) {
     }
 }
 
-/// Returns an error if some kind of read has never succeeded in a session. The final reads have no session, so
-/// their success would hide that.
+/// Returns an error if some kind of read has never succeeded in a session. The final reads have no session,
+/// so their success would hide that.
 fn check_successes(calls: &[Call<'_>]) -> Result<(), String> {
     let mut has_succeeded: BTreeMap<&str, bool> = BTreeMap::new();
     for call in calls.iter().filter(|call| call.asked.client.is_some() && !call.is_write()) {

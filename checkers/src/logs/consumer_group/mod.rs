@@ -107,7 +107,7 @@ struct Facts<'h> {
     subscriptions: Vec<Subscription<'h>>,
     /// The generation of each successful commit.
     commits: Vec<(u64, Pair<'h>)>,
-    /// The last final poll that has reached the end of its logs. It reads outside any generation of the group.
+    /// The last final poll that has reached the end of its logs. It reads outside any generation.
     final_poll: Option<Pair<'h>>,
 }
 

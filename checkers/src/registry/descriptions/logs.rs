@@ -37,10 +37,10 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             the last commit; `subscribe` -> {generation, offsets: {k: next}}.",
         indeterminate: "a `commit` may have succeeded or not; a `send` counts from the first poll that \
             shows its message.",
-        anomalies: "lost-write, never-processed, processed-twice, fenced-message, garbage-read, inconsistent-offsets, \
-            poll-skip, nonmonotonic-poll, nonmonotonic-send, stale-generation, shared-log, wrong-offset, \
-            wrong-epoch. A message may have two offsets. If the final polls miss only some messages, the \
-            verdict is unknown.",
+        anomalies: "lost-write, never-processed, processed-twice, fenced-message, garbage-read, \
+            inconsistent-offsets, poll-skip, nonmonotonic-poll, nonmonotonic-send, stale-generation, \
+            shared-log, wrong-offset, wrong-epoch. A message may have two offsets. If the final polls miss \
+            only some messages, the verdict is unknown.",
         source: "KIP-98 and KIP-447, the exactly-once semantics of Kafka.",
     },
     Description {
@@ -82,12 +82,12 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
         summary: "every read shows the data that the single writer of a file has flushed before, at the \
             right offset",
         notes: "A *final* read goes to one named replica, after all faults are healed.",
-        operations: "`append` v or {value: v, open} -> [offset, v], with a unique v; `read` -> list of values; \
-            `close`. A final read is invoked with {\"replica\": r}.",
+        operations: "`append` v or {value: v, open} -> [offset, v], with a unique v; `read` -> list of \
+            values; `close`. A final read is invoked with {\"replica\": r}.",
         indeterminate: "an `append` may be seen by some reads and be missing in later ones; a `read` has no \
             result to check.",
-        anomalies: "lost-append, stale-read, two-writers, append-after-close, different-replicas, wrong-order, \
-            duplicate-append, garbage-value.",
+        anomalies: "lost-append, stale-read, two-writers, append-after-close, different-replicas, \
+            wrong-order, duplicate-append, garbage-value.",
         source: "Shvachko et al. 2010, The Hadoop Distributed File System, and the design of append and \
             `hflush` in HDFS-265.",
     },
@@ -124,8 +124,8 @@ pub(super) const DESCRIPTIONS: &[Description] = &[
             `connect` names it as `former`, unless the result has `\"closed\": false`.",
         anomalies: "two-primaries (a client sees itself as the lowest candidate, although a lower candidate \
             exists), lost-candidate (any other read that misses a candidate), stale-candidate (a candidate \
-            appears after its removal), invented-candidate, invented-version, repeated-name, wrong-order, view-goes-back, \
-            lost-event.",
+            appears after its removal), invented-candidate, invented-version, repeated-name, wrong-order, \
+            view-goes-back, lost-event.",
         source: "the leader election of ZooKeeper's recipes.",
     },
 ];
