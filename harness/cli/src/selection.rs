@@ -26,7 +26,7 @@ pub(crate) struct SuiteArguments {
     ///
     /// All share --budget and --jobs, and get one verdict. A system of a family is skipped if it does not
     /// support the other flags. A system that fails by design is expected to.
-    #[arg(value_name = "SYSTEM")]
+    #[arg(value_name = "SYSTEM", hide_short_help = true)]
     others: Vec<String>,
     /// Test every reference system.
     #[arg(long, conflicts_with = "system", help_heading = "System")]
@@ -191,12 +191,12 @@ impl Selection {
         Ok(())
     }
 
-    /// How many clusters of several systems run at once without `--jobs`. A reference system mostly waits,
-    /// and needs less than half a core. The needs of a program are not known.
+    /// How many clusters run at once without `--jobs`: one of a single system, and otherwise as the cores
+    /// allow. A reference system mostly waits. The needs of a program are not known.
     pub(crate) fn default_jobs(&self) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let jobs = |plan: &Plan| match plan.system.kind.is_program() {
-            _ if !can_overlap(plan) => 1,
+            _ if !self.is_several() || !can_overlap(plan) => 1,
             true => cores / 2,
             false => cores * 2,
         };
@@ -241,7 +241,7 @@ impl Selection {
         let info = RunInfo { system_version, run, command, started, seconds, ..RunInfo::default() };
         let is_short_of_time = !driver.is_interrupted()
             && driver.shared.budget.left().is_some()
-            && parts.iter().any(|part| part.cases.is_empty() && part.expected > 0);
+            && parts.iter().any(|part| part.cases.is_empty() && part.errors.is_empty() && part.expected > 0);
         let names = self.members.iter().map(|(name, _)| name.as_str());
         let name = format!("{} {}", self.verb, self.words.join(" "));
         let mut suite = Suite::join(name, info, names.zip(parts).collect()).with_shard(self.shard);

@@ -196,7 +196,7 @@ impl RunVerdict {
         };
         let system = self.info.system.as_deref().unwrap_or_default();
         let signature = format!("{system} fails by design");
-        let place = format!("see `rashomon list systems {system}`");
+        let place = expected.join(", ");
         let entry = EntryInfo { place, signature: signature.clone(), reason: flaw.clone() };
         let mut findings = Vec::new();
         let mut accepted: Option<RunFinding> = None;

@@ -152,9 +152,8 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
             &"--pcap would record the secrets that the system file takes from {env.NAME} or from a login",
         ));
     }
-    let jobs = if selection.is_several() { selection.default_jobs() } else { 1 };
     let mut driver = Driver::for_plans(Environment::Processes, selection.plans(), &arguments.output)?
-        .with_jobs(arguments.jobs.map_or(jobs, usize::from));
+        .with_jobs(arguments.jobs.map_or(selection.default_jobs(), usize::from));
     driver.shared.keep_packets = arguments.pcap;
     driver.shared.no_trace = arguments.no_trace;
     driver.shared.keep_data = arguments.keep_data;

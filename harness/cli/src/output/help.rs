@@ -44,8 +44,7 @@ const HEADINGS: [(&str, &[&str]); 4] = [
 ];
 
 /// The flags that `-h` shows for a command that takes a plan.
-const COMMON: [&str; 15] = [
-    "all",
+const COMMON: [&str; 14] = [
     "nodes",
     "bug",
     "set",

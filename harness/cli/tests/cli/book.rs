@@ -74,6 +74,7 @@ fn page(system: &SystemInfo, chapter: &str) -> String {
     );
     if let Some(flaw) = system.flaw {
         writeln!(page, "- Known flaw, which tests find: {}", flaw.summary).unwrap();
+        writeln!(page, "- Expected anomalies: `{}`", flaw.anomalies.join("`, `")).unwrap();
     }
     if !system.bugs.is_empty() {
         page += "\n| `--bug` | the mistake | what it causes |\n|---|---|---|\n";

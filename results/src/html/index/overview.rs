@@ -3,8 +3,11 @@
 use maud::{Markup, html};
 
 use crate::model::systems::{Cell, Grid, Row};
-use crate::text::describe::{clean, counted};
-use crate::{Case, Suite};
+use crate::text::describe::{clean, counted, shortened};
+use crate::{Case, Status, Suite};
+
+/// With more kinds of fault than this, their names are vertical.
+const MAX_HORIZONTAL: usize = 10;
 
 /// The verdict, what has changed, and why the results are incomplete.
 pub(super) fn verdict(suite: &Suite) -> Markup {
@@ -24,7 +27,7 @@ pub(super) fn grid(suite: &Suite) -> Markup {
     html! {
         section #grid {
             h2 { "Systems and faults" }
-            div.scroll { table.matrix.grid {
+            div.scroll { table.matrix.grid.many[grid.faults.len() > MAX_HORIZONTAL] {
                 tr {
                     td {} th scope="col" { "result" } th scope="col" { "runs" }
                     @for kind in &grid.faults { th scope="col" { (kind) } }
@@ -55,10 +58,16 @@ pub(super) fn grid(suite: &Suite) -> Markup {
 
 fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Markup {
     let runs = counted(cell.count as u64, "run", "runs");
-    let found = cell.case.findings.first().map_or(&cell.case.summary, |finding| &finding.signature);
+    let finding = cell.case.findings.first();
+    let found = finding.map_or(&cell.case.summary, |finding| &finding.signature);
     html! {
         @if let Some(status) = cell.status {
-            td.shaded.(status) { (link(cell.case, &row.word(status), &format!("{runs}: {found}"))) }
+            td.shaded.(status) {
+                (link(cell.case, &row.word(status), &format!("{runs}: {found}")))
+                @if let Some(finding) = finding.filter(|_| status == Status::Invalid) {
+                    small { (shortened(finding.key(), 50)) }
+                }
+            }
         } @else {
             td.gap { (link(cell.case, "no effect", &runs)) }
         }

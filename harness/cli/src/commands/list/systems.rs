@@ -58,6 +58,7 @@ fn details(system: &System) {
         ("nodes", system.nodes.to_string()),
         ("workloads", system.workloads.join(", ")),
         ("fails by design", system.flaw.map_or("", |flaw| flaw.summary).to_owned()),
+        ("expected anomalies", system.flaw.map(|flaw| flaw.anomalies.join(", ")).unwrap_or_default()),
     ];
     table([&system.name, &system.summary], facts);
     let variant = |name: String| {
