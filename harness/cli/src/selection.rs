@@ -195,12 +195,12 @@ impl Selection {
     /// allow. A reference system mostly waits. The needs of a program are not known.
     pub(crate) fn default_jobs(&self) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let jobs = |plan: &Plan| match plan.system.kind.is_program() {
-            _ if !self.is_several() || !can_overlap(plan) => 1,
-            true => cores / 2,
-            false => cores * 2,
-        };
-        self.plans().map(jobs).min().unwrap_or(1).clamp(1, MAX_CLUSTERS)
+        if !self.is_several() || !self.plans().all(can_overlap) {
+            return 1;
+        }
+        let has_program = self.plans().any(|plan| plan.system.kind.is_program());
+        let jobs = if has_program { cores / 2 } else { cores * 2 };
+        jobs.clamp(1, MAX_CLUSTERS)
     }
 
     /// The anomalies that are expected of a system that fails by design. Alone, it is simply invalid.

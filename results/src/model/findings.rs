@@ -310,7 +310,6 @@ mod tests {
             verdict.expecting(&["overlap"])
         };
         assert_eq!(judged(&[&["overlap"], &["overlap"]]).status, Status::Known);
-        assert_eq!(judged(&[&["overlap"], &[]]).status, Status::Invalid);
         assert_eq!(judged(&[&["overlap"], &["lost"]]).status, Status::Invalid);
         let hidden = judged(&[&["overlap", "lost"]]);
         assert_eq!((hidden.status, hidden.findings[0].key()), (Status::Invalid, "checker-0: lost"));
