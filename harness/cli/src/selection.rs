@@ -1,7 +1,7 @@
 //! The systems of `test`, `sim` and `explore`: which ones the arguments select, and their common result.
 //!
-//! A command prepares each system as if it were the only one, and gets a suite for each. With several systems,
-//! only the joined suite is stored and printed.
+//! A command prepares each system as if it were the only one, and gets a suite for each. With several
+//! systems, only the joined suite is stored and printed.
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
@@ -208,7 +208,7 @@ impl Selection {
         Some(plan.system.flaw.filter(|_| self.is_several())?.anomalies)
     }
 
-    /// Runs a plan with real processes. An expected anomaly does not end the run, since it must hide no other.
+    /// Runs a plan with real processes. An expected anomaly does not end the run, so it hides no other.
     pub(crate) fn run_live(
         &self,
         plan: &Plan,

@@ -130,7 +130,7 @@ fn grid(grid: &Grid<'_>, page: &mut String) {
         }
         page.push('\n');
     }
-    page.push_str("\nA cell has the worst run in which the fault took effect. It is empty if the fault was not tried.\n");
+    page.push_str("\nA cell has the worst run in which the fault took effect. An empty one was not tried.\n");
 }
 
 fn word(status: Status) -> String {

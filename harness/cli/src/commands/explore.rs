@@ -300,7 +300,7 @@ fn conclude(arguments: &ExploreArguments, suite: &Suite, results: Vec<Results>) 
     if output.json {
         return exit;
     }
-    // If the search found nothing, the user needs to know how much it has tested. Several systems have a grid.
+    // If the search found nothing, the user needs to know how much it has tested. A grid shows that too.
     if !suite.has_several_systems() && (examples.is_empty() || output.prints_each_run()) {
         outln!();
         let kinds: BTreeSet<_> = suite.cases.iter().flat_map(|case| &case.faults.effective).collect();

@@ -13,7 +13,10 @@ const MAX_HORIZONTAL: usize = 10;
 pub(super) fn verdict(suite: &Suite) -> Markup {
     html! {
         header #verdict {
-            h1 { span.badge.(suite.status) { (suite.status.to_string().to_uppercase()) } " " (clean(&suite.name, 200)) }
+            h1 {
+                span.badge.(suite.status) { (suite.status.to_string().to_uppercase()) }
+                " " (clean(&suite.name, 200))
+            }
             @if let Some(headline) = suite.headline() { p.lead { (clean(&headline, 600)) } }
             @if let Some(baseline) = &suite.baseline { p.lead { (clean(&baseline.to_string(), 600)) } }
             p.soft { (suite.summary) }
@@ -36,8 +39,11 @@ pub(super) fn grid(suite: &Suite) -> Markup {
                     tr {
                         th scope="row" { (clean(row.system, 60)) }
                         td.(row.status) {
-                            @if let Some(case) = row.example() { (link(case, &row.word(row.status), &case.summary)) }
-                            @else { (row.word(row.status)) }
+                            @if let Some(case) = row.example() {
+                                (link(case, &row.word(row.status), &case.summary))
+                            } @else {
+                                (row.word(row.status))
+                            }
                         }
                         td { (row.cases.len()) }
                         @for kind in &grid.faults {
@@ -47,9 +53,9 @@ pub(super) fn grid(suite: &Suite) -> Markup {
                 }
             } }
             p.soft {
-                "A cell has the worst run in which the fault took effect, and links to it. The fault need not be the \
-                 cause of a failure. An empty cell was not tried. A simulated seed keeps its files only if it fails; \
-                 the tooltip has its command."
+                "A cell links to the worst run in which the fault took effect. The fault need not be the \
+                 cause of a failure. An empty cell was not tried. A simulated seed keeps its files only if \
+                 it fails; the tooltip has its command."
             }
             @for (label, text) in suite.remarks() { p { b { (label) } (clean(&text, 600)) } }
         }
