@@ -18,7 +18,7 @@ use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_ty
 /// A member's processing of messages takes effect together with its commit, as in a transaction. So each
 /// message must be in exactly one successful commit. A client that does not know the outcome of an operation
 /// is replaced by a new client, which takes over its producer name. Now and then, a client also asks for a
-/// new epoch by itself.
+/// new epoch by itself, and sends a message with its old one, as a zombie would.
 ///
 /// The operations are `init` with the producer's name; `subscribe` with all logs, which returns those of this
 /// member; `send` and `poll` as in [`Kafka`]; and `commit` with the generation and the first and last offset
@@ -35,6 +35,8 @@ pub struct ConsumerGroup {
 struct Client {
     /// Its epoch as a producer, once it has one.
     epoch: Option<u64>,
+    /// Its epoch before the latest `init`, if it had one.
+    old_epoch: Option<u64>,
     /// The generation of the group that the client has joined. `None` before it subscribes, and after a
     /// refusal.
     generation: Option<u64>,
@@ -144,6 +146,7 @@ impl Generator<Invocation> for ConsumerGroup {
             Some(_) => {
                 self.last_sent += 1;
                 let log = LOGS[context.rng.random_range(0..LOGS.len())];
+                let epoch = client.old_epoch.filter(|_| context.rng.random_ratio(1, 15)).unwrap_or(epoch);
                 invocation("send", json!([["send", log, self.last_sent, [producer(thread), epoch]]]))
             }
         };
@@ -153,7 +156,9 @@ impl Generator<Invocation> for ConsumerGroup {
     fn update(&mut self, thread: usize, op: &Op) {
         let client = self.clients.entry(thread).or_default();
         match (op.kind, op.f.as_str()) {
-            (Kind::Ok, "init") => client.epoch = op.value[1].as_u64(),
+            (Kind::Ok, "init") => {
+                client.old_epoch = std::mem::replace(&mut client.epoch, op.value[1].as_u64())
+            }
             (Kind::Ok, "subscribe") => {
                 let next = offsets(&op.value["offsets"]).unwrap_or_default();
                 client.generation = op.value["generation"].as_u64();

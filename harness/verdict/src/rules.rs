@@ -47,7 +47,7 @@ pub struct Rules {
     pub(crate) is_durable: bool,
     /// Whether a fault or a scenario may end a process.
     pub(crate) may_restart: bool,
-    has_one_server: bool,
+    pub(crate) has_one_server: bool,
     /// Whether the nodes are pods, or run on other hosts.
     pub(crate) has_remote_nodes: bool,
     pub(crate) has_clients: bool,

@@ -24,7 +24,7 @@ use polls::Poll;
 /// Operations:
 ///
 /// - `init` with the name of a producer, which returns `[name, epoch]`. The epoch is that of the process from
-///   then on;
+///   then on, unless a `send` has `[name, epoch]` as its fourth part;
 /// - `send` and `poll` as for [`Kafka`](crate::logs::kafka::Kafka), with one micro-op each;
 /// - `commit` with `{"generation": g, "offsets": {log: [first, last]}}`: the messages that a member has
 ///   processed since its last commit. The processing takes effect if the commit succeeds;
@@ -139,7 +139,8 @@ impl<'h> Facts<'h> {
                     let log = facts.logs.entry(log).or_default();
                     log.sends.insert(message, pair);
                     if let Some((name, epoch)) = epochs.get(&pair.invoke.process) {
-                        facts.senders.insert(message, (name, *epoch, pair));
+                        let epoch = pair.invoke.value[0][3][1].as_u64().unwrap_or(*epoch);
+                        facts.senders.insert(message, (name, epoch, pair));
                     }
                     if let Some(offset) = offset {
                         log.messages.entry(offset).or_insert((message, pair));
