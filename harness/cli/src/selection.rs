@@ -199,7 +199,9 @@ impl Selection {
             return 1;
         }
         let has_program = self.plans().any(|plan| plan.system.kind.is_program());
-        let jobs = if has_program { cores / 2 } else { cores * 2 };
+        // Without optimisation, a run of a reference system needs about one core.
+        let per_core = if env!("OPT_LEVEL") == "0" { 1 } else { 2 };
+        let jobs = if has_program { cores / 2 } else { cores * per_core };
         jobs.clamp(1, MAX_CLUSTERS)
     }
 
