@@ -32,7 +32,7 @@ pub struct Kafka {
 /// The offsets that must be listed in the end. Of two commits that overlap, either may win.
 #[derive(Debug, Default)]
 struct Commits {
-    /// The last commit of each log, unless another has overlapped it, or a crash has followed it.
+    /// The last commit of each log, unless another has overlapped it.
     last: Offsets,
     /// For each log the event up to which a commit may have taken effect.
     until: BTreeMap<String, u64>,
@@ -315,10 +315,6 @@ impl Workload for Kafka {
         let mut consumer = Consumer { next: asked, uncommitted: Offsets::new() };
         consumer.advance(completion);
         (!consumer.uncommitted.is_empty()).then(|| poll(&consumer.next))
-    }
-
-    fn observe_crash(&mut self) {
-        self.commits.last.clear();
     }
 
     fn is_behind(&self, invocation: &Invocation, completion: &Op) -> bool {

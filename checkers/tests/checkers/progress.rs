@@ -162,7 +162,7 @@ fn the_final_reads_of_logs_show_the_last_message_and_the_last_commit() {
     let before_assign =
         |text: String, more: &str| text.replace("1 invoke assign", &format!("{more}1 invoke assign"));
     assert_eq!(names(&check("kafka", &text("{}", messages))), ["lost-commit"]);
-    assert_valid("kafka", &before_assign(text("{}", messages), FAULT));
+    assert_eq!(names(&check("kafka", &before_assign(text("{}", messages), FAULT))), ["lost-commit"]);
     let higher = |outcome| format!("2 invoke commit {{\"k\":5}}\n2 {outcome} commit {{\"k\":5}}\n");
     assert_eq!(
         names(&check("kafka", &before_assign(text(offsets, messages), &higher("ok")))),

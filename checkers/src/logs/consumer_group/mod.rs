@@ -205,6 +205,14 @@ impl<'h> Facts<'h> {
         Some(count)
     }
 
+    /// A log with messages that no member has got, although the run has reached its end without a fault.
+    fn unassigned_log(&self, history: &History) -> Option<&'h str> {
+        let is_assigned = |name: &str| self.subscriptions.iter().any(|one| one.offsets.contains_key(name));
+        let (name, _) =
+            self.logs.iter().find(|(name, log)| !log.acknowledged.is_empty() && !is_assigned(name))?;
+        (self.final_poll.is_some() && first_fault(history) == u64::MAX).then_some(name)
+    }
+
     /// Reports the first acknowledged message of each log if no poll has returned any message. A single poll
     /// may be stale, so that takes all of them, up to a final poll before the index `first_fault`.
     fn check_progress(&self, first_fault: u64, anomalies: &mut Anomalies) {
@@ -357,6 +365,9 @@ impl Decide for ConsumerGroup {
             None if processed == 0 => return Err(Undecided::vacuous("no message was processed")),
             None if unseen > 0 => {
                 return Err(format!("{unseen} acknowledged messages were never polled").into());
+            }
+            None if let Some(log) = facts.unassigned_log(history) => {
+                return Err(format!("no `subscribe` has ever returned the log {log}").into());
             }
             None => Verdict::valid(self.name(), summary),
         };

@@ -7,7 +7,7 @@ mod progress;
 mod transactions;
 
 use rashomon_core::history::Pair;
-use rashomon_core::{Cause, History, Kind, Op, Verdict};
+use rashomon_core::{Cause, History, Kind, Verdict};
 
 use crate::archive::Archive;
 use crate::recorder::{self, Findings, Recorder, RecorderStream};
@@ -40,7 +40,7 @@ use transactions::{Entry, Transactions};
 /// - *lost-write*: a message was sent and never polled, although a later one was;
 /// - *stuck-replica*, *lost-write*, *unseen*: a final consumer of our workload does not reach a message that
 ///   another one reaches, that was polled earlier, or that was never polled;
-/// - *lost-commit*: a final consumer does not get the last commit, although no fault followed it;
+/// - *lost-commit*: a final consumer does not get the last commit;
 /// - *poll-skip*, *nonmonotonic-poll*: between two polls of a process, a message is skipped, or the offset
 ///   does not increase. This also applies to the first poll after a seek to the beginning, and to a poll that
 ///   is invoked with its offsets, as `["poll", null, {key: offset}]`. *int-poll-skip*,
@@ -97,15 +97,6 @@ struct KafkaRecorder {
 impl Recorder for KafkaRecorder {
     fn name(&self) -> &'static str {
         NAME
-    }
-
-    fn fault(&mut self) {
-        self.progress.fault();
-    }
-
-    fn invoke(&mut self, invoke: &Op) -> usize {
-        self.progress.invoke(invoke);
-        0
     }
 
     fn record(&mut self, _number: usize, pair: &Pair<'_>) -> Result<(), String> {

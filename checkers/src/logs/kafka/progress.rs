@@ -16,12 +16,10 @@ use crate::recorder::Findings;
 /// What the final consumers should have seen, and what they saw.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// The last commit of each log, unless a fault may have undone it, or another commit overlapped it.
+    /// The last commit of each log, unless another commit overlapped it.
     commits: BTreeMap<String, Offset>,
     /// For each log the event up to which a commit may have taken effect.
     committing_until: BTreeMap<String, u64>,
-    /// The first invocation after the last event of the nemesis.
-    calm_from: Option<u64>,
     /// For each final consumer and log, the committed offset in the last reply.
     listed: BTreeMap<(Process, String), Offset>,
     /// For each final consumer and log, where the last poll began, if it was empty.
@@ -37,15 +35,6 @@ struct Offset {
 }
 
 impl Progress {
-    pub(super) fn fault(&mut self) {
-        self.commits.clear();
-        self.calm_from = None;
-    }
-
-    pub(super) fn invoke(&mut self, invoke: &Op) {
-        self.calm_from.get_or_insert(invoke.index);
-    }
-
     pub(super) fn record(&mut self, pair: &Pair<'_>) {
         let Op { f, process, value, index, .. } = pair.invoke;
         let at = |offset| Offset { offset, call: *index, end: completed(pair) };
@@ -84,7 +73,7 @@ impl Progress {
         let until = self.committing_until.entry(key.to_owned()).or_default();
         let is_alone = *until <= commit.call;
         *until = if is_ok { commit.end.max(*until) } else { u64::MAX };
-        if is_ok && is_alone && self.calm_from.is_some_and(|calm| calm <= commit.call) {
+        if is_ok && is_alone {
             self.commits.insert(key.to_owned(), commit);
         } else {
             self.commits.remove(key);
@@ -99,8 +88,8 @@ impl Progress {
             if commit.end < listed.call && listed.offset < commit.offset {
                 findings.report("lost-commit", &[commit.call, listed.call], || {
                     format!(
-                        "the offset {} of {key} was committed last (op {}), and no fault followed, but the \
-                         committed offset is {} in the end (op {})",
+                        "the offset {} of {key} was committed last (op {}), but the committed offset is {} \
+                         in the end (op {})",
                         commit.offset, commit.call, listed.offset, listed.call
                     )
                 });

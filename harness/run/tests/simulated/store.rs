@@ -303,11 +303,9 @@ fn push(value: &mut Value, element: Value) -> usize {
 }
 
 fn verdict(workload: &str, bugs: &str, seed: u64) -> RunVerdict {
-    // A fault may undo the commits before it.
-    let kinds = if bugs.contains(FIRST_COMMIT.name) { "[]" } else { r#"["power-off"]"# };
     let plan = format!(
         r#"{{"version":1,"system":"store","workload":"{workload}","bugs":{bugs},"time-limit":"3s","rate":300,"concurrency":6,"seed":{seed},
-            "nemesis":{{"kinds":{kinds},"interval":"300ms"}}}}"#
+            "nemesis":{{"kinds":["power-off"],"interval":"300ms"}}}}"#
     );
     let file = parse("test", &plan).unwrap();
     let plan = Plan::assemble(file, None, None, Faults::default(), 0).unwrap();

@@ -70,18 +70,23 @@ fn a_time_limit_is_never_shortened_silently() {
 
 #[test]
 fn a_loss_does_not_wait_for_the_end_of_the_budget() {
-    for (layout, workload, anomaly, limit) in [
-        (Layout::Tiers, Workload::Set, "lost-element", seconds(15)),
-        // Elements that no read has shown may still be queued, until the recovery timeout.
-        (Layout::Replicas, Workload::Set, "lost-element", RECOVERY_TIMEOUT + seconds(10)),
-        (Layout::Single, Workload::Records, "lost-record", seconds(15)),
+    for (workload, anomaly, has_default_timeout, expected) in [
+        (Workload::Set, "lost-element", true, seconds(10)),
+        (Workload::Records, "lost-record", true, seconds(10)),
+        (Workload::Set, "lost-element", false, RECOVERY_TIMEOUT),
+        (Workload::Records, "lost-record", false, RECOVERY_TIMEOUT),
     ] {
-        let program = Program { layout, workload, ..Program::with_flaw(Flaw::LosesWrites) };
-        let outcome = within(600, program, TRIALS).run().assert_invalid(anomaly);
+        let program = Program { workload, ..Program::with_flaw(Flaw::LosesWrites) };
+        let outcome =
+            Scenario { has_default_timeout, ..within(600, program, TRIALS) }.run().assert_invalid(anomaly);
         let verdict = outcome.verdict();
         let loss = verdict.findings[0].blame.as_ref().unwrap().until;
         let wait = verdict.totals.duration.since(loss);
-        assert!(wait < limit, "{layout:?}: {wait:?} after the loss\n{}", outcome.screen());
+        assert!(
+            (expected..expected + seconds(10)).contains(&wait),
+            "{workload:?}: {wait:?} after the loss\n{}",
+            outcome.screen()
+        );
     }
 }
 

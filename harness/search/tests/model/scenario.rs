@@ -33,6 +33,8 @@ pub(crate) struct Scenario {
     /// With a budget, the command is `explore`, and runs the plan with one seed after another.
     pub(crate) budget: Option<Duration>,
     pub(crate) keep_going: bool,
+    /// Whether the system file leaves out its `recovery-timeout`.
+    pub(crate) has_default_timeout: bool,
     pub(crate) disturbance: Option<Disturbance>,
 }
 
@@ -107,7 +109,11 @@ impl Scenario {
 
     fn assemble(&self, folder: &Path) -> Plan {
         let path = folder.join("model.toml");
-        std::fs::write(&path, system_file::text(&self.program) + self.system_file).unwrap();
+        let mut text = system_file::text(&self.program) + self.system_file;
+        if self.has_default_timeout {
+            text = text.replace("recovery-timeout =", "#");
+        }
+        std::fs::write(&path, text).unwrap();
         let file: PlanFile =
             rashomon_plan::parse("plan.toml", &format!("version = 1\n{}", self.plan)).unwrap();
         let flags = PlanFile {

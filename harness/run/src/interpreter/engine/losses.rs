@@ -1,4 +1,4 @@
-//! Follows up on [provisional](rashomon_verdict::provisional) anomalies between two trials, so that a loss
+//! Follows up on [provisional](rashomon_verdict::provisional) anomalies after each trial, so that a loss
 //! need not wait for the end of the budget.
 //!
 //! The clients pause, and the keys of these anomalies are read through every node, as at the end of the run.
@@ -16,15 +16,15 @@ use crate::interpreter::{Step, serving};
 
 /// The pause before the keys are read again.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A server that never lags gets this long to show a record again, since it may load its data after a start.
+/// See [`Interpreter::time_to_reappear`].
 const RELOAD_TIME: Duration = Duration::from_secs(10);
 /// The anomalies that checkers report for missing work.
 const LOSSES: [&str; 4] = ["lost-element", "lost-record", "lost-write", "unfinished-job"];
 
 impl Interpreter<'_> {
-    /// Ends the trials if a provisional anomaly outlasts the time that replicas get to catch up.
+    /// Ends the trials if a provisional anomaly outlasts the time that data gets to reappear.
     pub(super) fn check_for_loss(&mut self) -> Step {
-        let caught_up = self.deadline(self.now(), self.recovery.max_lag());
+        let caught_up = self.deadline(self.now(), self.time_to_reappear());
         let mut late_reads = Vec::new();
         loop {
             let reads = self.reads_of_provisional_anomalies();
@@ -54,13 +54,21 @@ impl Interpreter<'_> {
         let Some(missing) = self.clients.backlog().and_then(Backlog::take_vanished) else { return false };
         let Some(calm) = self.faults.quiet_since() else { return false };
         let gives_up = self.reporter.never_lags()
-            && self.reporter.clock.active(missing.start.max(calm)..missing.end.max(calm)) >= RELOAD_TIME
+            && self.reporter.clock.active(missing.start.max(calm)..missing.end.max(calm))
+                >= self.time_to_reappear()
             && !self.may_know_loss();
         if gives_up {
             self.recovery.abandon_backlog(&mut self.clients);
             self.end_trials_for_missing_work();
         }
         gives_up
+    }
+
+    /// How long data may stay missing once the system serves again. A replica may lag, and a server may load
+    /// its data after a start. The default recovery timeout is far longer than either needs.
+    fn time_to_reappear(&self) -> Duration {
+        let system = &self.plan.system;
+        system.settle.max(if system.recovery.is_adaptive { RELOAD_TIME } else { system.recovery.timeout })
     }
 
     /// Whether a `[[known]]` entry may accept missing work.

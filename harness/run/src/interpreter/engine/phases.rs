@@ -299,19 +299,23 @@ impl Interpreter<'_> {
 
     /// Does the final reads, and the further rounds that the workload asks for. Returns how many succeeded.
     fn read_in_rounds(&mut self, down: &[NodeId]) -> Step<usize> {
+        // The pauses double, and this many in a row last about as long as the recovery timeout. So the reads
+        // go on quickly at first, but a system that only lags gets its time.
+        const PAUSES: u32 = 9;
         let mut done = health::final_reads(self, down)?;
-        loop {
+        for halvings in (1..=PAUSES).rev().cycle() {
             let reads = self.clients.workload_mut().more_final_reads();
             if reads.is_empty() {
-                return Ok(done);
+                break;
             }
             // The verdict is invalid anyway, and a round may take as long as the recovery timeout.
             if self.reporter.observer.has_violation() {
                 return Err(Halt::Reported);
             }
-            self.wait(self.plan.system.settle)?;
+            self.wait(self.plan.system.settle.max(self.baseline.recovery_timeout / (1 << halvings)))?;
             done += health::read_all(self, reads, 1, down)?;
         }
+        Ok(done)
     }
 
     /// Waits until all acknowledged work is visible, or has stopped making progress. Fails if some work may

@@ -30,9 +30,6 @@ impl Interpreter<'_> {
     pub(super) fn check_between_trials(&mut self) -> Step {
         let start = self.now();
         self.check_trial()?;
-        if !self.faults.has_none_left() {
-            self.check_for_loss()?;
-        }
         if self.faults.has_none_left() {
             return Ok(());
         }
@@ -98,6 +95,9 @@ impl Interpreter<'_> {
         let verify = if is_first || self.measurement.is_running() { Verify::Skip } else { Verify::Due };
         let has_passed = self.check_recovery(verify)?;
         self.end_trial(has_passed);
+        if has_passed && !self.measurement.is_running() {
+            self.check_for_loss()?;
+        }
         Ok(())
     }
 

@@ -225,11 +225,6 @@ impl<'a> Recovery<'a> {
         self.backlog.is_abandoned()
     }
 
-    /// For how long a replica may lack a write.
-    pub(super) fn max_lag(&self) -> Duration {
-        self.stale.max_lag
-    }
-
     /// Whether clients must send no new work.
     pub(super) fn holds_clients(&self) -> bool {
         self.backlog.is_settling() || self.check.as_ref().is_some_and(Check::holds_clients)
