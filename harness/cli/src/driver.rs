@@ -229,6 +229,7 @@ impl Driver {
             run: Some(self.shared.out.display().to_string()),
             command: Some(self.repeating(first, command)),
             system_version: Some(self.version(first)),
+            plan_hash: None,
             ..rashomon_run::info(first).timed(self.elapsed())
         }
     }

@@ -5,11 +5,12 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use clap::Args;
-use rashomon_core::FabricKind;
+use rashomon_core::{FabricKind, Validity};
 use rashomon_plan::{Environment, Plan, PlanError, registry, schedule};
-use rashomon_results::{Baseline, Note, NoteKind, RunInfo, Shard, Suite, SuiteSystem};
+use rashomon_results::{Baseline, Case, Note, NoteKind, RunInfo, Shard, Suite, SuiteSystem};
 use rashomon_run::progress::Observer;
 use rashomon_run::{FinishedRun, RunError, Settings};
 use rashomon_search::sweep::MAX_CLUSTERS;
@@ -17,7 +18,9 @@ use rashomon_search::sweep::MAX_CLUSTERS;
 use crate::driver::Driver;
 use crate::exit::CommandError;
 use crate::input::flags::PlanArguments;
-use crate::input::plan;
+use crate::input::plan::{self, PlanRequest};
+use crate::output::flags::OutputArguments;
+use crate::output::results::Unfinished;
 
 /// Which systems to test, and what to compare them with.
 #[derive(Debug, Args)]
@@ -50,6 +53,13 @@ impl Candidate {
     /// The name or file of the system. Empty if a plan file names it.
     pub(crate) fn argument(&self) -> &str {
         self.flags.fields.system.as_deref().unwrap_or_default()
+    }
+
+    /// The name of the system, if `error` says that its program is not installed.
+    fn name_if_not_installed(&self, environment: Environment, error: &PlanError) -> Option<String> {
+        let request = PlanRequest::read(&self.flags, None, environment).ok()?;
+        let program = request.program()?;
+        (PlanError::from(program.installed().err()?) == *error).then(|| program.name.clone())
     }
 }
 
@@ -91,17 +101,19 @@ impl SuiteArguments {
         }
     }
 
-    /// Reads the folder of `--baseline`, for the systems with these names.
-    pub(crate) fn read_baseline(&self, names: &[String]) -> Result<Option<Baseline>, CommandError> {
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let baseline = self.baseline.as_ref().map(|folder| Baseline::read(folder, &names)).transpose();
+    /// Reads the folder of `--baseline`, for systems that are each given as its argument and its own name.
+    pub(crate) fn read_baseline(&self, systems: &[(&str, &str)]) -> Result<Option<Baseline>, CommandError> {
+        let names = distinct_names(systems);
+        let arguments = systems.iter().map(|(argument, _)| *argument);
+        let systems: Vec<_> = arguments.zip(names.iter().map(String::as_str)).collect();
+        let baseline = self.baseline.as_ref().map(|folder| Baseline::read(folder, &systems)).transpose();
         baseline.map_err(|error| CommandError::usage(&format!("--baseline: {error}")))
     }
 }
 
 /// The names by which results show systems, each given as its argument and its own name. Two files or
 /// variants may have the same name, and then keep their arguments.
-pub(crate) fn distinct_names(systems: &[(&str, &str)]) -> Vec<String> {
+fn distinct_names(systems: &[(&str, &str)]) -> Vec<String> {
     let is_shared = |name| systems.iter().filter(|(_, other)| *other == name).count() > 1;
     systems.iter().map(|&(argument, name)| if is_shared(name) { argument } else { name }.to_owned()).collect()
 }
@@ -117,6 +129,8 @@ pub(crate) struct Selection {
     systems: Vec<SuiteSystem>,
     /// The name and a typical plan of each system that runs.
     members: Vec<(String, Plan)>,
+    /// The name and the only case of each system whose program is not installed.
+    not_installed: Vec<(String, Case)>,
     pub(crate) baseline: Option<Baseline>,
 }
 
@@ -131,27 +145,41 @@ impl Selection {
     ) -> Result<(Selection, Vec<T>), CommandError> {
         let candidates = suite.candidates(flags)?;
         let (mut plans, mut works, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+        let mut not_installed = Vec::new();
         for (position, candidate) in candidates.iter().enumerate() {
             let name = candidate.argument();
             match prepare(candidate.flags.clone(), shard.of_system(position)) {
                 Ok((plan, work)) => {
-                    plans.push((name, plan));
+                    plans.push(plan);
                     works.push(work);
                 }
                 Err(error) if candidates.len() == 1 => return Err(error.into()),
                 Err(error) if candidate.is_named => {
-                    return Err(CommandError::usage(&format!("{name}: {error}")));
+                    match candidate.name_if_not_installed(environment, &error) {
+                        Some(own) => not_installed.push((name, own, error)),
+                        None => return Err(CommandError::usage(&format!("{name}: {error}"))),
+                    }
                 }
                 Err(error) => skipped.push((name, error)),
             }
         }
-        if let Some((name, error)) = skipped.first().filter(|_| plans.is_empty()) {
+        let first = not_installed.first().map(|(name, _, error)| (name, error));
+        let first = first.or(skipped.first().map(|(name, error)| (name, error)));
+        if let Some((name, error)) = first.filter(|_| plans.is_empty()) {
             return Err(CommandError::usage(&format!("no system is left; the first is {name}: {error}")));
         }
-        let names: Vec<_> = plans.iter().map(|(argument, plan)| (*argument, &*plan.system.name)).collect();
-        let names = distinct_names(&names);
+        let mut names: Vec<_> =
+            plans.iter().map(|plan| (plan.system.argument(), &*plan.system.name)).collect();
+        names.extend(not_installed.iter().map(|(argument, name, _)| (*argument, name.as_str())));
         let baseline = suite.read_baseline(&names)?;
-        let members: Vec<_> = names.into_iter().zip(plans.into_iter().map(|(_, plan)| plan)).collect();
+        let mut names = distinct_names(&names);
+        let cases = not_installed.into_iter().map(|(argument, _, error)| {
+            let command = Some(plan::command_for(verb, &[argument.to_owned()], flags));
+            let info = RunInfo { command, argument: Some(argument.to_owned()), ..RunInfo::default() };
+            Case::plain("did not start".to_owned(), Validity::Unknown, error.to_string(), info)
+        });
+        let not_installed: Vec<_> = names.split_off(plans.len()).into_iter().zip(cases).collect();
+        let members: Vec<_> = names.into_iter().zip(plans).collect();
         let running = members.iter().map(|(name, plan)| SuiteSystem {
             name: name.clone(),
             workloads: plan.system.workloads.iter().cloned().collect(),
@@ -163,9 +191,12 @@ impl Selection {
             skipped: Some(error.reason),
             ..SuiteSystem::default()
         });
-        let systems = running.chain(skipped).collect();
+        let absent = not_installed
+            .iter()
+            .map(|(name, _)| SuiteSystem { name: name.clone(), ..SuiteSystem::default() });
+        let systems = running.chain(absent).chain(skipped).collect();
         let (words, flags) = (suite.words(flags), flags.clone());
-        Ok((Selection { verb, words, flags, shard, systems, members, baseline }, works))
+        Ok((Selection { verb, words, flags, shard, systems, members, not_installed, baseline }, works))
     }
 
     /// Whether the arguments select several systems, even if all but one are skipped.
@@ -227,6 +258,18 @@ impl Selection {
         Ok(run)
     }
 
+    /// The name of the suite.
+    fn name(&self) -> String {
+        let systems = if self.is_several() { self.words.join(" ") } else { self.members[0].0.clone() };
+        format!("{} {systems}", self.verb)
+    }
+
+    /// Records that the runs of a suite begin.
+    pub(crate) fn begin(&self, output: &OutputArguments) -> Result<Unfinished, CommandError> {
+        let info = RunInfo::default().timed(Duration::ZERO);
+        Unfinished::store(&Suite::begun(self.name(), info, self.systems.clone()), output)
+    }
+
     /// The result of the command, from the suite of each system. `flags` are the command's own, such as
     /// `--seeds`.
     pub(crate) fn join(&self, mut parts: Vec<Suite>, flags: &str, driver: &Driver) -> Suite {
@@ -245,8 +288,11 @@ impl Selection {
             && driver.shared.budget.left().is_some()
             && parts.iter().any(|part| part.cases.is_empty() && part.errors.is_empty() && part.expected > 0);
         let names = self.members.iter().map(|(name, _)| name.as_str());
-        let name = format!("{} {}", self.verb, self.words.join(" "));
-        let mut suite = Suite::join(name, info, names.zip(parts).collect()).with_shard(self.shard);
+        let absent = self.not_installed.iter().map(|(name, case)| {
+            (name.as_str(), Suite::new(name, RunInfo::default(), 1, vec![case.clone()], Vec::new()))
+        });
+        let parts = names.zip(parts).chain(absent).collect();
+        let mut suite = Suite::join(self.name(), info, parts).with_shard(self.shard);
         if is_short_of_time {
             let text = "the --budget had no time for a run of each system".to_owned();
             suite.notes.insert(0, Note::new(NoteKind::Budget, text));

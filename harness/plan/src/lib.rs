@@ -610,6 +610,24 @@ impl Plan {
             ..PlanFile::clone(&self.given)
         }
     }
+
+    /// A hash of all that the plan does to its system. It leaves out the system itself, with its bugs,
+    /// options and settings, since a fix changes these.
+    pub fn hash(&self) -> String {
+        let mut file = self.to_file();
+        (file.system, file.command) = (None, None);
+        file.bugs.clear();
+        file.options.clear();
+        file.settings.clear();
+        file.simulation = Some(self.simulation);
+        file.input = self.input.as_ref().map(|input| input.text.to_string());
+        hash_of(&serde_json::json!(file).to_string())
+    }
+}
+
+/// A hash that is the same on every machine, and in every version.
+fn hash_of(text: &str) -> String {
+    format!("{:016x}", Seed(0).split(text).0)
 }
 
 /// The workload of that name, or the first one that the system serves.

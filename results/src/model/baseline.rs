@@ -4,15 +4,17 @@
 //! on a machine that lacks the earlier folder. The comparison never changes a verdict.
 
 use std::collections::BTreeSet;
+use std::convert::identity;
 use std::fmt;
 use std::path::Path;
 
 use rashomon_core::FaultKind;
 use serde::{Deserialize, Serialize};
 
+use crate::model::earlier::EarlierResults;
 use crate::model::systems::some_of;
 use crate::text::describe;
-use crate::{Case, FindingGroup, RunFolder, Status, StoreError, Suite};
+use crate::{Case, FindingGroup, Status, StoreError};
 
 /// Maximum number of earlier cases that are kept for one finding.
 const MAX_CASES: usize = 20;
@@ -53,15 +55,22 @@ pub struct Baseline {
     folder: String,
     /// The systems of the suite of which that folder has no result.
     missing: BTreeSet<String>,
+    /// The systems whose earlier suite did not run all its cases.
+    incomplete: BTreeSet<String>,
     /// The violations of both, the new ones first.
     findings: Vec<ComparedFinding>,
+    /// The earlier failures of systems that fail by design. They come and go with the seeds, so they are not
+    /// listed. But they are not new if such a system is now tested alone.
+    expected: Vec<ComparedFinding>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ComparedFinding {
     system: String,
-    /// See [`RunFinding::key`](crate::RunFinding::key).
-    key: String,
+    /// See [`RunFinding::keys`](crate::RunFinding::keys).
+    keys: BTreeSet<String>,
+    /// Whether the finding was accepted.
+    known: bool,
     title: String,
     change: Change,
     /// The cases of the baseline with this finding, the simplest first.
@@ -71,19 +80,28 @@ struct ComparedFinding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct EarlierCase {
     command: Option<String>,
+    plan_hash: Option<String>,
     effective_faults: Vec<FaultKind>,
 }
 
 impl EarlierCase {
     fn of(case: &Case) -> EarlierCase {
-        EarlierCase { command: case.info.command.clone(), effective_faults: case.faults.effective.clone() }
+        EarlierCase {
+            command: case.info.command.clone(),
+            plan_hash: case.info.plan_hash.clone(),
+            effective_faults: case.faults.effective.clone(),
+        }
     }
 
     /// Whether `cases` repeat this one, and always pass. The files that a command names may have changed, so
-    /// the same faults must also have taken effect.
+    /// the plan must be the same too, and the same faults must have taken effect.
     fn has_passed_in(&self, cases: &[Case]) -> bool {
-        let repeats =
-            || cases.iter().filter(|case| self.command.is_some() && case.info.command == self.command);
+        if self.command.is_none() || self.plan_hash.is_none() {
+            return false;
+        }
+        let is_repeat =
+            |case: &&Case| case.info.command == self.command && case.info.plan_hash == self.plan_hash;
+        let repeats = || cases.iter().filter(is_repeat);
         let has_faults =
             |case: &Case| self.effective_faults.iter().all(|kind| case.faults.effective.contains(kind));
         repeats().all(|case| case.status == Status::Valid) && repeats().any(has_faults)
@@ -101,31 +119,49 @@ impl ComparedFinding {
             [] => group.title.to_owned(),
             bugs => format!("{}, with --bug {}", group.title, bugs.join(", ")),
         };
-        let (system, key) = (case.system().to_owned(), group.finding.key().to_owned());
-        ComparedFinding { system, key, title, change, cases: Vec::new() }
+        let (system, known) = (case.system().to_owned(), group.finding.known.is_some());
+        let keys = group.keys.iter().map(|key| (*key).to_owned()).collect();
+        ComparedFinding { system, keys, known, title, change, cases: Vec::new() }
     }
 
+    /// Whether `group` is this finding. A graver form of an accepted finding is not, such as a loss after
+    /// accepted stale reads.
     fn matches(&self, group: &FindingGroup<'_>) -> bool {
-        self.system == group.cases[0].system() && self.key == group.finding.key()
+        let mut shared = group.keys.iter().map(|key| self.keys.contains(*key));
+        let needs_all = self.known && group.finding.known.is_none();
+        self.system == group.cases[0].system()
+            && if needs_all { shared.all(identity) } else { shared.any(identity) }
     }
 }
 
 impl Baseline {
-    /// Reads the results of these `systems` in a folder of runs, or in the folder of one run.
+    /// Reads the newest results of these `systems` in a folder of runs, or in the folder of one run. Each
+    /// system is given as its argument, and the name by which the new results show it.
     ///
     /// # Errors
     ///
     /// The folder is missing, has a damaged result, or has no result of any of the systems.
-    pub fn read(folder: &Path, systems: &[&str]) -> Result<Baseline, StoreError> {
-        let mut cases = read_cases(folder)?;
-        let tested: BTreeSet<String> = cases.iter().map(|case| case.system().to_owned()).collect();
-        cases.retain(|case| systems.contains(&case.system()));
+    pub fn read(folder: &Path, systems: &[(&str, &str)]) -> Result<Baseline, StoreError> {
+        let results = EarlierResults::read(folder, systems)?;
+        let names: Vec<&str> = systems.iter().map(|(_, name)| *name).collect();
+        let (mut cases, mut missing, mut incomplete) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for name in &names {
+            let suites = results.newest(name);
+            if suites.is_empty() {
+                missing.insert((*name).to_owned());
+            }
+            if suites.iter().any(|suite| suite.unfinished || (suite.cases.len() as u64) < suite.expected) {
+                incomplete.insert((*name).to_owned());
+            }
+            let all = suites.iter().flat_map(|suite| &suite.cases);
+            cases.extend(all.filter(|case| case.system() == *name).cloned());
+        }
         if cases.is_empty() {
-            let others: Vec<&str> = tested.iter().map(String::as_str).collect();
+            let others = results.systems();
             let reason = if others.is_empty() {
                 "no results of `test`, `sim`, `explore` or `merge`".to_owned()
             } else {
-                format!("no results of {}, but only of {}", some_of(systems), some_of(&others))
+                format!("no results of {}, but only of {}", some_of(&names), some_of(&others))
             };
             return Err(StoreError::NotARun {
                 path: folder.to_owned(),
@@ -133,26 +169,34 @@ impl Baseline {
             });
         }
         let mut findings: Vec<ComparedFinding> = Vec::new();
+        let mut expected = Vec::new();
         for group in violations(&cases) {
+            if group.is_expected() {
+                expected.push(ComparedFinding::of(&group, Change::StillThere));
+                continue;
+            }
             let position = findings.iter().position(|other| other.matches(&group)).unwrap_or_else(|| {
                 findings.push(ComparedFinding::of(&group, Change::NotSeenAgain));
                 findings.len() - 1
             });
-            let earlier = &mut findings[position].cases;
+            let ComparedFinding { keys, cases: earlier, .. } = &mut findings[position];
+            keys.extend(group.keys.iter().map(|key| (*key).to_owned()));
             earlier.extend(group.cases.iter().copied().map(EarlierCase::of));
             earlier.truncate(MAX_CASES);
         }
-        let missing = systems.iter().filter(|name| !tested.contains(**name)).map(|name| (*name).to_owned());
-        Ok(Baseline { folder: folder.display().to_string(), missing: missing.collect(), findings })
+        Ok(Baseline { folder: folder.display().to_string(), missing, incomplete, findings, expected })
     }
 
     /// Combines the baselines of shards, or of commands for different systems.
     pub(crate) fn merged(baselines: impl Iterator<Item = Baseline>) -> Option<Baseline> {
         baselines.reduce(|mut all, other| {
             all.missing.extend(other.missing);
+            all.incomplete.extend(other.incomplete);
+            all.expected.retain(|finding| !other.expected.contains(finding));
+            all.expected.extend(other.expected);
             for finding in other.findings.into_iter().filter(|finding| finding.change != Change::New) {
                 if all.findings.iter().all(|own| {
-                    (&own.system, &own.key, &own.cases) != (&finding.system, &finding.key, &finding.cases)
+                    (&own.system, &own.keys, &own.cases) != (&finding.system, &finding.keys, &finding.cases)
                 }) {
                     all.findings.push(finding);
                 }
@@ -184,7 +228,8 @@ impl Baseline {
     }
 
     pub(crate) fn change_of(&self, group: &FindingGroup<'_>) -> Option<Change> {
-        self.findings.iter().find(|finding| finding.matches(group)).map(|finding| finding.change)
+        let mut all = self.findings.iter().chain(&self.expected);
+        all.find(|finding| finding.matches(group)).map(|finding| finding.change)
     }
 
     /// For each earlier finding that has not occurred again: its label, its description, and the command
@@ -227,37 +272,21 @@ impl fmt::Display for Baseline {
                 (_, count) => write!(f, ", {count} {}", change.label())?,
             }
         }
-        if !self.missing.is_empty() {
-            let names: Vec<&str> = self.missing.iter().map(String::as_str).collect();
-            write!(f, "; no earlier results of {}", some_of(&names))?;
+        for (word, systems) in [("no", &self.missing), ("incomplete", &self.incomplete)] {
+            if !systems.is_empty() {
+                let names: Vec<&str> = systems.iter().map(String::as_str).collect();
+                write!(f, "; {word} earlier results of {}", some_of(&names))?;
+            }
         }
         Ok(())
     }
 }
 
-/// The findings that are compared. A problem of the test says nothing about the system, and an expected
-/// failure comes and goes with the seeds.
+/// The findings that are compared. A problem of the test says nothing about the system.
 fn violations(cases: &[Case]) -> Vec<FindingGroup<'_>> {
     let mut groups = FindingGroup::all(cases);
-    groups.retain(|group| group.finding.status() != Status::Unknown && !group.is_expected());
+    groups.retain(|group| group.finding.status() != Status::Unknown);
     groups
-}
-
-/// Reads the cases of the suites in a folder, and the verdicts of the runs that are in no suite.
-fn read_cases(folder: &Path) -> Result<Vec<Case>, StoreError> {
-    let (mut cases, runs) = match RunFolder::open(folder) {
-        Ok(run) => (Vec::new(), vec![run]),
-        Err(_) if folder.is_dir() => {
-            let cases = Suite::read_all(folder)?.into_iter().flat_map(|suite| suite.cases);
-            (cases.collect(), RunFolder::all(folder)?)
-        }
-        Err(error) => return Err(error),
-    };
-    let listed: BTreeSet<String> = cases.iter().filter_map(Case::run_name).collect();
-    for run in runs.iter().filter(|run| !listed.contains(&run.id()) && !run.is_continued()) {
-        cases.extend(run.verdict()?.map(|verdict| Case::new(run.id(), &verdict)));
-    }
-    Ok(cases)
 }
 
 #[cfg(test)]
@@ -265,11 +294,12 @@ mod tests {
     use rashomon_core::Validity;
 
     use super::*;
-    use crate::{RunFinding, RunInfo};
+    use crate::{RunFinding, RunInfo, Suite};
 
     fn case(system: &str, seed: u64, symptom: Option<&str>) -> Case {
         let command = Some(format!("rashomon sim {system} --seed {seed}"));
-        let info = RunInfo { system: Some(system.into()), command, ..RunInfo::default() };
+        let plan_hash = Some(seed.to_string());
+        let info = RunInfo { system: Some(system.into()), command, plan_hash, ..RunInfo::default() };
         let valid = if symptom.is_some() { Validity::Invalid } else { Validity::Valid };
         let mut case = Case::plain(format!("seed {seed}"), valid, String::new(), info);
         case.faults.effective.push(FaultKind::Kill);
@@ -291,7 +321,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let cases = vec![case("raft", 1, Some("lost")), case("zab", 1, None), case("gfs", 1, Some("lost"))];
         suite(cases).write_beside_runs(folder.path()).unwrap();
-        Baseline::read(folder.path(), &["raft", "zab"]).unwrap()
+        Baseline::read(folder.path(), &[("raft", "raft"), ("zab", "zab")]).unwrap()
     }
 
     fn changes(suite: Suite) -> Vec<Change> {
@@ -310,6 +340,51 @@ mod tests {
         assert_eq!(after(vec![case("raft", 1, Some("stale"))]), [New, NotSeenAgain]);
         assert_eq!(after(vec![passed(), case("raft", 2, Some("lost"))]), [StillThere]);
         assert_eq!(after(vec![passed(), case("zab", 1, Some("lost"))]), [New, Fixed]);
+    }
+
+    /// The changes of the case `now`, since these suites of one folder, oldest first.
+    fn since(suites: Vec<Suite>, now: Case) -> Vec<Change> {
+        let folder = tempfile::tempdir().unwrap();
+        for (day, mut suite) in (1..).zip(suites) {
+            suite.info.started = Some(format!("2026-11-0{day}T00:00:00Z"));
+            suite.write_beside_runs(folder.path()).unwrap();
+        }
+        let baseline = Baseline::read(folder.path(), &[("raft", "raft")]).unwrap();
+        changes(suite(vec![now]).with_baseline(Some(baseline)))
+    }
+
+    #[test]
+    fn only_the_newest_suite_of_a_system_counts_with_all_its_shards() {
+        let lost = || case("raft", 1, Some("lost"));
+        let (bad, good) = (|| suite(vec![lost()]), || suite(vec![case("raft", 1, None)]));
+        let shard = |suite, shard: &str| Suite { shard: shard.parse().ok(), ..suite };
+        let not_started = suite(vec![Case { status: Status::Unknown, ..case("raft", 1, None) }]);
+        for (suites, change) in [
+            (vec![bad(), good()], Change::New),
+            (vec![good(), bad(), suite(vec![case("zab", 1, None)])], Change::StillThere),
+            (vec![bad(), not_started], Change::StillThere),
+            (vec![shard(bad(), "1/2"), shard(good(), "2/2")], Change::StillThere),
+            (vec![shard(bad(), "1/2"), shard(good(), "1/2"), shard(good(), "2/2")], Change::New),
+        ] {
+            assert_eq!(since(suites, lost()), [change]);
+        }
+    }
+
+    #[test]
+    fn a_shared_key_identifies_a_finding_unless_it_has_outgrown_its_entry() {
+        let with = |keys: &[&str], is_known: bool| {
+            let mut case = case("raft", 1, Some(&keys.concat()));
+            case.findings[0].keys = keys.iter().map(|key| (*key).to_owned()).collect();
+            let (place, signature, reason) = Default::default();
+            case.findings[0].known = is_known.then_some(crate::EntryInfo { place, signature, reason });
+            case
+        };
+        let after = |earlier, now| since(vec![suite(vec![earlier])], now);
+        let (lag, loss) = (&["old"][..], &["old", "loss"][..]);
+        assert_eq!(after(with(lag, false), with(loss, false)), [Change::StillThere]);
+        assert_eq!(after(with(loss, false), with(lag, true)), [Change::StillThere]);
+        assert_eq!(after(with(lag, true), with(lag, false)), [Change::StillThere]);
+        assert_eq!(after(with(lag, true), with(loss, false))[0], Change::New);
     }
 
     #[test]

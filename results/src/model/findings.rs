@@ -75,9 +75,10 @@ pub struct RunFinding {
     pub signature: String,
     /// The title without a fault. Runs with the same symptom have the same finding.
     pub symptom: String,
-    /// The checker and the name of the anomaly, if the symptom also has details that vary with the seed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub anomaly: Option<String>,
+    /// The texts by which a later suite recognizes the finding, if the symptom does not suffice. That may
+    /// vary with the seed, or be the title of a `[[known]]` entry.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub keys: BTreeSet<String>,
     /// One sentence that names the faults that may have caused the first failure, and then that failure.
     pub sentence: String,
     /// The first failure without the faults before it, for the result line of its trial. It is not
@@ -120,9 +121,9 @@ impl RunFinding {
         }
     }
 
-    /// The text by which a later suite recognizes the finding.
-    pub fn key(&self) -> &str {
-        self.anomaly.as_deref().unwrap_or(&self.symptom)
+    /// The texts by which a later suite recognizes the finding. There is at least one.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        self.keys.iter().chain(self.keys.is_empty().then_some(&self.symptom)).map(String::as_str)
     }
 
     /// Whether the sentence names this fault.
@@ -178,7 +179,7 @@ impl RunFinding {
         RunFinding {
             symptom: signature.clone(),
             signature,
-            anomaly: name,
+            keys: name.into_iter().collect(),
             sentence: crate::headline(anomaly),
             checkers: [checker.clone()].into(),
             events: anomaly.events.iter().max().copied().unwrap_or(verdict.totals.ops),
@@ -211,6 +212,11 @@ impl RunVerdict {
                     ..RunFinding::of_anomaly(&self, row, anomaly)
                 });
                 finding.checkers.insert(row.checker.clone());
+                for anomaly in &row.anomalies {
+                    finding
+                        .keys
+                        .extend(RunFinding::of_anomaly(&self, row, anomaly).keys().map(str::to_owned));
+                }
             }
         }
         findings.extend(accepted);
@@ -237,6 +243,8 @@ pub struct FindingGroup<'a> {
     pub finding: &'a RunFinding,
     /// The cases that have the finding, the simplest first.
     pub cases: Vec<&'a Case>,
+    /// The [keys](RunFinding::keys) of the finding in all these cases.
+    pub(crate) keys: BTreeSet<&'a str>,
     /// The number of all cases of the system.
     pub total: usize,
 }
@@ -254,12 +262,14 @@ impl<'a> FindingGroup<'a> {
             let group =
                 groups.entry((system, &finding.symptom, reason, finding.status())).or_insert_with(|| {
                     let total = cases.iter().filter(|other| other.info.system == *system).count();
-                    FindingGroup { title: &finding.signature, finding, cases: Vec::new(), total }
+                    let (cases, keys) = (Vec::new(), BTreeSet::new());
+                    FindingGroup { title: &finding.signature, finding, cases, keys, total }
                 });
             if finding.signature != group.finding.signature {
                 group.title = &finding.symptom;
             }
             group.cases.push(case);
+            group.keys.extend(finding.keys());
         }
         let mut groups: Vec<_> = groups.into_values().collect();
         groups.sort_by_key(|group| Reverse((group.finding.status(), group.cases.len())));
@@ -312,6 +322,6 @@ mod tests {
         assert_eq!(judged(&[&["overlap"], &["overlap"]]).status, Status::Known);
         assert_eq!(judged(&[&["overlap"], &["lost"]]).status, Status::Invalid);
         let hidden = judged(&[&["overlap", "lost"]]);
-        assert_eq!((hidden.status, hidden.findings[0].key()), (Status::Invalid, "checker-0: lost"));
+        assert_eq!((hidden.status, &*hidden.findings[0].symptom), (Status::Invalid, "checker-0: lost"));
     }
 }

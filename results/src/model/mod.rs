@@ -14,6 +14,7 @@ pub(crate) mod plan;
 pub(crate) mod suite;
 pub(crate) mod systems;
 pub(crate) mod baseline;
+mod earlier;
 pub(crate) mod shard;
 pub mod services;
 pub(crate) mod trails;

@@ -28,6 +28,11 @@ impl Shard {
         (self != Shard::WHOLE).then_some(self)
     }
 
+    /// The number of shards of the work.
+    pub(super) fn total(self) -> u64 {
+        self.of
+    }
+
     /// The positions in `0..items` that belong to this shard.
     pub fn positions(self, items: u64) -> impl Iterator<Item = u64> + Send {
         (self.index - 1..items).step_by(usize::try_from(self.of).unwrap_or(usize::MAX))

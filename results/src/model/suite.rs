@@ -152,6 +152,9 @@ pub struct Suite {
     /// The name of the job, which all its shards share.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
+    /// Whether a command has begun, and has not stored its results. See [`Suite::begun`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfinished: bool,
     /// Expected number of cases.
     pub expected: u64,
     /// Why the results are incomplete.
@@ -286,6 +289,7 @@ impl Suite {
             notes: Vec::new(),
             shard: None,
             job: None,
+            unfinished: false,
             never_held: assertions::never_held(&cases),
             untested_faults: untested::of_cases(&cases, &[]),
             expected,
@@ -293,6 +297,13 @@ impl Suite {
             errors,
             cases,
         }
+    }
+
+    /// The record that a command stores before its first run, and removes once it has stored its results. So
+    /// the runs of a command that was killed cannot pass for all of them.
+    pub fn begun(name: String, info: RunInfo, systems: Vec<SuiteSystem>) -> Suite {
+        let error = format!("`{name}` has not finished: it is still running, or was killed");
+        Suite { unfinished: true, systems, ..Suite::new(name, info, 0, Vec::new(), vec![error]) }
     }
 
     /// Records which part of the work this is, and the job of this process.
@@ -397,6 +408,7 @@ impl Suite {
         spaces.dedup();
         let systems = SuiteSystem::merged(suites.iter().flat_map(|suite| suite.systems.clone()));
         let baseline = Baseline::merged(suites.iter().filter_map(|suite| suite.baseline.clone()));
+        let unfinished = suites.iter().any(|suite| suite.unfinished);
         let mut commands: BTreeMap<_, Vec<Case>> = BTreeMap::new();
         let mut notes = Vec::new();
         for suite in suites {
@@ -417,7 +429,7 @@ impl Suite {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });
-        Suite { notes, systems, ..Suite::new(name, info, expected, cases, problems) }
+        Suite { unfinished, notes, systems, ..Suite::new(name, info, expected, cases, problems) }
             .with_spaces(spaces)
             .with_baseline(baseline)
     }
@@ -452,6 +464,11 @@ impl Suite {
     /// Writes the suite to `file`.
     pub fn write(&self, file: &Path) -> Result<(), StoreError> {
         document::write(file, self)
+    }
+
+    /// Removes the file of a suite.
+    pub fn remove(file: &Path) -> Result<(), StoreError> {
+        fs::remove_file(file).map_err(StoreError::io(file, "removing"))
     }
 
     /// Reads all suites of a folder.

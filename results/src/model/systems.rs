@@ -69,6 +69,13 @@ pub(crate) struct Cell<'a> {
     pub(crate) case: &'a Case,
 }
 
+impl Cell<'_> {
+    /// Whether the fault took effect only in runs that prove nothing. These count neither way.
+    pub(crate) fn is_vacuous(&self) -> bool {
+        self.status.is_some() && self.case.vacuous
+    }
+}
+
 impl<'a> Grid<'a> {
     /// The grid of a suite, without the systems that it has skipped.
     pub(crate) fn of(suite: &'a Suite) -> Grid<'a> {
@@ -128,7 +135,8 @@ impl<'a> Row<'a> {
         let cases = || self.cases.iter().copied();
         let effective = || cases().filter(|case| case.faults.effective.contains(&kind));
         if let Some(case) = effective().max_by_key(|case| rank(case)) {
-            let count = effective().filter(|other| other.status == case.status).count();
+            let is_alike = |other: &&Case| other.status == case.status && other.vacuous == case.vacuous;
+            let count = effective().filter(is_alike).count();
             return Some(Cell { status: Some(case.status), count, case });
         }
         let has_tried =
@@ -208,4 +216,27 @@ pub(crate) fn some_of(names: &[&str]) -> String {
     let (named, others) = names.split_at(names.len().min(MAX_NAMED));
     let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     named.join(", ") + &more
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{RunInfo, markdown, terminal};
+
+    #[test]
+    fn a_cell_says_if_its_runs_proved_nothing() {
+        let case = |valid, fault| {
+            let mut case = Case::plain(String::new(), valid, String::new(), RunInfo::default());
+            case.vacuous = valid == Validity::Unknown;
+            case.faults.effective.push(fault);
+            case
+        };
+        let cases = vec![case(Validity::Valid, FaultKind::Kill), case(Validity::Unknown, FaultKind::Pause)];
+        let systems =
+            vec![SuiteSystem::default(), SuiteSystem { name: "zab".into(), ..SuiteSystem::default() }];
+        let suite = Suite { systems, ..Suite::new("sim", RunInfo::default(), 2, cases, Vec::new()) };
+        assert!(markdown::render(&suite).contains("| valid | 2 | valid | proved nothing |"));
+        let text = terminal::render_suite(&suite, None, terminal::Style::default());
+        assert!(text.lines().any(|line| line.split_whitespace().eq(["valid", "2", "+", "0"])), "{text}");
+    }
 }

@@ -125,7 +125,11 @@ fn grid(grid: &Grid<'_>, page: &mut String) {
         };
         let _ = write!(page, "| {} | {} | {} |", text(row.system), word(row.status), row.cases.len());
         for kind in &grid.faults {
-            let cell = row.cell(*kind).map(|cell| cell.status.map_or_else(|| "no effect".to_owned(), word));
+            let cell = row.cell(*kind).map(|cell| match cell.status {
+                None => "no effect".to_owned(),
+                Some(_) if cell.is_vacuous() => "proved nothing".to_owned(),
+                Some(status) => word(status),
+            });
             let _ = write!(page, " {} |", cell.unwrap_or_default());
         }
         page.push('\n');

@@ -20,7 +20,9 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude_suite, print, print_paragraph, sort_by_finding};
+use crate::output::results::{
+    Highlights, Unfinished, conclude_suite, print, print_paragraph, sort_by_finding,
+};
 use crate::selection::{Selection, SuiteArguments, can_overlap};
 
 /// Search for bugs in real processes, with random workloads, loads and faults.
@@ -144,6 +146,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
         reason.map_err(|reason| CommandError::usage(&format!("{reason}{each}")))?;
     }
 
+    let unfinished = selection.begin(&arguments.output)?;
     let view = progress::SuiteView::start("runs", None, arguments.budget.budget);
     let explore = |system: usize, driver| Explore {
         arguments,
@@ -173,7 +176,7 @@ pub(crate) fn run(arguments: &ExploreArguments) -> Result<Exit, CommandError> {
     let mut suite = selection.join(parts, &flags, &driver);
     let asked = works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count(arguments)?));
     driver.add_budget_notes(&mut suite, asked);
-    Ok(conclude(arguments, &suite, results))
+    Ok(conclude(arguments, &suite, results, unfinished))
 }
 
 /// Estimates which workloads and faults a long search would use, by sampling the plans of several seeds.
@@ -285,18 +288,26 @@ impl Explore<'_> {
 }
 
 /// Stores and prints the results of all systems.
-fn conclude(arguments: &ExploreArguments, suite: &Suite, results: Vec<Results>) -> Exit {
+fn conclude(
+    arguments: &ExploreArguments,
+    suite: &Suite,
+    results: Vec<Results>,
+    unfinished: Unfinished,
+) -> Exit {
     let output = &arguments.output;
     let errors = results.iter().flat_map(|results| &results.error);
     let failed = errors.map(|(exit, text)| fail(*exit, text)).max().unwrap_or(Exit::Valid);
     if suite.cases.is_empty() && failed != Exit::Valid {
+        if failed == Exit::Usage {
+            unfinished.withdraw(output);
+        }
         return failed;
     }
     let failovers = results.iter().filter_map(|results| results.failovers).reduce(|sum, count| sum + count);
     let restarts = results.iter().map(|results| results.restarts).sum();
     let mut examples: Vec<_> = results.into_iter().filter_map(|results| results.highlights.example).collect();
     sort_by_finding(suite, &mut examples, |run| run);
-    let exit = conclude_suite(suite, examples.first(), output).max(failed);
+    let exit = conclude_suite(suite, Some(unfinished), examples.first(), output).max(failed);
     if output.json {
         return exit;
     }

@@ -19,7 +19,9 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{Highlights, conclude_since, conclude_suite, print, sort_by_finding};
+use crate::output::results::{
+    Highlights, Unfinished, conclude_since, conclude_suite, print, sort_by_finding,
+};
 use crate::selection::{Selection, SuiteArguments};
 
 /// Run a system as real processes under faults, and check what its clients saw.
@@ -175,9 +177,10 @@ pub(crate) fn run(arguments: &TestArguments) -> Result<Exit, CommandError> {
     }
     let (works, runs): (Vec<_>, Vec<_>) = works.into_iter().unzip();
     let count = works.iter().try_fold(0_u64, |sum, work| sum.checked_add(work.count?));
+    let unfinished = selection.begin(&arguments.output)?;
     let command = ManyRuns { arguments, selection, driver, count };
     let results = command.execute(runs);
-    command.conclude(&works, results)
+    command.conclude(&works, results, unfinished)
 }
 
 /// A command with several runs.
@@ -266,11 +269,17 @@ impl ManyRuns<'_> {
     }
 
     /// Gives one verdict on all runs.
-    fn conclude(&self, works: &[Work], results: Vec<(Sweep, Results)>) -> Result<Exit, CommandError> {
+    fn conclude(
+        &self,
+        works: &[Work],
+        results: Vec<(Sweep, Results)>,
+        unfinished: Unfinished,
+    ) -> Result<Exit, CommandError> {
         let ManyRuns { arguments, selection, driver, count } = self;
         let (mut parts, mut examples, mut failed) = (Vec::new(), Vec::new(), Exit::Valid);
         for (work, (mut sweep, results)) in works.iter().zip(results) {
             if let Some(error) = results.usage {
+                unfinished.withdraw(&arguments.output);
                 return Err(CommandError::usage(&error));
             }
             sweep.errors.extend(results.wrong_plan.map(|error| error.to_string()));
@@ -296,7 +305,7 @@ impl ManyRuns<'_> {
             suite.notes.insert(0, Note::new(NoteKind::Scope, text));
         }
         sort_by_finding(&suite, &mut examples, |run| run);
-        Ok(conclude_suite(&suite, examples.first(), &arguments.output).max(failed))
+        Ok(conclude_suite(&suite, Some(unfinished), examples.first(), &arguments.output).max(failed))
     }
 }
 

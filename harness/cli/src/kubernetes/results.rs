@@ -95,6 +95,8 @@ impl Results {
                 copy_run(run.path(), out).map_err(Error::msg)?;
             }
             let mut suites = stored_suites(&attempt.folder)?;
+            // The outcome of the shard says whether it has finished.
+            suites.retain(|suite| !suite.unfinished);
             if suites.is_empty() {
                 suites = main_runs(finished).iter().map(suite_of).collect::<Result<_, _>>()?;
             } else if is_last {

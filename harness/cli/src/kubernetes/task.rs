@@ -19,7 +19,7 @@ use crate::exit::CommandError;
 use crate::input::flags::PlanArguments;
 use crate::input::plan::{self, PlanRequest};
 use crate::output::flags::OutputArguments;
-use crate::selection::{Candidate, distinct_names};
+use crate::selection::Candidate;
 
 /// The variable with the flags that a pod adds to each command that repeats a run.
 pub(crate) const REPEAT_WITH: &str = "RASHOMON_REPEAT_WITH";
@@ -106,7 +106,7 @@ impl Task<'_> {
             check(system.program(), flags.shards, runs).map_err(|reason| CommandError::usage(&reason))?;
         }
         let names: Vec<_> = systems.iter().map(|system| (system.argument, system.name())).collect();
-        let baseline = suite.read_baseline(&distinct_names(&names))?;
+        let baseline = suite.read_baseline(&names)?;
         let (files, paths) = gather(plan, replay, &systems)?;
         let mut variables = secrets::variables();
         // These describe a machine, so a pod has its own.

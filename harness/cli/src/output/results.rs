@@ -1,14 +1,17 @@
 //! How results are printed and written, for one run and for several.
 
+use std::fs;
+use std::path::PathBuf;
+
 use rashomon_results::store::{append_text, write_text};
 use rashomon_results::terminal::{render, render_suite, wrap};
-use rashomon_results::{Baseline, Case, Note, NoteKind, Status, Suite, index, junit, markdown};
+use rashomon_results::{Baseline, Case, Note, NoteKind, Status, StoreError, Suite, index, junit, markdown};
 use rashomon_run::{FinishedRun, RunError};
 use rashomon_search::sweep::seed_name;
 
 use super::flags::{FileArguments, OutputArguments};
 use super::terminal;
-use crate::exit::{Exit, fail};
+use crate::exit::{CommandError, Exit, fail};
 
 /// The details of several live runs that their summary shows besides each verdict.
 #[derive(Default)]
@@ -41,6 +44,40 @@ impl Highlights {
         if verdict.status == Status::Invalid {
             self.example.get_or_insert(run);
         }
+    }
+}
+
+/// The stored record of a suite that has begun. It stays if the command is killed or fails, and keeps the
+/// folder from looking valid.
+#[must_use]
+pub(crate) struct Unfinished {
+    file: PathBuf,
+}
+
+impl Unfinished {
+    /// Stores a record from [`Suite::begun`]. It also replaces the index and the JUnit file, which may be
+    /// those of an earlier command.
+    pub(crate) fn store(suite: &Suite, output: &OutputArguments) -> Result<Unfinished, CommandError> {
+        let file = suite.write_beside_runs(&output.out).map_err(|error| CommandError::harness(&error))?;
+        index::write(&output.out).map_err(|error| CommandError::harness(&error))?;
+        // A pipe or a device must get only one document.
+        let is_plain = |path: &&PathBuf| fs::symlink_metadata(path).ok().is_none_or(|file| file.is_file());
+        if let Some(path) = output.files.junit.as_ref().filter(is_plain) {
+            // An error is reported when the results are written.
+            let _ = write_text(path, &junit::render_suite(suite));
+        }
+        Ok(Unfinished { file })
+    }
+
+    /// Removes the record of a command that ends with a usage error, and so has no results.
+    pub(crate) fn withdraw(self, output: &OutputArguments) {
+        if let Err(error) = self.remove().and_then(|()| index::write(&output.out)) {
+            fail(Exit::Harness, &error);
+        }
+    }
+
+    fn remove(self) -> Result<(), StoreError> {
+        Suite::remove(&self.file)
     }
 }
 
@@ -83,7 +120,7 @@ pub(crate) fn conclude_since(
             let mut highlights = Highlights::default();
             highlights.add(run);
             suite.notes = highlights.notes;
-            conclude_suite(&suite, highlights.example.as_ref(), output).max(failed)
+            conclude_suite(&suite, None, highlights.example.as_ref(), output).max(failed)
         }
         outcome => conclude(outcome, name, output),
     }
@@ -105,12 +142,21 @@ pub(crate) fn sort_by_finding<T>(suite: &Suite, items: &mut [T], run: impl Fn(&T
     });
 }
 
-/// Writes the results of a command with several cases beside its runs, and prints them.
-pub(crate) fn conclude_suite(suite: &Suite, example: Option<&FinishedRun>, output: &OutputArguments) -> Exit {
+/// Writes the results of a command with several cases beside its runs, and prints them. They replace its
+/// `unfinished` record.
+pub(crate) fn conclude_suite(
+    suite: &Suite,
+    unfinished: Option<Unfinished>,
+    example: Option<&FinishedRun>,
+    output: &OutputArguments,
+) -> Exit {
     let mut suite = suite.clone();
     suite.notes.splice(..0, suite.info.expectation(suite.status));
     let suite = &suite;
-    let kept = suite.write_beside_runs(&output.out).and_then(|_| index::write(&output.out));
+    let kept = suite
+        .write_beside_runs(&output.out)
+        .and_then(|_| unfinished.map_or(Ok(()), Unfinished::remove))
+        .and_then(|()| index::write(&output.out));
     let kept = kept.map_or_else(|error| fail(Exit::Harness, &error), |_| Exit::Valid);
     if output.json {
         outln!("{}", serde_json::to_string_pretty(suite).expect("a suite is plain data"));

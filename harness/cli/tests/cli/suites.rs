@@ -68,6 +68,7 @@ fn the_first_line_names_every_invalid_system() {
         .prints("INVALID  sim raft paxos: violations in raft, paxos;")
         .prints("(raft seed 0)")
         .prints("(paxos seed 0)");
+    assert!(read(&folder, "runs/index.html").contains("new</span> paxos: "));
 }
 
 #[test]
@@ -161,6 +162,82 @@ fn a_finding_is_fixed_if_its_case_passes() {
         .exits(0)
         .prints("1 fixed")
         .prints("1 case was repeated");
+}
+
+#[test]
+fn a_case_with_another_plan_fixes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let write_plan = |fields: &str| {
+        let plan = format!(r#"{{"version": 1, "system": "redlock", {fields}}}"#);
+        fs::write(folder.path().join("plan.json"), plan).unwrap();
+    };
+    let sim = "sim --plan plan.json --seed 1 --no-shrink";
+    write_plan(r#""time-limit": "3s", "options": {"lease": 200}"#);
+    run(&folder, &format!("{sim} --out monday")).exits(1);
+    write_plan(r#""time-limit": "3100ms", "options": {"lease": 2000}"#);
+    run(&folder, &format!("{sim} --baseline monday")).exits(0).prints("1 not seen again");
+}
+
+#[test]
+fn an_expected_failure_is_the_same_finding_as_that_of_the_system_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = "--seeds 2 --time-limit 3s --no-shrink --no-trace";
+    run(&folder, &format!("sim redlock {flags} --out alone")).exits(1);
+    let both = run(&folder, &format!("sim redlock echo {flags} --baseline alone --out both"));
+    assert!(!both.exits(0).prints("no new finding, 1 still there").stdout.contains("not seen again"));
+    run(&folder, &format!("sim redlock {flags} --baseline both"))
+        .exits(1)
+        .prints("no new finding")
+        .prints("still there: ");
+}
+
+#[test]
+fn a_system_keeps_its_baseline_if_another_file_has_its_name() {
+    let folder = store::folder("", "");
+    fs::write(folder.path().join("twin.toml"), read(&folder, "store.toml")).unwrap();
+    let flags = "--nemesis none --time-limit 300ms --json";
+    let missing = |arguments: &str| {
+        let suite: Value = run(&folder, &format!("test {arguments} {flags}")).json();
+        suite["baseline"]["missing"].to_string()
+    };
+    run(&folder, &format!("test store.toml {flags} --out one"));
+    assert_eq!(missing("store.toml twin.toml --baseline one --out two"), r#"["twin.toml"]"#);
+    assert_eq!(missing("twin.toml --baseline two"), "[]");
+}
+
+#[test]
+fn a_program_that_is_not_installed_does_not_stop_the_others() {
+    let folder = store::folder("node.command = 'no-such-program'", "");
+    for (verb, length) in
+        [("test", "--time-limit 300ms"), ("explore", "--seeds 1 --time-limit 1s --budget 5m")]
+    {
+        let arguments = format!("{verb} store.toml echo --nemesis none --seed 1 {length} --json");
+        let suite: Value = run(&folder, &arguments).exits(2).json();
+        assert_eq!(names(&suite), ["echo seed 1", "store did not start"]);
+        assert!(suite["cases"][1]["summary"].as_str().unwrap().contains("no-such-program"), "{suite}");
+    }
+    fs::write(folder.path().join("wrong.toml"), "nodes = 'three'").unwrap();
+    run(&folder, "test wrong.toml echo").exits(254);
+}
+
+#[test]
+fn a_suite_that_was_killed_never_looks_valid() {
+    let folder = tempfile::tempdir().unwrap();
+    let test = "test echo lock --seeds 1000 --nemesis none --time-limit 300ms --jobs 1 --junit junit.xml";
+    let mut child = command(&folder, test).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().starts_with("echo seed 0: ")));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let problem = "`test echo lock` has not finished";
+    let index = read(&folder, "runs/index.html");
+    assert!(index.contains(">UNKNOWN<") && index.contains(problem), "{index}");
+    assert!(read(&folder, "junit.xml").contains(problem));
+    run(&folder, "merge runs").exits(2).prints(problem);
+    run(&folder, &format!("sim echo --seeds 1 --nemesis none {SHORT} --baseline runs --out later"))
+        .exits(0)
+        .prints("incomplete earlier results of echo");
+    assert!(read(&folder, "later/index.html").contains(">VALID<"));
 }
 
 #[test]

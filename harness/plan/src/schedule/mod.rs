@@ -96,6 +96,14 @@ impl Schedule {
         }
     }
 
+    /// Like [`Plan::hash`], with the operations and messages.
+    pub fn hash(&self) -> String {
+        let mut schedule = Schedule { shrunk: None, ..self.clone() };
+        schedule.plan.bugs.clear();
+        schedule.plan.options.clear();
+        crate::hash_of(&schedule.to_text())
+    }
+
     /// A copy of the schedule with other faults.
     pub fn with_faults(&self, faults: Vec<RecordedFault>) -> Schedule {
         let plan = Plan { nemesis: Nemesis::Recorded(faults), ..self.plan.clone() };

@@ -206,6 +206,16 @@ impl Source<'_> {
         }
     }
 
+    /// The parts of the run's description that follow from the source.
+    fn info(&self) -> RunInfo {
+        match self {
+            Source::Plan(plan) => info(plan),
+            Source::Schedule(schedule) => {
+                RunInfo { plan_hash: Some(schedule.hash()), ..info(&schedule.plan) }
+            }
+        }
+    }
+
     /// The plan for the interpreter, which includes the faults of a schedule.
     fn interpreter_plan(&self) -> Plan {
         match self {
@@ -429,7 +439,7 @@ fn perform(
     let info = RunInfo {
         command: Some(command),
         system_version: Some(settings.system_version.clone()),
-        ..notes::with_seeded_bugs(info(source.plan()), &plan)
+        ..notes::with_seeded_bugs(source.info(), &plan)
     };
     let trials: BTreeSet<&String> = record.trials.iter().map(|trial| &trial.name).collect();
     let with_command = |name: &String| Some((name.clone(), settings.trial_command(&plan, folder, name)?));
@@ -555,6 +565,8 @@ fn record_end(
 pub fn info(plan: &Plan) -> RunInfo {
     RunInfo {
         system: Some(plan.system.name.clone()),
+        argument: Some(plan.system.argument().to_owned()).filter(|argument| *argument != plan.system.name),
+        plan_hash: Some(plan.hash()),
         workload: Some(plan.workload.clone()),
         seed: Some(plan.seed.0),
         bugs: plan.bugs.clone(),

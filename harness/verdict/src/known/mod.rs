@@ -190,6 +190,7 @@ impl Triage<'_> {
                 .filter(|found| found.blame.suspects.len() == 1 && !found.blame.is_guess)
                 .flat_map(|found| found.blame.suspects.clone())
                 .collect(),
+            keys: all.iter().copied().flat_map(Signature::keys).collect(),
             checkers: all.iter().map(|found| found.checker.clone()).collect(),
             events: self
                 .history
@@ -249,6 +250,7 @@ pub(crate) fn add(findings: &mut Vec<RunFinding>, new: RunFinding) {
     let has_room = |all: &[RunFinding]| all.iter().filter(|old| old.known.is_none()).count() < MAX_KEPT;
     if let Some(old) = findings.iter_mut().find(|old| old.symptom == new.symptom && old.known == new.known) {
         old.checkers.extend(new.checkers);
+        old.keys.extend(new.keys);
         old.events = old.events.min(new.events);
         // The same symptom after another fault needs an entry of its own.
         if let (Some(entries), Some(entry)) = (&mut old.entry, &new.entry)

@@ -105,7 +105,7 @@ impl Triage<'_> {
             "durability" => false,
             _ => return None,
         };
-        Some(if is_anywhere { STUCK_REPLICA } else { DATA_LOSS })
+        Some(if is_anywhere && self.nodes > 1 { STUCK_REPLICA } else { DATA_LOSS })
     }
 
     /// The suspects that an entry may name. An entry for a mild fault, such as a partition, must not hide

@@ -47,8 +47,18 @@ impl Signature {
     }
 
     pub(super) fn without_fault(found: &Occurrence) -> Signature {
+        Signature::with_lasting(found, found.lasting)
+    }
+
+    /// The texts by which a later suite recognizes an occurrence. One of them ignores whether an old value
+    /// has lasted, since that depends on the writes that happen to follow.
+    pub(super) fn keys(found: &Occurrence) -> [String; 2] {
+        [found.lasting, None].map(|lasting| Signature::with_lasting(found, lasting).symptom())
+    }
+
+    fn with_lasting(found: &Occurrence, lasting: Option<&str>) -> Signature {
         let name = found.anomaly.name.as_str();
-        let names = match found.lasting {
+        let names = match lasting {
             _ if found.needs_fault => &[NO_RECOVERY][..],
             Some(lasting) if found.checker == REGISTER => &[&OLD_VALUE[..], &[lasting]].concat(),
             Some(lasting) => &[lasting],

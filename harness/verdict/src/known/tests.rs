@@ -517,6 +517,34 @@ fn an_entry_for_a_stuck_replica_accepts_no_loss() {
 }
 
 #[test]
+fn an_old_value_is_lost_unless_another_node_has_the_write() {
+    let ops = history(&format!("{STALE}; 90 a read 1; 91 a read 1")).ops().to_vec();
+    for first_reader in ["n1", "n2"] {
+        let mut ops = ops.clone();
+        let final_reads = ops.len() as u64 - 4..ops.len() as u64;
+        ops.iter_mut().rev().skip(2).take(2).for_each(|op| op.node = Some(first_reader.into()));
+        let written = ops.iter().rfind(|op| op.f == "write").unwrap().time;
+        // Only the second final read is late enough to rule out a lag.
+        let max_lag = ops[ops.len() - 4].time.since(written);
+        let history = History::new(ops).unwrap();
+        let row = Log(&[]).check(remainder::REGISTER, &history);
+        let witnesses = super::witnesses::Witnesses::new(&row, &history);
+        assert_eq!(witnesses.lasting_old_value(&row.anomalies[0], &final_reads, max_lag), Some(false));
+    }
+}
+
+#[test]
+fn a_finding_keeps_a_key_if_its_old_value_lasts_or_an_entry_accepts_it() {
+    let keys = |last_read: &str, names: &str| {
+        let text = format!("{STALE}; {FINAL_READS} a read {last_read}");
+        checked(remainder::REGISTER, &text, &entry(names, None, None)).findings.remove(0).keys
+    };
+    let (lag, loss) = (keys("2", "other"), keys("1", "other"));
+    assert!(!lag.is_empty() && lag.is_subset(&loss) && lag != loss, "{lag:?} {loss:?}");
+    assert_eq!(keys("1", "data-loss crash"), loss);
+}
+
+#[test]
 fn a_verdict_quotes_repeated_errors_or_new_tracebacks() {
     let traceback = |at, message| [(at, "  File \"kv.py\", line 3, in put"), (at, message)];
     let repeated = [(2, "error: request 1 timed out"), (3, "error: request 2 timed out"), (4, "error: once")];

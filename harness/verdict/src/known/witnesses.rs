@@ -53,7 +53,7 @@ impl<'h> Witnesses<'h> {
 
     /// `None` unless an old value of a register stays: its node returns nothing else up to a final read,
     /// although a later write was acknowledged more than `max_lag` before that read. No lag explains that.
-    /// Otherwise, says whether another final read has found a value that is not old.
+    /// Otherwise, says whether a final read at another node has found a value that is not old.
     pub(super) fn lasting_old_value(
         &self,
         anomaly: &Anomaly,
@@ -63,18 +63,21 @@ impl<'h> Witnesses<'h> {
         let cited = impossible(anomaly, self.history).filter(|op| op.f == "read")?;
         let all = self.by_key.get(&cited.key)?;
         let writes = || all.iter().filter_map(|op| Some((*op, written(op)?)));
-        let is_old = |read: &Op| {
+        let is_old = |read: &Op, at: Time| {
             let source = writes().find(|(_, value)| **value == read.value).map(|(write, _)| write.index);
             // A write with an unknown outcome may have taken effect after all others.
             let Some(source) = source.or(read.value.is_null().then_some(0)) else { return false };
-            let is_overdue = |write: &Op| write.time + max_lag < self.invocation(read).time;
+            let is_overdue = |write: &Op| write.time + max_lag < at;
             writes().any(|(write, _)| self.invocation(write).index >= source && is_overdue(write))
         };
         let reads = || all.iter().filter(|op| op.f == "read");
         let mut later = reads().filter(|op| op.node == cited.node && op.index >= cited.index);
         let last = later.clone().next_back().filter(|last| final_reads.contains(&last.index))?;
-        (later.all(|read| read.value == cited.value) && is_old(last))
-            .then(|| reads().any(|read| final_reads.contains(&read.index) && !is_old(read)))
+        // All values are judged at the same time. An early read of an old value does not show the write.
+        let end = self.invocation(last).time;
+        let mut others = reads().filter(|read| read.node != cited.node && final_reads.contains(&read.index));
+        (later.all(|read| read.value == cited.value) && is_old(last, end))
+            .then(|| others.any(|read| !is_old(read, end.max(self.invocation(read).time))))
     }
 
     /// Whether a final read at any node has found a value under the key of an anomaly.

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use crate::model::systems::by_system;
 use crate::text::describe::clean;
 use crate::{Baseline, Case, FindingGroup, Suite};
 
@@ -11,11 +12,12 @@ const MAX_LINKS: usize = 20;
 
 pub(super) fn section(suite: &Suite) -> Markup {
     let groups = suite.findings();
+    let names_system = suite.has_several_systems() || by_system(&suite.cases).len() > 1;
     html! {
         section #findings {
             h2 { "Findings" }
             @if groups.is_empty() { p.soft { "No run has a finding." } }
-            @for group in groups.iter().take(MAX_FINDINGS) { (card(group, suite.label(group))) }
+            @for group in groups.iter().take(MAX_FINDINGS) { (card(group, suite.label(group), names_system)) }
             @if groups.len() > MAX_FINDINGS { p { "and " (groups.len() - MAX_FINDINGS) " more" } }
             @for (label, text, command) in suite.baseline.iter().flat_map(Baseline::gone).take(MAX_FINDINGS) {
                 p {
@@ -28,11 +30,16 @@ pub(super) fn section(suite: &Suite) -> Markup {
     }
 }
 
-fn card(group: &FindingGroup<'_>, label: &str) -> Markup {
+fn card(group: &FindingGroup<'_>, label: &str, names_system: bool) -> Markup {
     let (finding, simplest, others) = (group.finding, group.cases[0], &group.cases[1..]);
     html! {
         article data-status=(finding.status()) {
-            h3 { span.badge.(finding.status()) { (label) } " " (clean(group.title, 300)) }
+            h3 {
+                span.badge.(finding.status()) { (label) } " "
+                // The title of an expected failure begins with its system.
+                @if names_system && !group.is_expected() { (clean(simplest.system(), 60)) ": " }
+                (clean(group.title, 300))
+            }
             p { (clean(&finding.sentence, 400)) }
             dl {
                 dt { "how often" }

@@ -67,11 +67,13 @@ fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Markup {
     let finding = cell.case.findings.first();
     let found = finding.map_or(&cell.case.summary, |finding| &finding.signature);
     html! {
-        @if let Some(status) = cell.status {
+        @if cell.is_vacuous() {
+            td.gap { (link(cell.case, "proved nothing", &format!("{runs}: {found}"))) }
+        } @else if let Some(status) = cell.status {
             td.shaded.(status) {
                 (link(cell.case, &row.word(status), &format!("{runs}: {found}")))
                 @if let Some(finding) = finding.filter(|_| status == Status::Invalid) {
-                    small { (shortened(finding.key(), 50)) }
+                    small { (shortened(finding.keys().next().unwrap_or_default(), 50)) }
                 }
             }
         } @else {

@@ -149,6 +149,9 @@ pub struct UsedImage {
 pub struct RunInfo {
     /// The system under test; `None` for a recorded history of unknown origin.
     pub system: Option<String>,
+    /// The argument that has selected the system, such as its file, unless that is its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub argument: Option<String>,
     /// The version of the system: a release, or a commit.
     pub system_version: Option<String>,
     /// The container images of the system.
@@ -158,6 +161,10 @@ pub struct RunInfo {
     pub workload: Option<String>,
     /// The seed.
     pub seed: Option<u64>,
+    /// A hash of the plan, without the system and its bugs, options and settings. Runs with the same hash
+    /// put a system to the same test.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plan_hash: Option<String>,
     /// Why the system fails by design, if it does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flaw: Option<String>,

@@ -6,16 +6,17 @@ use rashomon_core::FaultKind;
 
 use super::page::Page;
 use crate::Status;
-use crate::model::systems::Grid;
+use crate::model::systems::{Cell, Grid};
 use crate::text::describe;
 
-const LEGEND: &str =
-    "worst run with the fault: + valid, X invalid, k known, ? unknown; - no effect; empty: not tried";
+const LEGEND: &str = "worst run with the fault: + valid, X invalid, k known, ? unknown, 0 proved nothing; \
+     - no effect; empty: not tried";
 
 /// The mark of a cell. It shows the worst result under the fault, and `-` if the fault had no effect.
-fn mark(status: Option<Status>) -> &'static str {
-    match status {
+fn mark(cell: &Cell<'_>) -> &'static str {
+    match cell.status {
         None => "-",
+        Some(_) if cell.is_vacuous() => "0",
         Some(Status::Valid) => "+",
         Some(Status::Known) => "k",
         Some(Status::Unknown) => "?",
@@ -72,7 +73,7 @@ impl Page {
             for (at, kind) in positions.iter().zip(&grid.faults) {
                 let Some(cell) = row.cell(*kind) else { continue };
                 text += &" ".repeat(at - end);
-                text += &self.paint.validity(cell.status.unwrap_or(Status::Unknown), mark(cell.status));
+                text += &self.paint.validity(cell.status.unwrap_or(Status::Unknown), mark(&cell));
                 end = at + 1;
             }
             self.line(text.trim_end().to_owned());

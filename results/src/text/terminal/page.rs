@@ -82,7 +82,9 @@ impl Page {
     /// The verdict, and the text beside it.
     pub(super) fn banner(&mut self, status: Status, text: &str) {
         let word = status.to_string().to_uppercase();
-        let mut lines = self.wrapped(text, word.len() + 2).into_iter();
+        // A coloured verdict has a margin on each side.
+        let margins = if self.paint.on { 2 } else { 0 };
+        let mut lines = self.wrapped(text, word.len() + margins + 2).into_iter();
         let first = self.paint.bold(lines.next().unwrap_or_default().trim_start());
         self.line(format!("{}  {first}", self.paint.banner(status, &word)));
         self.lines.extend(lines.map(|line| self.paint.bold(&line)));
@@ -172,5 +174,19 @@ impl Page {
         // A wrapped cell would look like another row.
         self.lines.extend(table.lines(2, usize::MAX, paint, |line| paint.validity(Validity::Invalid, line)));
         self.line(paint.faint(&format!("  ({LEGEND})")));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_coloured_banner_fits_the_terminal() {
+        let mut page = Page::new(Style { colour: true, width: 80, verbose: false });
+        page.banner(Status::Invalid, &"x ".repeat(100));
+        let parts = page.lines[0].split('\x1b').filter_map(|part| part.split_once('m'));
+        let width: usize = parts.map(|(_, text)| text.len()).sum();
+        assert!((79..=80).contains(&width), "{width}");
     }
 }

@@ -23,7 +23,7 @@ use crate::input::plan::{self, PlanRequest};
 use crate::kubernetes::KubernetesArguments;
 use crate::output::flags::OutputArguments;
 use crate::output::progress;
-use crate::output::results::{conclude_since, conclude_suite, print, sort_by_finding};
+use crate::output::results::{Unfinished, conclude_since, conclude_suite, print, sort_by_finding};
 use crate::selection::{Selection, SuiteArguments};
 
 /// Run a system in virtual time: many seeds, or one that is repeated bit for bit.
@@ -139,7 +139,7 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
             ));
         }
         let plan = &schedule.plan;
-        let baseline = arguments.suite.read_baseline(std::slice::from_ref(&plan.system.name))?;
+        let baseline = arguments.suite.read_baseline(&[(plan.system.argument(), &plan.system.name)])?;
         let driver = start_driver(arguments, plan)?;
         let settings = driver.settings(plan, &plan::command_as_given("sim", plan, &arguments.plan));
         let outcome = rashomon_run::scheduled(&schedule, &settings, &mut NoObserver, &driver.interrupted);
@@ -161,7 +161,8 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<Exit, CommandError> {
     // Nodes check their options when they start. A single run reports that as a usage error.
     let starts = || rashomon_run::in_memory(plan, driver.shared.limits, &AtomicBool::new(true)).is_ok();
     if selection.is_several() || is_sweep && starts() {
-        return Ok(many(arguments, &selection, &works, &driver));
+        let unfinished = selection.begin(&arguments.output)?;
+        return Ok(many(arguments, &selection, &works, &driver, unfinished));
     }
     errln!("seed {}: {}", plan.seed, if is_drawn { describe(plan) } else { describe_fields(plan) });
     Ok(one(arguments, plan, &driver, selection.baseline))
@@ -279,7 +280,13 @@ fn with_alarm<T>(time: Option<Duration>, alarm: &AtomicBool, work: impl FnOnce()
 }
 
 /// Runs many seeds, and keeps the simplest invalid run of each finding.
-fn many(arguments: &SimArguments, selection: &Selection, works: &[Work], driver: &Driver) -> Exit {
+fn many(
+    arguments: &SimArguments,
+    selection: &Selection,
+    works: &[Work],
+    driver: &Driver,
+    unfinished: Unfinished,
+) -> Exit {
     let length = arguments.budget.flags_with(arguments.seeds);
     let keep_going = if arguments.keep_going { " --keep-going" } else { "" };
     let allow = if arguments.allow_nondeterminism { " --allow-nondeterminism" } else { "" };
@@ -304,7 +311,8 @@ fn many(arguments: &SimArguments, selection: &Selection, works: &[Work], driver:
     let mut suite = selection.join(parts, &flags, driver);
     driver.add_budget_notes(&mut suite, total(arguments, works));
     sort_by_finding(&suite, &mut kept, |run| &run.outcome);
-    let exit = conclude_suite(&suite, kept.first().map(|run| &run.outcome), &arguments.output);
+    let exit =
+        conclude_suite(&suite, Some(unfinished), kept.first().map(|run| &run.outcome), &arguments.output);
     if arguments.output.prints_each_run() {
         for run in &kept {
             outln!();
