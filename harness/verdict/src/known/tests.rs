@@ -541,7 +541,7 @@ fn a_finding_keeps_a_key_if_its_old_value_lasts_or_an_entry_accepts_it() {
     };
     let (lag, loss) = (keys("2", "other"), keys("1", "other"));
     assert!(!lag.is_empty() && lag.is_subset(&loss) && lag != loss, "{lag:?} {loss:?}");
-    assert_eq!(keys("1", "data-loss crash"), loss);
+    assert_eq!(keys("1", "stale-read lost-write lost-update data-loss crash"), loss);
 }
 
 #[test]

@@ -73,7 +73,8 @@ fn cell(row: &Row<'_>, cell: &Cell<'_>) -> Markup {
             td.shaded.(status) {
                 (link(cell.case, &row.word(status), &format!("{runs}: {found}")))
                 @if let Some(finding) = finding.filter(|_| status == Status::Invalid) {
-                    small { (shortened(finding.keys().next().unwrap_or_default(), 50)) }
+                    @let only_key = finding.keys.first().filter(|_| finding.keys.len() == 1);
+                    small { (shortened(only_key.unwrap_or(&finding.symptom), 50)) }
                 }
             }
         } @else {
