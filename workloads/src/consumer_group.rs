@@ -35,8 +35,10 @@ pub struct ConsumerGroup {
 struct Client {
     /// Its epoch as a producer, once it has one.
     epoch: Option<u64>,
-    /// Its epoch before the latest `init`, if it had one.
+    /// Its epoch before the latest `init`, until the first message of the new one.
     old_epoch: Option<u64>,
+    /// The log of that message, and the old epoch. The next `send` has both, and must fail.
+    zombie: Option<(Value, u64)>,
     /// The generation of the group that the client has joined. `None` before it subscribes, and after a
     /// refusal.
     generation: Option<u64>,
@@ -146,7 +148,7 @@ impl Generator<Invocation> for ConsumerGroup {
             Some(_) => {
                 self.last_sent += 1;
                 let log = LOGS[context.rng.random_range(0..LOGS.len())];
-                let epoch = client.old_epoch.filter(|_| context.rng.random_ratio(1, 15)).unwrap_or(epoch);
+                let (log, epoch) = client.zombie.take().unwrap_or((log.into(), epoch));
                 invocation("send", json!([["send", log, self.last_sent, [producer(thread), epoch]]]))
             }
         };
@@ -158,6 +160,9 @@ impl Generator<Invocation> for ConsumerGroup {
         match (op.kind, op.f.as_str()) {
             (Kind::Ok, "init") => {
                 client.old_epoch = std::mem::replace(&mut client.epoch, op.value[1].as_u64())
+            }
+            (Kind::Ok, "send") => {
+                client.zombie = client.old_epoch.take().map(|epoch| (op.value[0][1].clone(), epoch));
             }
             (Kind::Ok, "subscribe") => {
                 let next = offsets(&op.value["offsets"]).unwrap_or_default();
