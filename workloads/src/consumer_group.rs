@@ -159,7 +159,7 @@ impl Generator<Invocation> for ConsumerGroup {
         let client = self.clients.entry(thread).or_default();
         match (op.kind, op.f.as_str()) {
             (Kind::Ok, "init") => {
-                client.old_epoch = std::mem::replace(&mut client.epoch, op.value[1].as_u64())
+                client.old_epoch = std::mem::replace(&mut client.epoch, op.value[1].as_u64());
             }
             (Kind::Ok, "send") => {
                 client.zombie = client.old_epoch.take().map(|epoch| (op.value[0][1].clone(), epoch));

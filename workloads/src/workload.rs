@@ -147,8 +147,8 @@ pub trait Workload: Generator<Invocation> {
         (completion.kind != Kind::Ok).then(|| invocation.clone())
     }
 
-    /// Another round of final reads, which begins after the system has settled again. The run asks until there
-    /// is none. A read that names a node is done only once, and any node may answer it.
+    /// Another round of final reads, which begins after the system has settled again. The run asks until
+    /// there is none. A read that names a node is done only once, and any node may answer it.
     #[doc(hidden)]
     fn more_final_reads(&mut self) -> Vec<Invocation> {
         Vec::new()

@@ -195,8 +195,17 @@ impl Selection {
             .iter()
             .map(|(name, _)| SuiteSystem { name: name.clone(), ..SuiteSystem::default() });
         let systems = running.chain(absent).chain(skipped).collect();
-        let (words, flags) = (suite.words(flags), flags.clone());
-        Ok((Selection { verb, words, flags, shard, systems, members, not_installed, baseline }, works))
+        let selection = Selection {
+            verb,
+            words: suite.words(flags),
+            flags: flags.clone(),
+            shard,
+            systems,
+            members,
+            not_installed,
+            baseline,
+        };
+        Ok((selection, works))
     }
 
     /// Whether the arguments select several systems, even if all but one are skipped.

@@ -122,7 +122,7 @@ impl Observer for Logged<'_> {
         match event {
             Event::Phase(phase) => tracing::info!("phase: {}", phase.title()),
             Event::Injected(id, fault, target) => {
-                tracing::info!("fault {} injected: {} {target}", id.0, fault.kind())
+                tracing::info!("fault {} injected: {} {target}", id.0, fault.kind());
             }
             Event::Healed(id) => tracing::info!("fault {} healed", id.0),
             Event::Trial(result) => tracing::info!("trial: {result}"),

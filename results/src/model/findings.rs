@@ -312,7 +312,7 @@ mod tests {
         let judged = |rows: &[&[&str]]| {
             let row = |(position, names): (usize, &&[&str])| {
                 let anomalies = names.iter().map(|name| Anomaly::new(*name, "why", Vec::new())).collect();
-                Verdict::invalid(&format!("checker-{position}"), "wrong", anomalies)
+                Verdict::invalid(format!("checker-{position}"), "wrong", anomalies)
             };
             let rows = rows.iter().enumerate().map(row).collect();
             let mut verdict = RunVerdict::new(rows, vec![], vec![], Totals::default(), Ended::TimeLimit);

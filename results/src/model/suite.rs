@@ -429,7 +429,7 @@ impl Suite {
             let key = |case: &Case| (case.info.system.clone(), case.info.workload.clone(), case.info.seed);
             key(one).cmp(&key(other)).then_with(|| one.name.cmp(&other.name))
         });
-        Suite { unfinished, notes, systems, ..Suite::new(name, info, expected, cases, problems) }
+        Suite { unfinished, systems, notes, ..Suite::new(name, info, expected, cases, problems) }
             .with_spaces(spaces)
             .with_baseline(baseline)
     }

@@ -213,9 +213,9 @@ impl Suite {
 
 /// The first names of a list, and the number of the others.
 pub(crate) fn some_of(names: &[&str]) -> String {
-    let (named, others) = names.split_at(names.len().min(MAX_NAMED));
+    let (shown, others) = names.split_at(names.len().min(MAX_NAMED));
     let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-    named.join(", ") + &more
+    shown.join(", ") + &more
 }
 
 #[cfg(test)]

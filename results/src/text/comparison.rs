@@ -25,7 +25,9 @@ impl Comparison {
         let answer: Vec<String> = self.answer().iter().map(|line| paragraph(line)).collect();
         let changes = self.changed_figures(|heading, rows| {
             let mut table = Table::new(&CHANGE_COLUMNS.map(|name| (name, Align::Left)));
-            rows.into_iter().for_each(|cells| table.row(cells.to_vec()));
+            for cells in rows {
+                table.row(cells.to_vec());
+            }
             format!("{}\n{}", paragraph(heading), table.render(width))
         });
         self.text(answer.join("\n"), changes, paragraph, |summary| {

@@ -29,7 +29,7 @@ pub(super) struct Progress {
 /// An offset, and the indices of the events of the operation that has it.
 #[derive(Clone, Copy, Debug)]
 struct Offset {
-    offset: u64,
+    value: u64,
     call: u64,
     end: u64,
 }
@@ -37,7 +37,7 @@ struct Offset {
 impl Progress {
     pub(super) fn record(&mut self, pair: &Pair<'_>) {
         let Op { f, process, value, index, .. } = pair.invoke;
-        let at = |offset| Offset { offset, call: *index, end: completed(pair) };
+        let at = |offset| Offset { value: offset, call: *index, end: completed(pair) };
         let result = pair.completion.filter(|op| op.kind == Kind::Ok).map(|op| &op.value);
         match (f.as_str(), result) {
             ("commit", _) if pair.outcome() != Kind::Fail => {
@@ -85,12 +85,12 @@ impl Progress {
     pub(super) fn check_commits(&self, findings: &mut Findings) {
         for ((_, key), listed) in &self.listed {
             let Some(commit) = self.commits.get(key) else { continue };
-            if commit.end < listed.call && listed.offset < commit.offset {
+            if commit.end < listed.call && listed.value < commit.value {
                 findings.report("lost-commit", &[commit.call, listed.call], || {
                     format!(
                         "the offset {} of {key} was committed last (op {}), but the committed offset is {} \
                          in the end (op {})",
-                        commit.offset, commit.call, listed.offset, listed.call
+                        commit.value, commit.call, listed.value, listed.call
                     )
                 });
             }
@@ -107,21 +107,20 @@ impl Progress {
         if self.ends.is_empty() {
             return;
         }
-        let mut sent = BTreeMap::new();
+        let mut acknowledged = BTreeMap::new();
         for (number, _) in (0..).zip(&transactions.list).filter(|(_, one)| one.outcome == Kind::Ok) {
             for entry in transactions.sends(number as usize).iter().filter(|entry| entry.has_offset()) {
-                sent.insert((transactions.key_name(entry.key), entry.offset), (*entry, number));
+                acknowledged.insert((transactions.key_name(entry.key), entry.offset), (*entry, number));
             }
         }
         for ((_, key), end) in &self.ends {
-            let mut missing = sent.range((key.as_str(), end.offset)..=(key.as_str(), u64::MAX));
+            let mut missing = acknowledged.range((key.as_str(), end.value)..=(key.as_str(), u64::MAX));
             let Some((_, &(entry, number))) = missing.next() else { continue };
             let send = transactions.list[number as usize];
             if end.call < send.end.into() {
                 continue;
             }
-            let is_elsewhere =
-                self.ends.iter().any(|((_, log), end)| log == key && end.offset > entry.offset);
+            let is_elsewhere = self.ends.iter().any(|((_, log), end)| log == key && end.value > entry.offset);
             let (name, others) = match (is_elsewhere, is_polled[entry.message as usize]) {
                 (true, _) => ("stuck-replica", "another node has it"),
                 (false, true) => ("lost-write", "an earlier poll had returned it"),
@@ -134,7 +133,7 @@ impl Progress {
                     transactions.message(entry.message),
                     entry.offset,
                     send.call,
-                    end.offset,
+                    end.value,
                     end.call
                 );
                 let mut finding = log_finding(transactions, entry.key, because, [number]);

@@ -172,7 +172,7 @@ impl PrefixCheck {
         anomalies.filter_map(|anomaly| history.op(*anomaly.events.first()?).cloned()).collect()
     }
 
-    /// The history so far, and the verdicts of the selected checkers on it. `None` if there is no such checker.
+    /// The history so far, and the verdicts of the selected checkers on it. `None` if there are none.
     fn ask(&mut self, is_selected: impl Fn(&str) -> bool) -> Option<(History, Vec<Verdict>)> {
         self.window.extend(self.received.try_iter());
         if self.window.ops.len() > MAX_EVENTS {

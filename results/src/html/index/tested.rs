@@ -14,7 +14,9 @@ use crate::{Case, PointCoverage, Status, Suite, SuiteSystem};
 
 pub(super) fn section(suite: &Suite) -> Markup {
     let mut systems = by_system(&suite.cases);
-    systems.values_mut().for_each(|cases| cases.retain(|case| case.info.workload.is_some()));
+    for cases in systems.values_mut() {
+        cases.retain(|case| case.info.workload.is_some());
+    }
     let supported =
         |name| suite.systems.iter().find(|system| system.name == name && system.skipped.is_none());
     html! {

@@ -129,7 +129,8 @@ mod tests {
     #[test]
     fn chance_is_at_least_the_p_value_of_the_t_test() {
         // So close together, the scale is linear. Here t is 5 with 8 degrees of freedom, so p is 0.00105.
-        let from = |first: i32| Vec::from_iter((first..first + 5).map(|value| Reading::exact(value.into())));
+        let from =
+            |first: i32| (first..first + 5).map(|value| Reading::exact(value.into())).collect::<Vec<_>>();
         assert!((0.00105..0.004).contains(&chance(&from(1000), &from(1005))));
         assert!(chance(&from(1000), &from(1000)) > 0.99);
     }

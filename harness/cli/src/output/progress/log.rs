@@ -44,7 +44,7 @@ impl Status {
                 Kind::Invoke => {}
             },
             Event::Injected(id, fault, target) => {
-                drop(self.faults.insert(*id, format!("{} {target}", fault.kind())))
+                drop(self.faults.insert(*id, format!("{} {target}", fault.kind())));
             }
             Event::Healed(id) => drop(self.faults.remove(id)),
             Event::FreshCluster => {

@@ -48,8 +48,8 @@ impl Interpreter<'_> {
         }
     }
 
-    /// Stops waiting for the backlog if the only server has forgotten a record that it had shown. New work may
-    /// wait in a queue for long, but this record does not.
+    /// Stops waiting for the backlog if the only server has forgotten a record that it had shown. New work
+    /// may wait in a queue for long, but this record does not.
     pub(super) fn gives_up_on_vanished_record(&mut self) -> bool {
         let Some(missing) = self.clients.backlog().and_then(Backlog::take_vanished) else { return false };
         let Some(calm) = self.faults.quiet_since() else { return false };
@@ -96,7 +96,7 @@ impl Interpreter<'_> {
     /// Returns false as soon as a read fails.
     fn read_through_every_node(&mut self, reads: &[Invocation]) -> Step<bool> {
         for read in reads {
-            let nodes = serving(self.roles(), &self.workload().request(read).body).to_vec();
+            let nodes = serving(self.roles(), &self.workload().request(read).body);
             for node in nodes {
                 let read = Invocation { node: Some(node), ..read.clone() };
                 let request =
