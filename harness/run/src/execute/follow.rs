@@ -45,15 +45,18 @@ enum Checking {
 }
 
 impl<'a> Follower<'a> {
-    /// Forwards every event to `observer`, and looks for the [firm](provisional) anomalies of the checkers.
+    /// Forwards every event to `observer`, and looks for the [firm](provisional) anomalies of the checkers if
+    /// it `ends_early`.
     pub(crate) fn new(
         observer: &'a mut dyn Observer,
         checkers: &[&'static str],
+        ends_early: bool,
         isolation: Option<Level>,
         host: &Host,
     ) -> Follower<'a> {
         let (history, received) = channel();
-        let check = Arc::new(Mutex::new(PrefixCheck::new(received, checkers, isolation)));
+        let check = PrefixCheck { ends_early, ..PrefixCheck::new(received, checkers, isolation) };
+        let check = Arc::new(Mutex::new(check));
         let checking = if host.is_real() {
             let (report, violations) = channel();
             let check = Arc::downgrade(&check);
@@ -139,6 +142,8 @@ struct PrefixCheck {
     window: Window,
     checkers: Vec<&'static str>,
     facts: Facts,
+    /// Whether a firm anomaly ends the run.
+    ends_early: bool,
 }
 
 impl PrefixCheck {
@@ -147,12 +152,13 @@ impl PrefixCheck {
         checkers.retain(|name| is_builtin(name));
         let mut facts = Facts::default();
         facts.rules.isolation = isolation;
-        PrefixCheck { received, window: Window::default(), checkers, facts }
+        PrefixCheck { received, window: Window::default(), checkers, facts, ends_early: true }
     }
 
     /// Checks once, and returns the summary of a violation.
     fn violation(&mut self) -> Option<String> {
-        let (_, verdicts) = self.ask(|_| true)?;
+        let ends_early = self.ends_early;
+        let (_, verdicts) = self.ask(|_| ends_early)?;
         verdicts
             .into_iter()
             .map(provisional::firm_part)
@@ -263,7 +269,8 @@ mod tests {
     #[test]
     fn a_violation_ends_the_run_before_its_history_is_complete() {
         let mut observer = NoObserver;
-        let mut follower = Follower::new(&mut observer, &["linearizable-register", "set"], None, &Host::Real);
+        let mut follower =
+            Follower::new(&mut observer, &["linearizable-register", "set"], true, None, &Host::Real);
         let ops = [
             op(0, Kind::Invoke, "write", 1.into()),
             op(1, Kind::Ok, "write", 1.into()),

@@ -71,12 +71,12 @@ pub(super) fn run(
     let observer = if settings.full_length {
         observer
     } else {
-        // Check nothing early if a `[[known]]` entry may match. A known anomaly must not end the run, and
-        // only the whole history shows whether an anomaly is known.
+        // Report no violation early if a `[[known]]` entry may match. A known anomaly must not end the run,
+        // and only the whole history shows whether an anomaly is known.
         let may_be_known = subject.rules(plan, settings).may_be_known(None, |kind| kinds.contains(&kind));
         let may_be_allowed = subject.shell.is_some() && plan.allows_lost_writes();
-        let checkers = if may_be_allowed || may_be_known { &[] } else { subject.checkers };
-        follower = Follower::new(observer, checkers, plan.isolation, &settings.host);
+        let checkers = if may_be_allowed { &[] } else { subject.checkers };
+        follower = Follower::new(observer, checkers, !may_be_known, plan.isolation, &settings.host);
         &mut follower
     };
     let outcome =

@@ -97,3 +97,11 @@ fn the_trials_go_on_if_a_missing_element_was_only_late() {
         within(200, Program { layout: Layout::Replicas, traits, ..Program::default() }, TRIALS).run();
     assert!(outcome.runs.iter().all(|run| run.verdict.status == Status::Valid), "{outcome}");
 }
+
+#[test]
+fn a_known_failure_of_another_kind_does_not_make_a_loss_wait() {
+    let system_file = "[[known]]\nanomaly = 'crash'\nreason = 'another bug'\n";
+    let scenario = Scenario { system_file, ..within(600, Program::with_flaw(Flaw::LosesWrites), TRIALS) };
+    let outcome = scenario.run().assert_invalid("lost-element");
+    assert!(outcome.elapsed < seconds(60), "{:?}", outcome.elapsed);
+}

@@ -95,7 +95,7 @@ impl Interpreter<'_> {
         let verify = if is_first || self.measurement.is_running() { Verify::Skip } else { Verify::Due };
         let has_passed = self.check_recovery(verify)?;
         self.end_trial(has_passed);
-        if has_passed && !self.measurement.is_running() {
+        if has_passed && !self.measurement.is_running() && !self.may_know_loss() {
             self.check_for_loss()?;
         }
         Ok(())
