@@ -183,6 +183,7 @@ impl Broker {
             return cx.refuse(ticket, RpcError::new(ErrorCode::MalformedRequest, "the record is too large"));
         }
         let is_message = matches!(payload, Payload::Message { .. });
+        let is_fenced = replica.is_fenced(&origin);
         match replica.produce(origin, payload, cx) {
             Some(offset) if is_message && cx.has(ACK_BEFORE_REPLICATION) => {
                 cx.reply(ticket, Reply::SendOk { offset });
@@ -191,6 +192,9 @@ impl Broker {
                 let waiting = replica.leadership.iter_mut().map(|leadership| &mut leadership.waiting);
                 waiting.for_each(|waiting| waiting.entry(offset).or_default().push(ticket));
                 self.answer_committed(partition, cx);
+            }
+            None if is_fenced => {
+                cx.refuse(ticket, RpcError::new(ErrorCode::PreconditionFailed, "the producer is fenced"));
             }
             // An earlier attempt may have appended the record.
             None => cx.refuse(ticket, RpcError::new(ErrorCode::Crash, "the producer has gone on")),

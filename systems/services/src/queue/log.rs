@@ -92,6 +92,11 @@ impl Log {
         self.producers.get(producer)
     }
 
+    /// Whether the log has a record of this request.
+    pub(super) fn has(&self, origin: &Origin) -> bool {
+        self.entries.iter().any(|entry| entry.origin.as_ref() == Some(origin))
+    }
+
     /// The offset of each producer's last record.
     pub(super) fn last_offsets(&self) -> impl Iterator<Item = (&ProducerId, Offset)> {
         self.producers.iter().map(|(producer, (_, offset))| (producer, *offset))

@@ -114,6 +114,14 @@ impl Replica {
         }
     }
 
+    /// Whether no attempt of this request can ever take effect: it is not in the log, and a record of a later
+    /// epoch is committed.
+    pub(super) fn is_fenced(&self, origin: &Origin) -> bool {
+        let last = self.log.last_of(&origin.producer);
+        last.is_some_and(|(last, offset)| origin.epoch < last.epoch && *offset < self.high_watermark)
+            && !self.log.has(origin)
+    }
+
     /// Leader: appends what a client sent, unless an earlier attempt did. Returns the offset, or `None` if
     /// the producer has sent something later, or another process uses its name (KIP-98).
     pub(super) fn produce(&mut self, origin: Origin, payload: Payload, cx: &mut Cx<'_>) -> Option<Offset> {

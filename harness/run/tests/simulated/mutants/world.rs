@@ -212,9 +212,7 @@ impl<'a> MutantWorld<'a> {
             (Mutation::Repeats, Outcome::Ok(..)) => self.send(&call, Open::Again(outcome)),
             (
                 Mutation::Trusts,
-                Outcome::Mismatch(..)
-                | Outcome::Fail(Reason { kind: ReasonKind::Declined, .. })
-                | Outcome::Info(Reason { kind: ReasonKind::Indeterminate, .. }),
+                Outcome::Mismatch(..) | Outcome::Fail(Reason { kind: ReasonKind::Declined, .. }),
             ) => {
                 for (name, value) in self.last_writes.get(&key).into_iter().flatten() {
                     if let Some(field) = call.body.get_mut(name).filter(|_| name != "type") {
