@@ -229,7 +229,8 @@ fn conclusion(
         return sentence(position) + &more.unwrap_or_default();
     }
     let (total, level) = (contrasts.len(), count(Contrast::is_level));
-    let tested = count(|contrast| matches!(contrast.certainty, Certainty::WithinNoise | Certainty::Doubtful));
+    let tested =
+        count(|contrast| matches!(contrast.certainty, Certainty::WithinNoise | Certainty::Inconclusive));
     let untested = total - tested - count(|contrast| contrast.certainty == Certainty::Identical);
     if untested > tested {
         let is_open = |contrast: &Contrast| !contrast.is_level();

@@ -32,7 +32,7 @@ pub(crate) enum Certainty {
     /// It is larger than the spread of the runs, and too large for chance.
     Clear,
     /// The intervals are apart, but among so many figures that may be chance.
-    Doubtful,
+    Inconclusive,
     /// The intervals overlap, or the difference is too small to measure or to matter.
     WithinNoise,
     /// Both sides have the same readings, as simulations with the same seeds do.
@@ -77,7 +77,7 @@ impl Contrast {
             _ if chance(&base.readings, &other.readings) * tested as f64 <= FALSE_POSITIVES => {
                 Certainty::Clear
             }
-            Difference::Lower | Difference::Higher => Certainty::Doubtful,
+            Difference::Lower | Difference::Higher => Certainty::Inconclusive,
         };
         Contrast { quantity: quantity.clone(), base, other, certainty }
     }
@@ -149,7 +149,7 @@ impl Contrast {
         let runs = self.base.readings.len().min(self.other.readings.len());
         match self.certainty {
             Certainty::Clear => format!("more than the spread of {runs} runs"),
-            Certainty::Doubtful => "which may be chance; more --seeds would tell".to_owned(),
+            Certainty::Inconclusive => "which may be chance; more --seeds would tell".to_owned(),
             Certainty::WithinNoise => "which is within the noise".to_owned(),
             Certainty::Identical => "the same in every run".to_owned(),
             Certainty::TooFewRuns => "which may be noise: both sides need 5 runs (--seeds)".to_owned(),
