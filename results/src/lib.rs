@@ -23,8 +23,8 @@ pub use model::suite::{Case, SearchSpace, Suite};
 pub use model::systems::SuiteSystem;
 pub use model::untested::{CaseFaults, UntestedFault};
 pub use model::verdict::{
-    Coverage, Ended, Note, NoteKind, RunInfo, RunVerdict, SeededBug, SeenBehaviour, ToleratedFailure, Totals,
-    UsedImage,
+    Coverage, Ended, MixSpan, Note, NoteKind, Overlap, RunInfo, RunVerdict, SeededBug, SeenBehaviour,
+    ToleratedFailure, Totals, UsedImage,
 };
 pub use model::{assertions, comparison, logs, measurement, services, trials, untested, verdict};
 pub use rashomon_core::{ErrorCount, ErrorTally};

@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Phase, Rng, Value};
 use serde_json::json;
 
 use crate::Field;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// Clients do not acknowledge the first delivery of one in this many elements, as if they had crashed.
 const DROPPED_ONE_IN: i64 = 10;
+/// A `receive` counts as a read. Clients receive more often than they enqueue, so that few messages are left
+/// for the final receives. A final receive with an unknown outcome could hide a loss.
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(60, (60, 80)), 3);
 /// The final receives give up on a queue once an element has come out in this many rounds.
 const MAX_ROUNDS: usize = 12;
 
@@ -65,6 +68,7 @@ impl AckQueue {
                 reply: r#"{"type":"ack_ok"}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["ack-queue", "stats", "availability"],
         make: || Box::new(AckQueue::new()),
         // Without this wait, a message that is still hidden after a receive would count as lost.
@@ -76,7 +80,7 @@ impl AckQueue {
 
     fn new() -> AckQueue {
         AckQueue {
-            keys: Keys::new(3),
+            keys: Keys::of(OPTIONS),
             last_enqueued: 0,
             acks: BTreeMap::new(),
             to_drop: BTreeSet::new(),
@@ -102,9 +106,7 @@ impl Generator<Invocation> for AckQueue {
             return Next::Do(thread, ack);
         }
         let key = self.keys.draw(context.rng);
-        // Receive more often than enqueue, so that few messages are left for the final receives. A final
-        // receive with an unknown outcome could hide a loss.
-        let invocation = if context.rng.random_ratio(3, 5) {
+        let invocation = if self.keys.choose(context.rng).is_read() {
             Invocation::new("receive", key, Value::Null)
         } else {
             self.last_enqueued += 1;

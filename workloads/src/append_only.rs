@@ -1,14 +1,14 @@
 //! Files with one writer, which appends and flushes.
 
-use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Choice, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
 use crate::Field;
 use crate::files::{read_every_replica, read_file};
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// Clients append values to some files, close them now and then, and read whole files.
@@ -25,8 +25,7 @@ pub struct AppendOnly {
     closed: Option<(usize, String)>,
 }
 
-/// How many files are in use at a time.
-const ACTIVE_FILES: usize = 4;
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(30, (10, 80)), 4);
 
 impl AppendOnly {
     /// The name, the requests and the checkers of this workload.
@@ -57,8 +56,9 @@ impl AppendOnly {
                 reply: r#"{"type":"read_file_ok","values":[2,3,5,7]}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["append-only", "stats", "availability"],
-        make: || AppendOnly::over(Keys::new(ACTIVE_FILES)),
+        make: || AppendOnly::over(Keys::of(OPTIONS)),
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         fields: &[Field::unique("value"), Field::optional("open", "true")],
         ..WorkloadInfo::DEFAULT
@@ -85,13 +85,13 @@ impl KeyedWorkload for AppendOnly {
         }
         let thread = context.thread();
         let key = keys.draw(context.rng);
-        let (f, value) = match context.rng.random_range(0..40_u8) {
-            0 => {
+        let (f, value) = match keys.choose(context.rng) {
+            Choice::Write(..4) => {
                 self.closed = Some((thread, key.clone()));
                 ("close", Value::Null)
             }
-            1..=12 => ("read", Value::Null),
-            _ => {
+            Choice::Read(_) => ("read", Value::Null),
+            Choice::Write(_) => {
                 self.appended += 1;
                 ("append", json!(self.appended))
             }

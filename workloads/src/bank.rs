@@ -3,12 +3,13 @@
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
 use crate::Field;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The bank workload: the total never changes, and no read sees half a transfer.
@@ -26,8 +27,7 @@ pub struct Bank {
     last_transfer: u32,
 }
 
-/// How many banks are in use at a time.
-const ACTIVE_KEYS: usize = 3;
+const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(40, (10, 90)), 3, 150);
 /// The largest amount of a transfer.
 const MAX_MOVED: i64 = 5;
 impl Bank {
@@ -35,8 +35,6 @@ impl Bank {
     pub const ACCOUNTS: u32 = 6;
     /// The initial balance of each account.
     pub const OPENING: i64 = 20;
-    /// The number of operations on a bank before a new bank replaces it.
-    pub const OPS: u64 = 150;
 
     /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
@@ -60,8 +58,9 @@ impl Bank {
                 reply: r#"{"type":"read_accounts_ok","accounts":[{"balance":17,"transfers":[9]}]}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["atomic-commitment", "bank", "linearizable-bank", "stats", "availability"],
-        make: || Bank::over(Keys::with_limits(ACTIVE_KEYS, Bank::OPS, Keys::MAX_INFOS)),
+        make: || Bank::over(Keys::of(OPTIONS)),
         fields: &[
             Field::of_client("id"),
             Field::required("from").within(0, Bank::ACCOUNTS as i64 - 1),
@@ -80,7 +79,7 @@ impl KeyedWorkload for Bank {
 
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = keys.draw(context.rng);
-        let invocation = if context.rng.random_range(0..5_u8) < 2 {
+        let invocation = if keys.choose(context.rng).is_read() {
             Invocation::new("read", key, Value::Null)
         } else {
             self.last_transfer += 1;

@@ -2,11 +2,12 @@
 
 use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 
 use crate::Field;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type};
 
 /// The consensus workload. Every key is decided once, so keys are soon replaced by new ones.
@@ -18,12 +19,9 @@ pub struct Consensus {
     last_proposed: i64,
 }
 
-/// How many keys are in use at a time: fewer than clients, so that proposals compete.
-const ACTIVE_KEYS: usize = 3;
-
-/// The number of operations on a key before a new key replaces it. The first few decide its value; the others
-/// test that decision.
-const MAX_OPS: u64 = 10;
+/// There are fewer keys than clients, so that proposals compete. The first few operations on a key decide its
+/// value, and the others test that decision.
+const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(33, (10, 80)), 3, 10);
 
 /// How many replaced keys are remembered, so that some operations can return to them.
 const REMEMBERED_KEYS: usize = 16;
@@ -49,8 +47,9 @@ impl Consensus {
                 reply: r#"{"type":"learn_ok","value":5}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["consensus", "stats", "availability"],
-        make: || Consensus::over(Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS)),
+        make: || Consensus::over(Keys::of(OPTIONS)),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
         fields: &[Field::unique("value")],
         ..WorkloadInfo::DEFAULT
@@ -66,7 +65,7 @@ impl KeyedWorkload for Consensus {
         } else {
             keys.draw(context.rng)
         };
-        let invocation = if context.rng.random_range(0..3_u8) == 0 {
+        let invocation = if keys.choose(context.rng).is_read() {
             Invocation::new("learn", key, Value::Null)
         } else {
             self.last_proposed += 1;
@@ -127,7 +126,7 @@ mod tests {
         }
         assert!(values.len() > 500 && values.len() < 800, "{}", values.len());
         assert!(ops.len() > 60, "{ops:?}");
-        assert!(ops.values().any(|count| *count > MAX_OPS), "{ops:?}");
+        assert!(ops.values().any(|count| *count > 10), "{ops:?}");
     }
 
     #[test]

@@ -2,10 +2,11 @@
 
 use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 
 /// The counter workload: every read lies between the adds that certainly happened before it and those that
@@ -16,8 +17,7 @@ use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type};
 #[derive(Debug, Default)]
 pub struct Counter;
 
-/// How many counters are in use at a time.
-const ACTIVE_KEYS: usize = 3;
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(33, (10, 90)), 3);
 
 impl Counter {
     /// The name, the requests and the checkers of this workload.
@@ -39,8 +39,9 @@ impl Counter {
                 reply: r#"{"type":"read_ok","value":12}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["counter", "linearizable-counter", "stats", "availability"],
-        make: || Counter::over(Keys::new(ACTIVE_KEYS)),
+        make: || Counter::over(Keys::of(OPTIONS)),
         ..WorkloadInfo::DEFAULT
     };
 }
@@ -48,7 +49,7 @@ impl Counter {
 impl KeyedWorkload for Counter {
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = keys.draw(context.rng);
-        let invocation = if context.rng.random_range(0..3_u8) == 0 {
+        let invocation = if keys.choose(context.rng).is_read() {
             Invocation::new("read", key, Value::Null)
         } else {
             Invocation::new("add", key, context.rng.random_range(1..=5_i64))

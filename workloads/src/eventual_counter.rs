@@ -1,10 +1,11 @@
 //! Counters on which all nodes agree in the end.
 
 use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next};
+use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Mix, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Op, Phase, Value};
 
+use crate::options::Reads;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 use crate::{Backlog, Field};
 
@@ -16,8 +17,12 @@ use crate::{Backlog, Field};
 pub struct EventualCounter {
     /// The smallest number that is added.
     least: i64,
+    /// The share of reads, in percent.
+    reads: u64,
     backlog: Option<Backlog>,
 }
+
+const READS: WorkloadOption = Reads.of(33, (10, 90));
 
 impl EventualCounter {
     /// A counter that only grows.
@@ -33,8 +38,9 @@ impl EventualCounter {
             RequestExample { request: r#"{"type":"add","delta":3}"#, reply: r#"{"type":"add_ok"}"# },
             RequestExample { request: r#"{"type":"read"}"#, reply: r#"{"type":"read_ok","value":12}"# },
         ],
+        options: &[WorkloadOption::PACED, READS],
         checkers: &["g-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: 1, backlog: None }),
+        make: || Box::new(EventualCounter { least: 1, reads: READS.default, backlog: None }),
         ..WorkloadInfo::DEFAULT
     };
 
@@ -43,7 +49,7 @@ impl EventualCounter {
         name: "pn-counter",
         summary: "add positive and negative amounts to one counter, whose sum all nodes must return in the end",
         checkers: &["pn-counter", "stats", "availability"],
-        make: || Box::new(EventualCounter { least: -5, backlog: None }),
+        make: || Box::new(EventualCounter { least: -5, reads: READS.default, backlog: None }),
         fields: &[Field::required("delta").signed()],
         ..EventualCounter::GROW_ONLY
     };
@@ -55,7 +61,7 @@ fn invocation(f: &'static str, value: impl Into<Value>) -> Invocation {
 
 impl Generator<Invocation> for EventualCounter {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
-        let invocation = if context.rng.random_range(0..3_u8) == 0 {
+        let invocation = if Choice::draw(self.reads, context.rng).is_read() {
             invocation("read", Value::Null)
         } else {
             invocation("add", context.rng.random_range(self.least..=5))
@@ -96,6 +102,10 @@ impl Workload for EventualCounter {
 
     fn backlog(&mut self) -> Option<&mut Backlog> {
         self.backlog.as_mut()
+    }
+
+    fn set_mix(&mut self, mix: Mix) {
+        self.reads = mix.get(Reads).unwrap_or(self.reads);
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

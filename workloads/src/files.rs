@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Choice, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
 use crate::Field;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// Clients write regions of some files, append records to others, and read whole files.
@@ -26,8 +27,7 @@ pub struct Files {
     typed: BTreeMap<Option<String>, bool>,
 }
 
-/// How many files are in use at a time.
-const ACTIVE_FILES: usize = 4;
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(30, (10, 80)), 4);
 /// The length, in blocks, of a file that clients write at chosen offsets.
 const REGIONS: u32 = 24;
 /// Maximum length of a write, in blocks.
@@ -94,8 +94,9 @@ impl Files {
                 reply: r#"{"type":"read_file_ok","blocks":[null,null,null,7,7]}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["files", "stats", "availability"],
-        make: || Files::over(Keys::new(ACTIVE_FILES)),
+        make: || Files::over(Keys::of(OPTIONS)),
         fields: &[
             Field::unique("value"),
             Field::required("offset").within(0, REGIONS as i64 - 1),
@@ -113,10 +114,10 @@ impl KeyedWorkload for Files {
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let thread = context.thread();
         let key = keys.draw(context.rng);
+        let choice = keys.choose(context.rng);
         let mut draw = |range| context.rng.random_range(range);
-        let choice = draw(0..10);
-        let (f, value) = if choice < 3 {
-            ("read", if choice == 0 { json!({ "fresh": true }) } else { Value::Null })
+        let (f, value) = if let Choice::Read(kind) = choice {
+            ("read", if kind < 33 { json!({ "fresh": true }) } else { Value::Null })
         } else {
             self.written += 1;
             if has_records(&key) {

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Value};
 use serde_json::json;
 
 use crate::Field;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The kafka workload, with the messages of Maelstrom: each key is a log, and a message has an offset in it.
@@ -71,8 +72,8 @@ pub(crate) struct Consumer {
 
 pub(crate) type Offsets = BTreeMap<String, u64>;
 
-/// How many logs are in use at a time.
-const ACTIVE_KEYS: usize = 4;
+/// A `poll` counts as a read.
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(40, (30, 80)), 4);
 /// The most keys that a consumer polls.
 const MAX_ASSIGNED: usize = 3;
 /// How many logs a consumer polls in one request at the end of a run.
@@ -113,6 +114,7 @@ impl Kafka {
                 reply: r#"{"type":"list_committed_offsets_ok","offsets":{"0":3}}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["kafka", "stats", "availability"],
         make: || Box::new(Kafka::new()),
         values_per_reply: Some(ValuesPerReply::OfKeys(4)),
@@ -123,7 +125,7 @@ impl Kafka {
     /// Creates the workload for one run.
     pub fn new() -> Kafka {
         Kafka {
-            keys: Keys::new(ACTIVE_KEYS),
+            keys: Keys::of(OPTIONS),
             last_sent: 0,
             consumers: BTreeMap::new(),
             sent: Offsets::new(),
@@ -180,22 +182,31 @@ impl Consumer {
     }
 }
 
+/// The logs that a `send` or a `poll` uses.
+fn logs_of(invocation: &Invocation) -> Vec<&str> {
+    let step = &invocation.value[0];
+    let polled = step[2].as_object().into_iter().flat_map(|offsets| offsets.keys().map(String::as_str));
+    step[1].as_str().into_iter().chain(polled).collect()
+}
+
 impl Generator<Invocation> for Kafka {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let thread = context.thread();
         let consumer = self.consumers.entry(thread).or_default();
-        let invocation = match context.rng.random_range(0..20_u8) {
-            kind if kind == 0 || consumer.next.is_empty() => {
+        let invocation = match self.keys.choose(context.rng) {
+            choice if matches!(choice, Choice::Write(..8)) || consumer.next.is_empty() => {
                 let count = context.rng.random_range(1..=MAX_ASSIGNED);
                 let keys: BTreeSet<String> = (0..count).map(|_| self.keys.draw(context.rng)).collect();
                 invocation("assign", json!(keys))
             }
-            1..4 if !consumer.uncommitted.is_empty() => invocation("commit", json!(consumer.uncommitted)),
-            1..12 => {
+            Choice::Write(..33) if !consumer.uncommitted.is_empty() => {
+                invocation("commit", json!(consumer.uncommitted))
+            }
+            Choice::Write(_) => {
                 self.last_sent += 1;
                 invocation("send", json!([["send", self.keys.draw(context.rng), self.last_sent]]))
             }
-            _ => poll(&consumer.next),
+            Choice::Read(_) => poll(&consumer.next),
         };
         Next::Do(thread, invocation)
     }
@@ -286,6 +297,11 @@ impl Workload for Kafka {
                 Ok(json!([["send", value[0][1], [offset, value[0][2]]]]))
             }
         }
+    }
+
+    fn shares_key(&self, one: &Invocation, other: &Invocation) -> bool {
+        let others = logs_of(other);
+        logs_of(one).iter().any(|log| others.contains(log))
     }
 
     fn keys(&mut self) -> Option<&mut Keys> {

@@ -117,8 +117,7 @@ impl<W: KeyedWorkload> Workload for Keyed<W> {
     }
 
     fn write_again(&mut self, write: &Invocation, rng: &mut Rng) -> Option<Invocation> {
-        // Draw from other keys, so that the discarded operations retire no key of the run.
-        let mut keys = Keys::new(1);
+        let mut keys = self.keys.scratch();
         let mut context = GeneratorContext {
             now: Time::ZERO,
             stalls: &rashomon_core::Stalls::NONE,

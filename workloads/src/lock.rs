@@ -1,13 +1,13 @@
 //! Critical sections: read a value, work, write it back.
 
-use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use serde_json::json;
 
 use crate::Field;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, WorkloadInfo, expect_type, list};
 
 /// The lock workload: pieces of work, each under the lock of its key, and reads of what they did.
@@ -21,14 +21,15 @@ pub struct Lock {
     last: u64,
 }
 
-/// How many locks are in use at a time: few, so that clients compete for them.
-const ACTIVE_KEYS: usize = 3;
+/// Reads are rare, since each returns the whole journal.
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(5, (5, 20)), 3);
 
 impl Lock {
     /// The name, the requests and the checkers of this workload.
     pub const INFO: WorkloadInfo = WorkloadInfo {
         name: "lock",
         summary: "work under locks, so that critical sections must not overlap",
+        options: OPTIONS,
         checkers: &["critical-sections", "stats", "availability"],
         notes: "A client's belief that it holds a lock proves nothing, since the client may have been \
                 paused. So this workload checks the resource that the lock protects, which must be part of \
@@ -51,7 +52,7 @@ impl Lock {
                 reply: r#"{"type":"read_ok","value":[[7,4,"read",5],[7,4,"write",6],[7,4,"write",7]]}"#,
             },
         ],
-        make: || Lock::over(Keys::new(ACTIVE_KEYS)),
+        make: || Lock::over(Keys::of(OPTIONS)),
         fields: &[Field::of_client("work")],
         ..WorkloadInfo::DEFAULT
     };
@@ -60,8 +61,7 @@ impl Lock {
 impl KeyedWorkload for Lock {
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = keys.draw(context.rng);
-        // Reads are rare, since each returns the whole journal.
-        let invocation = if context.rng.random_range(0..20_u8) == 0 {
+        let invocation = if keys.choose(context.rng).is_read() {
             Invocation::new("read", key, Value::Null)
         } else {
             self.last += 1;

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, NodeId, Op, Time, Value};
 use serde_json::json;
 
 use crate::Field;
+use crate::options;
 use crate::workload::{Request, RequestExample, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of lock services: a client acquires a lock, holds it for a moment, and releases it.
@@ -62,11 +63,9 @@ const HELD_ONE_IN: u32 = 2;
 /// One in this many clients that choose a lock which is taken sends a foreign release.
 const FOREIGN_ONE_IN: u32 = 5;
 
-/// How many locks are in use at a time: few, so that clients compete for them.
-const ACTIVE_KEYS: usize = 3;
-/// The number of operations on a lock before a new lock replaces it. Histories must be short, because
-/// checking fencing tokens needs a search.
-const MAX_OPS: u64 = 60;
+/// Locks are few, so that clients compete for them. Their histories must be short, because checking fencing
+/// tokens needs a search.
+const OPTIONS: &[WorkloadOption] = &options::of_keys(3, 60);
 
 impl Mutex {
     /// Locks without fencing tokens.
@@ -91,6 +90,7 @@ impl Mutex {
                 reply: r#"{"type":"release_ok"}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["linearizable-mutex", "free-locks", "stats", "availability"],
         make: || Box::new(Mutex::new(false)),
         fields: &[Field::of_client("owner")],
@@ -119,7 +119,7 @@ impl Mutex {
     };
 
     fn new(has_tokens: bool) -> Mutex {
-        let keys = Keys::with_limits(ACTIVE_KEYS, MAX_OPS, Keys::MAX_INFOS);
+        let keys = Keys::of(OPTIONS);
         Mutex {
             keys,
             last_owner: 0,
@@ -330,7 +330,7 @@ mod tests {
         for _ in 1..Keys::MAX_INFOS {
             mutex.update(3, &op(Kind::Fail, &acquire, acquire.value.clone()));
         }
-        assert_eq!(mutex.keys.all().len(), ACTIVE_KEYS + 1, "the lock seems to stay taken");
+        assert_eq!(mutex.keys.all().len(), 3 + 1, "the lock seems to stay taken");
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Queues: put unique elements in, and take them out.
 
-use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workloads of queues. They differ in what they expect of the order, and of elements that come out
@@ -21,11 +21,9 @@ pub struct Queue {
     last_enqueued: i64,
 }
 
-/// How many queues are in use at a time.
-const ACTIVE_KEYS: usize = 3;
-/// The number of operations on a queue before a new queue replaces it. Histories must be short, because the
-/// order is hard to check if some dequeues found the queue empty and others got no reply.
-const MAX_OPS: u64 = 60;
+/// A `dequeue` counts as a read. Histories must be short, because the order is hard to check if some dequeues
+/// found the queue empty and others got no reply.
+const OPTIONS: &[WorkloadOption] = &options::with_lifetime(Reads.of(50, (50, 80)), 3, 60);
 /// The number of operations with an unknown outcome after which a new queue replaces a queue.
 const MAX_INFOS: u64 = 3;
 
@@ -50,6 +48,7 @@ impl Queue {
                 reply: r#"{"type":"dequeue_ok","value":7}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["total-queue", "unordered-queue", "stats", "availability"],
         make: || Box::new(Queue::new()),
         values_per_reply: Some(ValuesPerReply::Fixed(1)),
@@ -80,7 +79,7 @@ impl Queue {
 
     /// Creates the workload for one run.
     pub fn new() -> Queue {
-        Queue { keys: Keys::with_limits(ACTIVE_KEYS, MAX_OPS, MAX_INFOS), last_enqueued: 0 }
+        Queue { keys: Keys::of(OPTIONS).with_max_infos(MAX_INFOS), last_enqueued: 0 }
     }
 }
 
@@ -97,7 +96,7 @@ fn dequeue(key: &str) -> Invocation {
 impl Generator<Invocation> for Queue {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = self.keys.draw(context.rng);
-        let invocation = if context.rng.random_range(0..2_u8) == 0 {
+        let invocation = if self.keys.choose(context.rng).is_read() {
             dequeue(&key)
         } else {
             self.last_enqueued += 1;
@@ -167,7 +166,7 @@ mod tests {
     fn a_queue_is_emptied_at_the_end() {
         let queue = Queue::new();
         let reads = queue.final_reads();
-        assert_eq!(reads.len(), ACTIVE_KEYS);
+        assert_eq!(reads.len(), 3);
         let after = |kind, value: Value| {
             let op = Op {
                 index: 0,

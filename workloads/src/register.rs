@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 
 use crate::Field;
 use crate::latest::LatestWrites;
 use crate::numbers::Numbers;
+use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
@@ -36,8 +36,9 @@ pub struct Register {
     has_integer_keys: bool,
 }
 
-/// How many keys are in use at a time.
-const ACTIVE_KEYS: usize = 5;
+const READS: WorkloadOption = Reads.of(50, (10, 90));
+const MANY_KEYS: &[WorkloadOption] = &options::keyed(READS, 200);
+const OPTIONS: &[WorkloadOption] = &options::keyed(READS, 5);
 /// One in this many `cas` operations of a program has to fail.
 const FAILING_CAS_ONE_IN: u64 = 4;
 
@@ -69,6 +70,7 @@ impl Register {
                 reply: r#"{"type":"cas_ok"}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["linearizable-register", "stats", "availability"],
         make: || Box::new(Register::new()),
         implies: &["read-write", "write-once"],
@@ -110,7 +112,8 @@ impl Register {
         name: "many-registers",
         summary: "read and write 200 registers, so that a value must last for a long time",
         notes: "The rules are those of `read-write`.",
-        make: || Box::new(Register { keys: Keys::new(200), has_cas: false, ..Register::new() }),
+        options: MANY_KEYS,
+        make: || Box::new(Register { keys: Keys::of(MANY_KEYS), has_cas: false, ..Register::new() }),
         ..Register::READ_WRITE
     };
 
@@ -134,7 +137,7 @@ impl Register {
     /// Creates the workload for one run.
     pub fn new() -> Register {
         Register {
-            keys: Keys::new(ACTIVE_KEYS),
+            keys: Keys::of(OPTIONS),
             seen: BTreeMap::new(),
             numbers: Numbers::default(),
             guard: None,
@@ -197,9 +200,9 @@ impl Default for Register {
 impl Generator<Invocation> for Register {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let mut key = self.keys.draw(context.rng);
-        let (choice, mut may_cas) = (context.rng.random_range(0..10_u8), self.has_cas);
+        let (choice, mut may_cas) = (self.keys.choose(context.rng), self.has_cas);
         if let Some(guard) = &mut self.guard {
-            if choice < 5 {
+            if choice.is_read() {
                 key = guard.key_to_read(key, &self.keys, context.rng);
             } else if let Some(new) = guard.key_to_write(&key, &self.keys, context.rng) {
                 (key, may_cas) = (new, false);
@@ -207,13 +210,13 @@ impl Generator<Invocation> for Register {
         }
         let old = self.seen.get(&key).and_then(Value::as_i64);
         let invocation = match choice {
-            0..5 => Invocation::new("read", key, Value::Null),
-            8.. if may_cas => {
+            Choice::Read(_) => Invocation::new("read", key, Value::Null),
+            Choice::Write(60..) if may_cas => {
                 let to = self.numbers.draw_after(old, context.rng);
                 let from = old.map(|old| if self.must_cas_fail() { to + 1 } else { old });
                 Invocation::new("cas", key, vec![Value::from(from), to.into()])
             }
-            _ => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
+            Choice::Write(_) => Invocation::new("write", key, self.numbers.draw_after(old, context.rng)),
         };
         Next::Do(context.thread(), invocation)
     }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{Choice, Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Phase, Rng, Value};
 
 use crate::Field;
 use crate::Set;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
 /// The workload `or-set`: every element is added once, and most are removed once, after their add was
@@ -27,8 +28,7 @@ pub struct RemovalSet {
     present: BTreeMap<String, Vec<Value>>,
 }
 
-/// How many sets are in use at a time.
-const ACTIVE_KEYS: usize = 3;
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(20, (10, 80)), 3);
 /// An element that is never added.
 const MISSING: i64 = 0;
 
@@ -57,9 +57,10 @@ impl RemovalSet {
                 reply: r#"{"type":"read_set_ok","value":[5,7]}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["or-set", "stats", "availability"],
         make: || {
-            let (keys, present) = (Keys::new(ACTIVE_KEYS), BTreeMap::new());
+            let (keys, present) = (Keys::of(OPTIONS), BTreeMap::new());
             Box::new(RemovalSet { keys, set: Set::default(), last_added: 0, present })
         },
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
@@ -76,14 +77,14 @@ impl Generator<Invocation> for RemovalSet {
             self.present.retain(|key, _| self.keys.is_active(key));
         }
         let present = self.present.entry(key.clone()).or_default();
-        let invocation = match context.rng.random_range(0..5_u8) {
-            0 => Invocation::new("read", key, Value::Null),
-            1 if context.rng.random_ratio(1, 8) => Invocation::new("remove", key, MISSING),
-            1 | 2 if !present.is_empty() => {
+        let invocation = match self.keys.choose(context.rng) {
+            Choice::Read(_) => Invocation::new("read", key, Value::Null),
+            Choice::Write(..25) if context.rng.random_ratio(1, 8) => Invocation::new("remove", key, MISSING),
+            Choice::Write(..50) if !present.is_empty() => {
                 let element = present.swap_remove(context.rng.random_range(0..present.len()));
                 Invocation::new("remove", key, element)
             }
-            _ => {
+            Choice::Write(_) => {
                 self.last_added += 1;
                 Invocation::new("add", key, self.last_added)
             }

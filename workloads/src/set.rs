@@ -1,12 +1,12 @@
 //! Sets: add unique elements, read the whole set back.
 
-use rand::RngExt;
 use rashomon_core::Value;
-use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::{GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 
 use crate::Field;
 use crate::keyed::KeyedWorkload;
+use crate::options::{self, Reads};
 use crate::workload::{Request, RequestExample, ValuesPerReply, WorkloadInfo, expect_type, list};
 
 /// The set workload: an acknowledged element must be in every later read.
@@ -18,8 +18,7 @@ pub struct Set {
     last_added: i64,
 }
 
-/// How many sets are in use at a time.
-const ACTIVE_KEYS: usize = 2;
+const OPTIONS: &[WorkloadOption] = &options::keyed(Reads.of(25, (5, 80)), 2);
 
 impl Set {
     /// The name, the requests and the checkers of this workload.
@@ -40,8 +39,9 @@ impl Set {
                 reply: r#"{"type":"read_set_ok","value":[5,7]}"#,
             },
         ],
+        options: OPTIONS,
         checkers: &["set", "stats", "availability"],
-        make: || Set::over(Keys::new(ACTIVE_KEYS)),
+        make: || Set::over(Keys::of(OPTIONS)),
         values_per_reply: Some(ValuesPerReply::OfKeys(1)),
         fields: &[Field::unique("element")],
         ..WorkloadInfo::DEFAULT
@@ -53,7 +53,7 @@ impl KeyedWorkload for Set {
 
     fn next(&mut self, keys: &mut Keys, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
         let key = keys.draw(context.rng);
-        let invocation = if context.rng.random_range(0..4_u8) == 0 {
+        let invocation = if keys.choose(context.rng).is_read() {
             Invocation::new("read", key, Value::Null)
         } else {
             self.last_added += 1;

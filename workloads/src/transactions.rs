@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use rand::RngExt;
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next};
+use rashomon_core::generator::MixOption::{ReadOnly, ReadOnlyLength, TransactionLength};
+use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Keys, Next, WorkloadOption};
 use rashomon_core::rpc::Body;
 use rashomon_core::{Kind, Op, Rng, Value};
 use serde_json::json;
 
 use crate::numbers::Numbers;
+use crate::options::{self, Reads};
 use crate::overwrites::{Access, OverwriteGuard};
 use crate::workload::{Request, RequestExample, ValuesPerReply, Workload, WorkloadInfo, expect_type};
 
@@ -29,29 +31,26 @@ pub struct Transactions {
     guard: Option<OverwriteGuard>,
     /// The name of the micro-op that writes.
     write: &'static str,
-    /// Maximum number of reads and writes in one transaction.
-    longest: usize,
     /// The keys and values of the writes that a user has entered in `rashomon shell`.
     typed: BTreeSet<(u64, i64)>,
 }
 
-/// How much transactions compete for keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Contention {
-    /// How many keys are in use at a time.
-    pub keys: usize,
-    /// How often a key is written on average before a new key replaces it. This limits the size of reads,
-    /// which return all appends to their list.
-    pub writes_per_key: u64,
-    /// Maximum number of reads and writes in one transaction.
-    pub longest: usize,
-}
-
-impl Default for Contention {
-    fn default() -> Contention {
-        Contention { keys: 5, writes_per_key: 50, longest: 4 }
-    }
-}
+/// Each step of a transaction counts as an operation in the life of its key.
+const OPTIONS: &[WorkloadOption] = &{
+    let [arrivals, reads, keys, skew, lifetime, length] =
+        options::with_lifetime(Reads.of(50, (10, 80)), 5, 100);
+    [
+        arrivals,
+        reads,
+        keys,
+        skew,
+        lifetime,
+        length,
+        TransactionLength.of(4, (1, 8)),
+        ReadOnly.of(0, (0, 70)),
+        ReadOnlyLength.of(4, (4, 8)),
+    ]
+};
 
 impl Transactions {
     /// Transactions that append to lists and read them. Each read shows the order of all appends before it.
@@ -71,8 +70,9 @@ impl Transactions {
             request: r#"{"type":"txn","txn":[["r",3,null],["append",3,2]]}"#,
             reply: r#"{"type":"txn_ok","txn":[["r",3,[1]],["append",3,2]]}"#,
         }],
+        options: OPTIONS,
         checkers: &["list-append", "stats", "availability"],
-        make: || Box::new(Transactions::append(Contention::default())),
+        make: || Box::new(Transactions::new("append")),
         values_per_reply: Some(ValuesPerReply::OfKeys(4)),
         ..WorkloadInfo::DEFAULT
     };
@@ -89,33 +89,18 @@ impl Transactions {
             reply: r#"{"type":"txn_ok","txn":[["r",3,1],["w",3,2]]}"#,
         }],
         checkers: &["rw-register", "stats", "availability"],
-        make: || Box::new(Transactions::rw_register(Contention::default())),
+        make: || Box::new(Transactions::new("w")),
         values_per_reply: Some(ValuesPerReply::Fixed(4)),
         ..Transactions::APPEND
     };
 
-    /// The workload `append`.
-    pub fn append(contention: Contention) -> Transactions {
-        Transactions::new("append", contention)
+    fn new(write: &'static str) -> Transactions {
+        let keys = Keys::of(OPTIONS);
+        Transactions { keys, numbers: Numbers::default(), guard: None, write, typed: BTreeSet::new() }
     }
 
-    /// The workload `rw-register`.
-    pub fn rw_register(contention: Contention) -> Transactions {
-        Transactions::new("w", contention)
-    }
-
-    fn new(write: &'static str, contention: Contention) -> Transactions {
-        let Contention { keys, writes_per_key, longest } = contention;
-        // Half of the micro-ops write.
-        let keys = Keys::with_limits(keys, 2 * writes_per_key, Keys::MAX_INFOS);
-        Transactions {
-            keys,
-            numbers: Numbers::default(),
-            guard: None,
-            write,
-            longest,
-            typed: BTreeSet::new(),
-        }
+    fn max_length(&self) -> usize {
+        self.keys.option(TransactionLength) as usize
     }
 
     /// Whether a read may return this value.
@@ -148,10 +133,15 @@ fn transaction(micro_ops: Vec<Value>) -> Invocation {
 
 impl Generator<Invocation> for Transactions {
     fn next(&mut self, context: &mut GeneratorContext<'_>) -> Next<Invocation> {
-        let length = context.rng.random_range(1..=self.longest);
+        let read_only = self.keys.option(ReadOnly) as u32;
+        if read_only > 0 && context.rng.random_ratio(read_only, 100) {
+            let keys = self.keys.draw_distinct(self.keys.option(ReadOnlyLength) as usize, context.rng);
+            return Next::Do(context.thread(), transaction(keys.iter().map(|key| read(key)).collect()));
+        }
+        let length = context.rng.random_range(1..=self.max_length());
         let micro_ops = (0..length).map(|_| {
             let key = self.keys.draw(context.rng);
-            if context.rng.random_range(0..2_u8) == 0 {
+            if self.keys.choose(context.rng).is_read() {
                 return read(&match &mut self.guard {
                     Some(guard) => guard.key_to_read(key, &self.keys, context.rng),
                     None => key,
@@ -234,6 +224,11 @@ impl Workload for Transactions {
         Some(&mut self.keys)
     }
 
+    fn shares_key(&self, one: &Invocation, other: &Invocation) -> bool {
+        let others = micro_ops(&other.value);
+        micro_ops(&one.value).iter().any(|step| others.iter().any(|other| step[1] == other[1]))
+    }
+
     fn read_back(&self, write: &Invocation) -> Option<Invocation> {
         Some(transaction(
             micro_ops(&write.value).iter().map(|micro_op| read(&micro_op[1].to_string())).collect(),
@@ -242,7 +237,10 @@ impl Workload for Transactions {
 
     fn final_reads(&self) -> Vec<Invocation> {
         let reads = |keys: &[String]| transaction(keys.iter().map(|key| read(key)).collect());
-        OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys).chunks(self.longest).map(reads).collect()
+        OverwriteGuard::final_keys(self.guard.as_ref(), &self.keys)
+            .chunks(self.max_length())
+            .map(reads)
+            .collect()
     }
 
     fn adopt(&mut self, _thread: usize, invocation: &mut Invocation) -> Result<(), String> {
@@ -301,10 +299,9 @@ mod tests {
     #[test]
     fn written_values_are_unique_and_keys_retire() {
         for write in ["append", "w"] {
-            let contention = Contention::default();
             let (mut values, mut counts) = (BTreeSet::new(), BTreeMap::new());
             let mut several = 0;
-            for invocation in drawn(&mut Transactions::new(write, contention), 3000) {
+            for invocation in drawn(&mut Transactions::new(write), 3000) {
                 let list = micro_ops(&invocation.value);
                 several += usize::from(list.len() > 1);
                 for micro_op in list {
@@ -317,14 +314,29 @@ mod tests {
                 }
             }
             assert!(several > 2000);
-            assert!(counts.values().all(|count| *count <= 2 * contention.writes_per_key), "{counts:?}");
+            assert!(counts.values().all(|count| *count <= 100), "{counts:?}");
             assert!(counts.len() > 60);
         }
     }
 
     #[test]
+    fn a_mix_can_have_short_writes_and_long_reads() {
+        let mut workload = Transactions::new("append");
+        let mix = json!({"read-only": "60%", "transaction-length": 1, "reads": "5%", "keys": 4});
+        workload.set_mix(serde_json::from_value(mix).unwrap());
+        let all = drawn(&mut workload, 1000);
+        let (long, short): (Vec<_>, Vec<_>) = all.iter().partition(|one| micro_ops(&one.value).len() > 1);
+        assert!((550..650).contains(&long.len()), "{}", long.len());
+        for one in long {
+            let keys: BTreeSet<_> = micro_ops(&one.value).iter().map(|step| step[1].as_u64()).collect();
+            assert!(workload.request(one).read_only && keys.len() == 4, "{one:?}");
+        }
+        assert!(short.iter().filter(|one| workload.request(one).read_only).count() < 50);
+    }
+
+    #[test]
     fn unknown_outcomes_retire_the_keys_of_a_transaction() {
-        let mut workload = Transactions::append(Contention::default());
+        let mut workload = Transactions::new("append");
         let info = Op {
             index: 0,
             time: Time::ZERO,
@@ -337,12 +349,12 @@ mod tests {
             node: None,
         };
         (0..Keys::MAX_INFOS).for_each(|_| workload.update(0, &info));
-        assert_eq!(workload.keys.all().len(), Contention::default().keys + 2);
+        assert_eq!(workload.keys.all().len(), 5 + 2);
     }
 
     #[test]
     fn a_reply_answers_every_micro_op() {
-        let lists = Transactions::append(Contention::default());
+        let lists = Transactions::new("append");
         let asked = transaction(vec![read("3"), json!(["append", 3, 2])]);
         let answer = |workload: &Transactions, txn: Value| {
             workload.response(&asked, json!({"type": "txn_ok", "txn": txn}).as_object().unwrap())
@@ -362,14 +374,14 @@ mod tests {
         ] {
             assert!(answer(&lists, wrong.clone()).is_err(), "{wrong}");
         }
-        let registers = Transactions::rw_register(Contention::default());
+        let registers = Transactions::new("w");
         assert!(answer(&registers, json!([["r", 3, 1], ["append", 3, 2]])).is_ok());
         assert!(answer(&registers, json!([["r", 3, [1]], ["append", 3, 2]])).is_err());
     }
 
     #[test]
     fn only_transactions_without_writes_may_be_repeated() {
-        let workload = Transactions::rw_register(Contention::default());
+        let workload = Transactions::new("w");
         assert!(workload.request(&transaction(vec![read("3"), read("4")])).read_only);
         assert!(!workload.request(&transaction(vec![read("3"), json!(["w", 4, 1])])).read_only);
         assert!(workload.final_reads().iter().all(|read| workload.request(read).read_only));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rashomon_core::generator::{Generator, Invocation, Keys};
+use rashomon_core::generator::{Generator, Invocation, Keys, Mix, WorkloadOption};
 use rashomon_core::rpc::Body;
 pub use rashomon_core::rpc::RequestExample;
 use rashomon_core::{Kind, NodeId, Op, ParseError, Rng, Value};
@@ -174,10 +174,23 @@ pub trait Workload: Generator<Invocation> {
         None
     }
 
-    /// The workload's keys, if it replaces them by new ones from time to time. A plan can then change their
-    /// sizes.
+    /// The workload's keys, if it replaces them by new ones from time to time.
     fn keys(&mut self) -> Option<&mut Keys> {
         None
+    }
+
+    /// Gives its [options](WorkloadInfo::options) new values, before the first operation or at any later time.
+    #[doc(hidden)]
+    fn set_mix(&mut self, mix: Mix) {
+        if let Some(keys) = self.keys() {
+            keys.set_mix(mix);
+        }
+    }
+
+    /// Whether two operations use the same key. Operations without keys all use the same object.
+    #[doc(hidden)]
+    fn shares_key(&self, one: &Invocation, other: &Invocation) -> bool {
+        one.key == other.key
     }
 
     /// Called before the first operation if the system may have the data of earlier runs. No run has used the
@@ -231,6 +244,9 @@ pub struct WorkloadInfo {
     /// from the examples in `requests`.
     #[doc(hidden)]
     pub fields: &'static [Field],
+    /// What a plan can set and a run can vary. The workload gets the values through [`Workload::set_mix`].
+    #[doc(hidden)]
+    pub options: &'static [WorkloadOption],
     /// The names of the checkers for its histories.
     pub checkers: &'static [&'static str],
     /// Makes a workload for one run.
@@ -258,8 +274,8 @@ pub enum ValuesPerReply {
 }
 
 impl WorkloadInfo {
-    /// The default properties. A workload must set all fields from `name` to `make`, except for `notes` and
-    /// `fields`.
+    /// The default properties. A workload must set all fields from `name` to `make`, except for `notes`,
+    /// `fields` and `options`.
     pub const DEFAULT: WorkloadInfo = WorkloadInfo {
         name: "",
         summary: "",
@@ -267,6 +283,7 @@ impl WorkloadInfo {
         ops: &[],
         requests: &[],
         fields: &[],
+        options: &[WorkloadOption::PACED],
         checkers: &[],
         make: || panic!("the workload does not set `make`"),
         allows_failover: true,
@@ -361,6 +378,7 @@ pub(crate) fn list(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_core::generator::MixOption;
     use std::fmt::Write as _;
 
     use rashomon_core::Time;
@@ -495,6 +513,42 @@ mod tests {
         }
     }
 
+    /// The section on options: their meanings, and the defaults of the workloads that have several.
+    fn options() -> String {
+        let mut text = String::from(
+            "\n## Options\n\n\
+             Set an option with `--set workload.reads=90%`, or in `workload-options` of a plan or of a system \
+             file's `[defaults]`. Runs [vary the others](mixes.md). `rashomon list workloads` shows all \
+             defaults, and the ranges in which they vary.\n\n\
+             | option | meaning | values | in `append` |\n|---|---|---|---|\n",
+        );
+        for one in Transactions::APPEND.options {
+            let (name, summary, allowed) = (one.option.name(), one.option.summary(), one.option.allowed());
+            writeln!(text, "| `{name}` | {summary} | {allowed} | {} |", one.describe()).unwrap();
+        }
+        assert_eq!(Transactions::APPEND.options.len(), MixOption::ALL.len(), "the table has all options");
+        text += "\nEvery workload has `arrivals`. Only transactions have the last three options.\n\n\
+                 | workloads | `reads` | `keys` | `key-lifetime` |\n|---|---|---|---|\n";
+        let mut rows: Vec<(Vec<String>, String)> = Vec::new();
+        for info in all().iter().filter(|info| info.options.len() > 1) {
+            let cells = [MixOption::Reads, MixOption::Keys, MixOption::KeyLifetime].map(|option| {
+                Mix::defaults(info.options)
+                    .get(option)
+                    .map(|default| option.text(default))
+                    .unwrap_or_default()
+            });
+            let (name, cells) = (format!("`{}`", info.name), cells.join(" | "));
+            match rows.iter_mut().find(|(_, other)| *other == cells) {
+                Some((names, _)) => names.push(name),
+                None => rows.push((vec![name], cells)),
+            }
+        }
+        for (names, cells) in rows {
+            writeln!(text, "| {} | {cells} |", names.join(", ")).unwrap();
+        }
+        text
+    }
+
     /// `docs/reference/workloads.md`, made from the list of workloads.
     fn page() -> String {
         let mut page = String::from(
@@ -519,6 +573,7 @@ mod tests {
              effect |\n\
              | 0, 13, any other | the request may have taken effect, or may still do so |\n",
         );
+        page += &options();
         for info in all() {
             let checkers: Vec<String> = info.checkers.iter().map(|name| format!("`{name}`")).collect();
             let (name, summary, checkers) = (info.name, info.summary, checkers.join(", "));

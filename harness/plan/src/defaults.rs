@@ -1,12 +1,12 @@
 //! Applies the `[defaults]` of a system file to a plan, and refuses plans that the described program cannot
 //! run.
 
-use rashomon_core::{Disruption, FabricKind, FaultKind, Value};
+use rashomon_core::{Disruption, FabricKind, FaultKind, Map, Value};
 use rashomon_system_file::{PlanDefault, ProgramError};
 use serde_json::json;
 
 use super::schema::WITHOUT_DEFAULT;
-use super::{Environment, Faults, Nemesis, PlanError, PlanFile, overlay, parse_kinds, plain};
+use super::{Environment, Faults, Nemesis, PlanError, PlanFile, mixes, overlay, parse_kinds, plain};
 use crate::System;
 
 impl From<ProgramError> for PlanError {
@@ -45,6 +45,10 @@ pub(super) fn complete(
                 }
                 continue;
             }
+            ("workload-options", Value::Object(options)) => {
+                check_workload_options(options, system).map_err(wrong)?;
+                default.value.clone()
+            }
             (_, value) => value.clone(),
         };
         let field = serde_json::from_str(&json!({ "version": 1, &default.name: value }).to_string());
@@ -80,6 +84,17 @@ pub(super) fn complete(
         }
     }
     Ok(asked)
+}
+
+/// Refuses the default of an option that none of the program's workloads has, or that is out of range.
+fn check_workload_options(options: &Map<String, Value>, system: &System) -> Result<(), String> {
+    for (name, value) in options {
+        let workload = system.workloads.iter().find(|workload| mixes::has_option(system, workload, name));
+        let only = Map::from_iter([(name.clone(), value.clone())]);
+        mixes::parse(&only, system, workload.unwrap_or(&system.workloads[0]))
+            .map_err(|(_, reason)| reason)?;
+    }
+    Ok(())
 }
 
 /// A string or an array of faults, in the form that `--nemesis` takes.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 #[cfg(feature = "live")]
 use humantime::parse_duration;
-use rashomon_core::generator::KeySizes;
 use rashomon_core::{
     DiskKind, Disruption, FabricKind, Fault, FaultId, FaultKind, Map, NodeId, NodeNames, Point, Roles, Value,
 };
@@ -14,7 +13,7 @@ use rashomon_sim::Timing;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
+use super::{AdaptiveOptions, MaxDown, Mixes, Pacing, Random, Timed};
 use crate::Learned;
 
 /// The options of a run, from flags, a plan file or the `[defaults]` of a system file.
@@ -73,13 +72,13 @@ pub struct PlanFile {
     pub stretch: bool,
     /// Operations per second over all clients; 0 is unlimited.
     ///
-    /// Default: 500.
+    /// Default: 500, and for a program also spells without a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
     pub rate: Option<u32>,
     /// The number of concurrent clients.
     ///
-    /// Default: two per node.
+    /// Default: two per node, and at least 10 for a program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(long, short, help_heading = "Workload"))]
     pub concurrency: Option<usize>,
@@ -92,10 +91,14 @@ pub struct PlanFile {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "live", arg(long, conflicts_with = "behaviour", help_heading = "System"))]
     pub black_box: bool,
-    /// The sizes of the workload's keys.
+    /// The options of the workload, such as `reads = "90%"`; see `rashomon list workloads`.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[cfg_attr(feature = "live", arg(skip))]
+    pub workload_options: Map<String, Value>,
+    /// How a test of a program varies the other options of the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", arg(skip))]
-    pub keys: Option<KeySizes>,
+    pub mixes: Option<Mixes>,
     /// What is measured, and its limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "live", command(flatten))]

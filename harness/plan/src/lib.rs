@@ -18,6 +18,7 @@ mod input;
 mod kinds;
 mod machine;
 mod measure;
+mod mixes;
 #[cfg(feature = "live")]
 pub mod portable;
 mod points;
@@ -45,7 +46,7 @@ use std::time::Duration;
 
 pub use random::{AdaptiveOptions, MaxDown, Pacing, Random, Timed};
 use rashomon_checkers::isolation::Level;
-use rashomon_core::generator::KeySizes;
+use rashomon_core::generator::Mix;
 use rashomon_core::{
     DiskKind, FabricKind, FaultKind, FoundIn, Map, NodeId, Roles, RuledOut, Scenario, Seed, Tolerance, Unit,
     Value, unknown_of,
@@ -76,6 +77,7 @@ pub use kinds::{KindList, KindListError, parse_kinds};
 pub(crate) use kinds::{is_applicable, is_possible};
 pub use learned::{Learned, Reaction};
 pub use measure::Measure;
+pub use mixes::{Mixes, RecordedMix};
 pub use points::{LONG_ROUND, is_first_start, is_removal, round_name, takes_crash_point};
 pub use schedule::Schedule;
 #[cfg(feature = "live")]
@@ -219,8 +221,10 @@ pub struct Plan {
     pub concurrency: usize,
     /// See [`PlanFile::both_sides`].
     pub both_sides: bool,
-    /// The sizes of the workload's keys, if they are not the usual ones.
-    pub keys: Option<KeySizes>,
+    /// The options of the workload that the user or the seed has set.
+    pub mix: Mix,
+    /// How a run of a black box varies the other options.
+    pub mixes: Mixes,
     /// What is measured, and its limits.
     pub measure: Option<Measure>,
     /// The seed of all random decisions.
@@ -254,7 +258,12 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
     // These fields are replaced as a whole.
     let nemesis = over.nemesis.take().or(base.nemesis.take());
     let simulation = over.simulation.take().or(base.simulation.take());
-    let keys = over.keys.take().or(base.keys.take());
+    // A stored plan says whether its rate and its clients were defaults. Newer values are not.
+    let mixes = over.mixes.take().or(base.mixes.take().map(|mixes| Mixes {
+        unpaced: mixes.unpaced && over.rate.is_none(),
+        gentle: mixes.gentle && over.concurrency.is_none(),
+        ..mixes
+    }));
     let liveness = over.liveness.or(base.liveness);
     let failover = over.failover.or(base.failover);
 
@@ -267,12 +276,15 @@ fn overlay(mut base: PlanFile, mut over: PlanFile) -> PlanFile {
         }
     }
     let merged = serde_json::from_value(fields).expect("each field comes from a plan");
-    PlanFile { version: 1, keys, simulation, nemesis, liveness, failover, command: None, ..merged }
+    PlanFile { version: 1, mixes, simulation, nemesis, liveness, failover, command: None, ..merged }
 }
 
 /// Fills in the fields that the user has not `asked` for with the values that a seed has chosen randomly
 /// (`drawn`). Random values that conflict with the user's choices are dropped.
 fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Faults) -> PlanFile {
+    drawn.workload.take_if(|workload| {
+        asked.workload_options.keys().any(|name| !mixes::has_option(system, workload, name))
+    });
     if drawn.nemesis.as_ref().and_then(Nemesis::adaptive).is_some() {
         // For the adaptive nemesis, the random values were already chosen to fit the requested plan.
         return overlay(drawn, asked);
@@ -322,7 +334,7 @@ fn onto_drawn(mut drawn: PlanFile, asked: PlanFile, system: &System, faults: &Fa
         drawn = with_liveness(drawn, system);
     }
     let has_sizes = asked.nodes.is_some() || asked.time_limit.is_some() || asked.liveness == Some(true);
-    if is_plain && !has_faults && !has_load && !has_sizes && asked.keys.is_none() {
+    if is_plain && !has_faults && !has_load && !has_sizes && asked.workload_options.is_empty() {
         drawn = crate::draw::with_extremes(drawn, system);
     }
     if let (Some(Nemesis::Random(random)), Some(nodes)) = (&mut drawn.nemesis, asked.nodes.or(drawn.nodes)) {
@@ -398,7 +410,7 @@ impl Plan {
     /// The longest pause between the retries of a client at a program. It is the mean time between two
     /// requests of that client, but at most 250 ms, since the pause counts as latency and as time to recover.
     pub fn retry_interval(&self) -> Duration {
-        let interval = Duration::from_secs(self.concurrency as u64).checked_div(self.rate);
+        let interval = Duration::from_secs(self.usual_concurrency() as u64).checked_div(self.rate);
         interval.unwrap_or_default().min(Duration::from_millis(250))
     }
 
@@ -435,7 +447,7 @@ impl Plan {
             _ => PlanError::of_flags(reason),
         };
         let mut asked = overlay(file.map(|(file, ..)| file).unwrap_or_default(), flags);
-        let needs_keys = asked.keys.is_some();
+        let named_options = asked.workload_options.clone();
         let Some(name) = asked.system.clone() else {
             let names = registry::names().join(", ");
             // The empty token matches the first line of the file.
@@ -464,6 +476,12 @@ impl Plan {
         }
         let has_drawn_faults = base.is_some() && asked.nemesis.is_none() && faults.kinds.is_none();
         let choice = machine::Choice::new(&asked, &system, &faults, base.is_some());
+        let has_rate = asked.rate.is_some();
+        let asked_options = asked.workload_options.clone();
+        // Scripts and measurements assume the default mix.
+        let draws_mix = base.is_some()
+            && asked.measure.is_none()
+            && asked.nemesis.as_ref().is_none_or(|nemesis| nemesis.random().is_some());
         if let Some(base) = base {
             asked = onto_drawn(base, asked, &system, &faults);
         }
@@ -472,15 +490,17 @@ impl Plan {
         let input = asked.input.as_ref().map(|file| Input::read(file, workload, &system)).transpose();
         let isolation = isolation(asked.isolation.as_deref(), &system, workload)
             .map_err(|reason| wrong("\"isolation\"", reason))?;
-        let keys = if asked.keys.is_some() && has_keys(&system, workload) { asked.keys } else { None };
-        if needs_keys && keys.is_none() {
-            return Err(wrong("\"keys\"", format!("the keys of the workload {workload} are fixed")));
-        }
+        // The defaults of a system file, and the values of a seed, may be meant for another workload.
+        asked
+            .workload_options
+            .retain(|name, _| named_options.contains_key(name) || mixes::has_option(&system, workload, name));
+        let mix = mixes::parse(&asked.workload_options, &system, workload)
+            .map_err(|(name, reason)| wrong(&name, reason))?;
         options(&asked.options, &system).map_err(|(name, reason)| wrong(&name, reason))?;
         let nodes = asked.nodes.unwrap_or(system.nodes);
         let roles = check::cluster_size(nodes, &system, faults.environment)
             .map_err(|reason| wrong("\"nodes\"", reason))?;
-        let concurrency = asked.concurrency.unwrap_or_else(|| 2 * usize::from(nodes));
+        let (mixes, concurrency) = Mixes::new(&asked, &system, nodes, has_rate);
         check::concurrency(concurrency).map_err(|reason| wrong("\"concurrency\"", reason))?;
         let mut world = Capabilities::of(&system, faults.environment, choice.fabric, choice.disk);
         world.is_experiment = asked.measure.is_some_and(|measure| measure.experiment);
@@ -498,7 +518,7 @@ impl Plan {
         check::nemesis(&nemesis, &system, nodes, &world).map_err(|(token, reason)| wrong(&token, reason))?;
         let simulation = asked.simulation.unwrap_or_default();
         simulation.timing.validate().map_err(|error| wrong("\"timing\"", error.to_string()))?;
-        let plan = Plan {
+        let mut plan = Plan {
             system: Arc::clone(&system),
             nodes,
             workload: workload.to_owned(),
@@ -509,7 +529,8 @@ impl Plan {
             rate: asked.rate.unwrap_or(DEFAULT_RATE),
             concurrency,
             both_sides: asked.both_sides.unwrap_or(nemesis.adaptive().is_some()),
-            keys,
+            mix,
+            mixes,
             measure: asked.measure,
             seed,
             fabric: choice.fabric,
@@ -524,6 +545,10 @@ impl Plan {
             scenarios: Vec::new(),
             given: Box::new(asked),
         };
+        plan.fit_replies(&asked_options).map_err(|(name, reason)| wrong(&name, reason))?;
+        if draws_mix && !plan.changes_mix() {
+            plan.draw_mix();
+        }
         programs::check_any_fault(&plan)?;
         let scenarios = crate::scenarios::select(&plan)
             .map_err(|(name, reason)| wrong(&format!("\"{name}\""), reason))?;
@@ -589,7 +614,8 @@ impl Plan {
             concurrency: Some(self.concurrency),
             both_sides: Some(self.both_sides).filter(|both| *both || self.nemesis.adaptive().is_some()),
             black_box: self.system.kind.is_reference_as_black_box(),
-            keys: self.keys,
+            workload_options: self.mix.into(),
+            mixes: Some(self.mixes.clone()).filter(|mixes| *mixes != Mixes::default()),
             measure: self.measure,
             seed: Some(self.seed.0),
             // For programs, always store the fabric, since the default depends on the machine.
@@ -644,11 +670,6 @@ fn workload<'a>(asked: Option<&'a str>, system: &'a System) -> Result<&'a str, S
     } else {
         Err(unknown_of("workload", name, &system.name, served))
     }
-}
-
-/// Whether a plan can change the sizes of a workload's keys.
-fn has_keys(system: &System, workload: &str) -> bool {
-    system.workload(workload).is_some_and(|info| (info.make)().keys().is_some())
 }
 
 /// The isolation level to check: the plan's, or else the system's.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use rashomon_core::generator::KeySizes;
 use rashomon_core::{DataLoss, FaultKind, NodeId, Roles, Target, TestCommand};
 
 use super::external::{CustomWorkloadInfo, ValueCodec};
@@ -39,11 +38,6 @@ impl Plan {
     /// The encoding of values, if the program has a `value-size` that applies to the workload.
     pub fn value_size(&self) -> Option<&dyn ValueCodec> {
         self.system.kind.external()?.value_codec(&self.workload)
-    }
-
-    /// The sizes of keys, within the limits of the program's `value-size`.
-    pub fn key_sizes(&self) -> Option<KeySizes> {
-        self.system.kind.external().map_or(self.keys, |program| program.key_sizes(&self.workload, self.keys))
     }
 
     /// Whether the system file allows some faults to lose acknowledged writes.

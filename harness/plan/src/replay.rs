@@ -11,7 +11,7 @@ use rashomon_results::{RunFolder, ScheduleEntry, ScheduleEvent};
 
 use crate::{Nemesis, PlanError, PlanFile, RecordedFault, TIME_TOLERANCE, is_first_start};
 
-/// The plan of a run, with the faults that were injected instead of those that were planned.
+/// The plan of a run, with the faults and the mixes that it had instead of those that were planned.
 ///
 /// Against real processes, a seed determines the plan and not the interleaving. Repeating the recorded faults
 /// comes closest to the same run.
@@ -23,13 +23,16 @@ pub fn replay(run: &Path) -> Result<PlanFile, PlanError> {
         .schedule()
         .map_err(|error| wrong(error.to_string()))?
         .ok_or_else(|| wrong("the run has no schedule to replay".to_owned()))?;
+    let verdict = folder.verdict().ok().flatten();
+    if let Some(verdict) = verdict.as_ref().filter(|verdict| !verdict.mixes.is_empty()) {
+        file.mixes = Some(file.mixes.unwrap_or_default().repeating(&verdict.mixes, verdict.totals.start));
+    }
     if matches!(file.nemesis, Some(Nemesis::Recorded(_))) {
         return Ok(file);
     }
     // A plan counts from the moment at which clients begin. The schedule includes the time that the nodes
     // took to start.
-    let (totals, stalls) =
-        folder.verdict().ok().flatten().map(|verdict| (verdict.totals, verdict.stalls)).unzip();
+    let (totals, stalls) = verdict.map(|verdict| (verdict.totals, verdict.stalls)).unzip();
     let stalls = stalls.filter(|_| file.stretch).unwrap_or_default();
     remove_stalls(&mut schedule.entries, &stalls);
     let tested = totals.map(|totals| {

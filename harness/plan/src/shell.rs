@@ -1,14 +1,22 @@
 //! The plan of a shell, whose faults are known only when they are typed.
 
+use rashomon_core::generator::Mix;
 use rashomon_core::{Fault, FaultKind, Point};
 
-use super::{Capabilities, Environment, ExternalProgram, Plan, check};
+use super::{Capabilities, Environment, ExternalProgram, Mixes, Plan, check};
 
 impl Plan {
-    /// Adapts the plan to operations that a user types: removes scenarios, measurements, key sizes and extra
+    /// Adapts the plan to operations that a user types: removes scenarios, measurements, mixes and extra
     /// clients.
     pub fn by_hand(self) -> Plan {
-        Plan { scenarios: Vec::new(), measure: None, keys: None, both_sides: false, ..self }
+        Plan {
+            scenarios: Vec::new(),
+            measure: None,
+            mix: Mix::default(),
+            mixes: Mixes::NONE,
+            both_sides: false,
+            ..self
+        }
     }
 
     fn capabilities(&self, environment: Environment) -> Capabilities {

@@ -376,7 +376,7 @@ fn plans_with_every_key() -> Vec<Value> {
         "learned": {"reactions": {"power-off": {"not-within": "1s"}},
             "points": {"points": [{"point": point, "power-offs": 1}]}}});
     let plan = |nemesis| {
-        json!({"version": 1, "time-limit": "1s", "both-sides": true, "black-box": true, "keys": {"ops": 1},
+        json!({"version": 1, "time-limit": "1s", "both-sides": true, "black-box": true, "workload-options": {"keys": 1},
             "max-down": "minority",
             "fabric": "tun", "disk": "ext4", "options": {"snapshot-every": 1}, "nemesis": nemesis,
             "measure": {"max-outage": "1s", "max-recovery": "1s", "max-p99": "1s"},
@@ -449,4 +449,32 @@ fn errors_in_toml_name_file_line_and_reason() {
         let error = plan.unwrap_err().to_string();
         assert!(error.starts_with(expected), "{error}");
     }
+}
+
+#[test]
+fn a_workload_refuses_an_option_that_it_lacks_and_a_value_out_of_range() {
+    let assemble = |options: &str| {
+        let text = format!("version = 1\nsystem = 'raft'\nworkload = 'set'\n[workload-options]\n{options}");
+        let file = (parse("plan.toml", &text).unwrap(), "plan.toml", text.as_str());
+        Plan::assemble(PlanFile::default(), Some(file), None, Faults::default(), 1)
+    };
+    let plan = assemble("reads = '90%'\nkeys = 1").unwrap();
+    assert_eq!(json!(plan.to_file())["workload-options"], json!({"keys": 1, "reads": "90%"}));
+    for (options, error) in [
+        ("reads = '100%'", "plan.toml:5: `workload.reads` is 100%; it takes 5% to 95%"),
+        ("transaction-length = 2", "plan.toml:5: unknown option `transaction-length` of the workload set"),
+    ] {
+        let text = assemble(options).unwrap_err().to_string();
+        assert!(text.starts_with(error), "{text}");
+    }
+}
+
+#[test]
+fn a_sweep_draws_a_mix_for_some_seeds_but_keeps_what_the_user_has_set() {
+    let flags = r#"{"version": 1, "system": "raft", "workload-options": {"reads": "20%"}}"#;
+    let flags = parse("flags", flags).unwrap();
+    let mixes: Vec<String> =
+        (0..40).map(|seed| draw::plan_of(seed, &flags).unwrap().mix.to_string()).collect();
+    assert!(mixes.iter().all(|mix| mix.contains("reads=20%") && !mix.contains("unpaced")), "{mixes:?}");
+    assert!((10..30).contains(&mixes.iter().filter(|mix| **mix == "reads=20%").count()), "{mixes:?}");
 }

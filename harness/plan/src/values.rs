@@ -1,8 +1,5 @@
-//! Which workloads use the `value-size` of a system file, and how their replies stay within bounds.
+//! Which workloads use the `value-size` of a system file.
 
-use std::num::NonZeroU64;
-
-use rashomon_core::generator::{KeySizes, Keys};
 use rashomon_results::{Note, NoteKind};
 use rashomon_system_file::{Program, ProgramError, ValueSize};
 use rashomon_workloads::ValuesPerReply;
@@ -44,11 +41,8 @@ pub(crate) fn check_value_size(program: &Program) -> Result<(), ProgramError> {
 }
 
 /// The sizes of values, if the program has them and they apply to the workload.
-pub(super) fn value_size<'a>(
-    program: &'a Program,
-    workload: &str,
-) -> Option<(&'a ValueSize, ValuesPerReply)> {
-    Some((&program.value_size.as_ref()?.0, values_per_reply(program, workload)?))
+pub(super) fn value_size<'a>(program: &'a Program, workload: &str) -> Option<&'a ValueSize> {
+    values_per_reply(program, workload).and(Some(&program.value_size.as_ref()?.0))
 }
 
 /// A note if the program's `value-size` is only for its other workloads.
@@ -56,13 +50,4 @@ pub(super) fn unused_value_size(program: &Program, workload: &str) -> Option<Not
     let is_unused = program.value_size.is_some() && value_size(program, workload).is_none();
     let text = format!("`value-size` does not apply to the workload {workload}, so its values are numbers");
     is_unused.then(|| Note::new(NoteKind::NotReached, text))
-}
-
-/// Limits the number of operations per key, so that a key that accumulates large values can still be read in
-/// one reply.
-pub(super) fn key_sizes(program: &Program, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes> {
-    let Some((size, ValuesPerReply::OfKeys(keys))) = value_size(program, workload) else { return asked };
-    let asked = asked.unwrap_or_default();
-    let ops = asked.ops.map_or(Keys::MAX_OPS, u64::from).min(size.max_per_reply() / keys);
-    Some(KeySizes { ops: NonZeroU64::new(ops), ..asked })
 }

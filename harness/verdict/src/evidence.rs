@@ -36,6 +36,7 @@ pub(crate) fn with_findings(
         silent: &record.silent,
         recovery_checks: &record.recovery_checks,
         recoveries: &record.recoveries,
+        mixes: &record.mixes,
         history: &run.history,
         names: &rules.names,
         roles,

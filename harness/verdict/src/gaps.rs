@@ -15,6 +15,9 @@ const MIN_EXECUTED: u64 = 20;
 /// time.
 const MIN_SERVED: u64 = 10;
 const FEW_OPERATIONS: u64 = 20;
+/// With fewer requests that overlapped on a key, a run would miss a race that one overlap in ten exposes more
+/// than a tenth of the time.
+const FEW_OVERLAPS: u64 = 20;
 
 /// Marks the faults that could have no effect, and returns a problem for each way in which too little
 /// happened.
@@ -25,6 +28,7 @@ pub(super) fn report(record: &mut Record, rules: &Rules) -> Vec<Problem> {
     }
     let baseline = report_baseline(record);
     let stale_answers = report_stale_answers(record);
+    note_few_races(record);
     if guarantees.is_black_box {
         mark_idle_faults(record);
     }
@@ -92,6 +96,16 @@ fn report_stale_answers(record: &Record) -> Option<Problem> {
          before, with no fault since. If replicas or caches may lag for longer, raise `settle`"
     );
     (errors > 0).then(|| Problem::new(Cause::Inconclusive, text))
+}
+
+/// Says if hardly any requests had the chance to race. The run is not vacuous, since it still tests much else.
+fn note_few_races(record: &mut Record) {
+    if record.totals.overlap.is_none_or(|overlap| overlap.overlapping >= FEW_OVERLAPS) {
+        return;
+    }
+    let text = "hardly any requests overlapped, so this run shows little about races. Raise the \
+                --concurrency or the --rate, or use --set workload.arrivals=bursts";
+    record.notes.push(Note::new(NoteKind::FewRaces, text.to_owned()));
 }
 
 /// A person chooses the faults and the pace, so a shell only needs one request that succeeded. A fault

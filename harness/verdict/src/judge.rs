@@ -156,6 +156,7 @@ pub(crate) fn decide(
         allowed_behaviours: record.allowed_behaviours,
         measurement: record.measurement,
         recoveries: record.recoveries,
+        mixes: record.mixes,
         write_operations: record.write_operations,
         notes: record.notes,
         errors: record.errors.commonest(),

@@ -10,7 +10,8 @@ use rashomon_plan::{Learned, PlannedTime};
 use rashomon_results::measurement::{Measurement, Recovery};
 use rashomon_results::services::Observed;
 use rashomon_results::{
-    Coverage, Ended, ErrorTally, Note, NoteKind, PointCoverage, RunInfo, SeenBehaviour, Totals, UntestedFault,
+    Coverage, Ended, ErrorTally, MixSpan, Note, NoteKind, PointCoverage, RunInfo, SeenBehaviour, Totals,
+    UntestedFault,
 };
 use serde::{Deserialize, Serialize};
 
@@ -215,6 +216,9 @@ pub struct Record {
     pub measurement: Option<Box<Measurement>>,
     /// When the system recovered from each fault.
     pub recoveries: Vec<Recovery>,
+    /// The mixes that the run has drawn or repeated.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mixes: Vec<MixSpan>,
     /// The trials of a program.
     pub trials: Vec<TrialSpan>,
     /// The names of the trials that were still planned at the end.

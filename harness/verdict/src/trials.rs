@@ -174,7 +174,14 @@ mod tests {
                 refused: 0,
             };
             let suspects = suspects.iter().copied().map(FaultId).collect();
-            let blame = Some(Blame { from, until, suspects, is_guess: false, held: Vec::new() });
+            let blame = Some(Blame {
+                from,
+                until,
+                suspects,
+                is_guess: false,
+                held: Vec::new(),
+                mix: rashomon_core::generator::Mix::default(),
+            });
             trial.is_blamed(&[4, 5, 6, 7].map(FaultId), &RunFinding { blame, ..RunFinding::default() })
         };
         assert!(!fails(false, &[1, 2]), "the trial was only running when an older loss showed");

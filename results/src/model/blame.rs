@@ -1,6 +1,7 @@
 //! When an anomaly arose, and which faults may have caused it. The verdict on a program stores this, so that
 //! all output names the same faults and times.
 
+use rashomon_core::generator::Mix;
 use rashomon_core::{Anomaly, FaultId, HeldCall, Time};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,9 @@ pub struct Blame {
     /// The calls that `preempt` held in the window or just before it, nearest to its end first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldCall>,
+    /// The mix that the run had drawn when the window began, or else when it ended. Empty for the plan's own.
+    #[serde(default, skip_serializing_if = "Mix::is_empty")]
+    pub mix: Mix,
 }
 
 impl Blame {

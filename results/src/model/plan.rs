@@ -87,6 +87,7 @@ impl<'a> PlanView<'a> {
             ("system", self.system()),
             ("nodes", self.text("nodes")),
             ("workload", self.workload()),
+            ("workload options", self.text("workload-options")),
             ("nemesis", self.nemesis()),
             ("time limit", self.text("time-limit")),
             ("rate", self.rate()),

@@ -553,6 +553,7 @@ fn the_drawing_and_the_link_to_the_logs_follow_the_blame() {
     let mut anomaly =
         serde_json::from_value(json!({"name": "lost", "because": "", "events": [0, 1]})).unwrap();
     Blame {
+        mix: rashomon_core::generator::Mix::default(),
         from: second(7),
         until: second(8),
         suspects: vec![FaultId(7)],

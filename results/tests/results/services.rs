@@ -75,6 +75,7 @@ fn red() -> RunVerdict {
     verdict.trials.iter_mut().find(|trial| trial.command.is_some()).unwrap().faults = vec![FaultId(1)];
     verdict.findings.push(RunFinding {
         blame: Some(Blame {
+            mix: rashomon_core::generator::Mix::default(),
             from: Time(1),
             until: Time(2),
             suspects: vec![FaultId(1)],

@@ -16,9 +16,10 @@ pub(crate) struct PlanArguments {
     #[command(flatten)]
     #[serde(flatten)]
     pub(crate) fields: PlanFile,
-    /// Change an option or a setting of the system.
+    /// Change an option of the system, or of the workload: `workload.reads=90%`.
     ///
-    /// See `rashomon list systems NAME`, or the `[settings]` of a system file. May be given more than once.
+    /// See `rashomon list systems NAME`, `rashomon list workloads`, or the `[settings]` of a system file. May
+    /// be given more than once.
     #[arg(long, value_name = "NAME=VALUE", help_heading = "System")]
     pub(crate) set: Vec<String>,
     /// Faults, such as kill,pause or all,-clock; see `rashomon list faults`.

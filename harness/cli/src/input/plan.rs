@@ -58,7 +58,9 @@ impl PlanRequest {
         for text in &arguments.set {
             let (name, value) =
                 text.split_once('=').ok_or_else(|| wrong("--set", format!("`{text}` is not NAME=VALUE")))?;
-            if is_program {
+            if let Some(option) = name.strip_prefix("workload.") {
+                flags.workload_options.insert(option.to_owned(), value.into());
+            } else if is_program {
                 flags.settings.insert(name.to_owned(), value.to_owned());
             } else {
                 flags

@@ -4,24 +4,24 @@
 //! operations, or of `info` operations, which bounds what a checker must search.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU64;
 
 use rand::RngExt;
-use serde::{Deserialize, Serialize};
+use rand::seq::SliceRandom;
 
+use super::{Choice, Mix, MixOption, WorkloadOption};
 use crate::Rng;
 
-/// Chooses the key of each op from a fixed number of active keys.
+/// Chooses the key of each op from a number of active keys.
 ///
 /// A key retires after a number of ops, or of ops with unknown outcome, and a new key replaces it. This
 /// limits the work of checkers, whatever the faults do.
 #[derive(Debug)]
 pub struct Keys {
+    /// The current values of the workload's options.
+    mix: Mix,
+    /// The keys that have not retired. The mix says how many of them are in use.
     active: Vec<Key>,
-    max_ops: u64,
     max_infos: u64,
-    /// Minimum name length. Shorter names are padded with leading zeros.
-    length: usize,
     /// The number of the first key.
     first: u64,
     /// The position of each active key in `active`.
@@ -32,19 +32,6 @@ pub struct Keys {
     all: Vec<String>,
     /// Whether `all` contains keys that the user has typed in `rashomon shell`.
     has_adopted: bool,
-}
-
-/// A plan's overrides for the keys of its workload.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields)]
-pub struct KeySizes {
-    /// The number of ops after which a key retires.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ops: Option<NonZeroU64>,
-    /// The number of digits in the name of a key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub length: Option<u16>,
 }
 
 /// Maximum number of keys that are remembered after they have retired.
@@ -71,20 +58,55 @@ impl Keys {
     /// Creates `active` keys. Each retires after `max_ops` ops or `max_infos` ops with unknown outcome.
     pub fn with_limits(active: usize, max_ops: u64, max_infos: u64) -> Keys {
         assert!(active > 0 && max_ops > 0 && max_infos > 0, "the limits must be positive");
-        Keys::of_length(active, max_ops, max_infos, 0, 0)
+        let mix = Mix::default().with(MixOption::Keys, active as u64).with(MixOption::KeyLifetime, max_ops);
+        Keys::starting_at(0, mix, max_infos)
     }
 
-    /// Resets the keys with new sizes.
+    /// Creates the keys of a workload with these options, which include `keys` and `key-lifetime`.
     #[doc(hidden)]
-    pub fn resize(&mut self, KeySizes { ops, length }: KeySizes) {
-        let (max_ops, length) = (ops.map_or(self.max_ops, u64::from), length.map_or(0, usize::from));
-        *self = Keys::of_length(self.active.len(), max_ops, self.max_infos, length, self.first);
+    pub fn of(options: &[WorkloadOption]) -> Keys {
+        Keys::starting_at(0, Mix::defaults(options), Keys::MAX_INFOS)
+    }
+
+    /// Lets each key retire after `max_infos` ops with unknown outcome.
+    #[doc(hidden)]
+    pub fn with_max_infos(self, max_infos: u64) -> Keys {
+        Keys { max_infos, ..self }
+    }
+
+    /// Changes the values of some options. The keys that are no longer in use come back with a later mix.
+    /// The length of names can change only before the first op.
+    #[doc(hidden)]
+    pub fn set_mix(&mut self, mix: Mix) {
+        self.mix = mix.over(self.mix);
+        if self.created == self.active.len() as u64 && self.active.iter().all(|key| key.ops == 0) {
+            self.start_at(self.first);
+        }
+        self.fill();
+    }
+
+    /// The current value of an option, or 0 if the workload lacks it.
+    #[doc(hidden)]
+    pub fn option(&self, option: MixOption) -> u64 {
+        self.mix.get(option).unwrap_or(0)
+    }
+
+    /// Decides whether the next op reads or writes.
+    #[doc(hidden)]
+    pub fn choose(&self, rng: &mut Rng) -> Choice {
+        Choice::draw(self.option(MixOption::Reads), rng)
     }
 
     /// Resets the keys, so that their numbers begin at `first`.
     #[doc(hidden)]
     pub fn start_at(&mut self, first: u64) {
-        *self = Keys::of_length(self.active.len(), self.max_ops, self.max_infos, self.length, first);
+        *self = Keys::starting_at(first, self.mix, self.max_infos);
+    }
+
+    /// New keys with the same options. Ops that are drawn from them retire none of these keys.
+    #[doc(hidden)]
+    pub fn scratch(&self) -> Keys {
+        Keys::starting_at(0, self.mix.with(MixOption::Keys, 1), self.max_infos)
     }
 
     /// The number of the first key.
@@ -93,29 +115,35 @@ impl Keys {
         self.first
     }
 
-    fn of_length(active: usize, max_ops: u64, max_infos: u64, length: usize, first: u64) -> Keys {
-        let (active_keys, positions, all) = (Vec::new(), BTreeMap::new(), Vec::new());
-        let (created, has_adopted) = (0, false);
+    fn starting_at(first: u64, mix: Mix, max_infos: u64) -> Keys {
         let mut keys = Keys {
-            active: active_keys,
-            max_ops,
+            mix,
+            active: Vec::new(),
             max_infos,
-            length,
             first,
-            positions,
-            created,
-            all,
-            has_adopted,
+            positions: BTreeMap::new(),
+            created: 0,
+            all: Vec::new(),
+            has_adopted: false,
         };
-        for position in 0..active {
-            let key = keys.create(position);
-            keys.active.push(key);
-        }
+        keys.fill();
         keys
     }
 
+    fn in_use(&self) -> usize {
+        self.option(MixOption::Keys) as usize
+    }
+
+    /// Creates the keys that the mix needs.
+    fn fill(&mut self) {
+        for position in self.active.len()..self.in_use() {
+            let key = self.create(position);
+            self.active.push(key);
+        }
+    }
+
     fn create(&mut self, position: usize) -> Key {
-        let name = format!("{:01$}", self.first + self.created, self.length);
+        let name = format!("{:01$}", self.first + self.created, self.option(MixOption::KeyLength) as usize);
         self.created += 1;
         self.positions.insert(name.clone(), position);
         if self.all.len() as u64 == MAX_REMEMBERED {
@@ -136,8 +164,22 @@ impl Keys {
 
     /// A random active key for one more op.
     pub fn draw(&mut self, rng: &mut Rng) -> String {
-        let position = rng.random_range(0..self.active.len());
-        if self.active[position].ops >= self.max_ops {
+        let skew = self.option(MixOption::Skew) as u32;
+        let is_hot = skew > 0 && rng.random_ratio(skew, 100);
+        let position = if is_hot { 0 } else { rng.random_range(0..self.in_use()) };
+        self.take(position)
+    }
+
+    /// Up to `count` different keys in random order, each for one more op.
+    #[doc(hidden)]
+    pub fn draw_distinct(&mut self, count: usize, rng: &mut Rng) -> Vec<String> {
+        let mut positions: Vec<usize> = (0..self.in_use()).collect();
+        let (chosen, _) = positions.partial_shuffle(rng, count);
+        chosen.iter().map(|position| self.take(*position)).collect()
+    }
+
+    fn take(&mut self, position: usize) -> String {
+        if self.active[position].ops >= self.option(MixOption::KeyLifetime) {
             self.retire(position);
         }
         let key = &mut self.active[position];

@@ -5,6 +5,7 @@
 
 mod combinators;
 mod keys;
+mod mix;
 #[cfg(test)]
 mod tests;
 
@@ -16,7 +17,9 @@ use serde_json::Value;
 use crate::{NodeId, Op, Rng, Stalls, Time};
 
 pub use combinators::Stagger;
-pub use keys::{KeySizes, Keys};
+pub use keys::Keys;
+#[doc(hidden)]
+pub use mix::{Arrivals, Choice, Mix, MixOption, WorkloadOption};
 
 /// The result of polling a generator.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::*;
@@ -74,7 +75,7 @@ fn of_very_many_keys_the_latest_and_a_sample_are_remembered() {
 #[test]
 fn keys_can_have_other_sizes() {
     let (mut keys, mut rng) = (Keys::new(1), Seed(1).rng());
-    keys.resize(KeySizes { ops: std::num::NonZeroU64::new(2), length: Some(3) });
+    keys.set_mix(Mix::default().with(MixOption::KeyLifetime, 2).with(MixOption::KeyLength, 3));
     assert_eq!([(); 3].map(|()| keys.draw(&mut rng)), ["000", "000", "001"]);
     assert_eq!(keys.all(), ["000", "001"]);
     keys.start_at(5000);
@@ -93,4 +94,52 @@ fn keys_retire_after_their_ops_or_infos() {
     keys.info("2");
     assert_eq!(keys.draw(&mut rng), "3", "two unknown outcomes retire a key");
     assert_eq!(keys.all(), ["0", "1", "2", "3"]);
+}
+
+#[test]
+fn bursts_keep_the_mean_rate() {
+    // The mean interval in ms, and the size of a burst of four threads.
+    for (mean, size) in [(2, 8), (50, 5), (1000, 2)] {
+        let mut generator = Endless.stagger(Duration::from_millis(mean));
+        generator.set_arrivals(Arrivals::Bursts);
+        let mut sizes = Vec::new();
+        for now in 0..20_000 {
+            let at_once = (0..100).take_while(|_| matches!(next_at(&mut generator, now, ALL), Next::Do(..)));
+            sizes.extend(Some(at_once.count() as u64).filter(|count| *count > 0));
+        }
+        assert_eq!(sizes, vec![size; (20_000 / mean / size) as usize]);
+    }
+}
+
+#[test]
+fn a_new_mix_keeps_the_keys_that_exist() {
+    let (mut keys, mut rng) = (Keys::new(3), Seed(1).rng());
+    let mut drawn =
+        |keys: &mut Keys| (0..50).map(|_| keys.draw(&mut rng)).collect::<BTreeSet<String>>().len();
+    assert_eq!(drawn(&mut keys), 3);
+    keys.set_mix(Mix::default().with(MixOption::Keys, 1));
+    assert_eq!(drawn(&mut keys), 1);
+    keys.set_mix(Mix::default().with(MixOption::Keys, 4));
+    assert_eq!(drawn(&mut keys), 4);
+    keys.set_mix(Mix::default().with(MixOption::Skew, 100));
+    assert_eq!(drawn(&mut keys), 1);
+    assert_eq!(keys.all(), ["0", "1", "2", "3"]);
+    assert_eq!(keys.draw_distinct(9, &mut rng).into_iter().collect::<BTreeSet<_>>().len(), 4);
+}
+
+#[test]
+fn a_mix_is_read_as_it_is_written() {
+    let read = |text: &str| serde_json::from_str::<Mix>(text).map_err(|error| error.to_string());
+    let mix = read(r#"{"keys": 2, "reads": "90%", "arrivals": "bursts"}"#).unwrap();
+    assert_eq!(mix.to_string(), "arrivals=bursts reads=90% keys=2");
+    assert_eq!(read(&serde_json::json!(mix).to_string()), Ok(mix));
+    for (text, reason) in [
+        (r#"{"reads": "100%"}"#, "it takes 5% to 95%"),
+        (r#"{"reads": 0.9}"#, "it takes 5% to 95%"),
+        (r#"{"keys": 0}"#, "it takes 1 to 1000"),
+        (r#"{"arrivals": 1}"#, "even, bursts or unpaced"),
+        (r#"{"read": "9%"}"#, "reads"),
+    ] {
+        assert!(read(text).unwrap_err().contains(reason), "{text}");
+    }
 }

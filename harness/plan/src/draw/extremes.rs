@@ -4,12 +4,11 @@
 //! before the longest backoff. Each of these seeds makes one thing large, since all at once would take too
 //! long to simulate.
 
-use std::num::NonZeroU64;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::generator::KeySizes;
+use rashomon_core::generator::{Mix, MixOption};
 use rashomon_core::{Rng, Seed, Unit};
 use rashomon_sim::Config;
 
@@ -17,7 +16,7 @@ use super::{Feature, Profile};
 use crate::{Nemesis, Pacing, PlanFile, System, Timetable};
 
 /// Long enough that a few dozen keys fill a message.
-const KEY_LENGTH: u16 = 200;
+const KEY_LENGTH: u64 = 200;
 
 /// Enlarges one dimension of a random plan, if the profile of its seed asks for that.
 pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
@@ -26,7 +25,10 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
     let profile = Profile::of(seed);
     let Some(extreme) = extremes.into_iter().find(|feature| profile.has(*feature)) else { return drawn };
     let mut rng = Seed(seed).split("extremes").rng();
-    let mut keys = KeySizes { ops: None, length: rng.random_bool(0.5).then_some(KEY_LENGTH) };
+    let mut mix = Mix::default();
+    if rng.random_bool(0.5) {
+        mix = mix.with(MixOption::KeyLength, KEY_LENGTH);
+    }
     match extreme {
         Feature::LongRun => {
             let interval = *[4, 15, 60, 240].choose(&mut rng).expect("there are intervals");
@@ -34,14 +36,14 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
             set_times(&mut drawn, Duration::from_mins(5), Some(Duration::from_secs(interval)));
         }
         Feature::LargeObjects => {
-            keys.ops = NonZeroU64::new(5000);
+            mix = mix.with(MixOption::KeyLifetime, 5000);
             drawn.rate = Some(500);
             drawn.concurrency = Some(10);
         }
         // Each key gets few operations, since no checker could order so many concurrent operations on one
         // key.
         Feature::HighLoad => {
-            keys.ops = NonZeroU64::new(15);
+            mix = mix.with(MixOption::KeyLifetime, 15);
             drawn.rate = Some(2000);
             drawn.concurrency = Some(100);
             set_times(&mut drawn, Duration::from_secs(3), None);
@@ -58,7 +60,7 @@ pub(crate) fn with_extremes(mut drawn: PlanFile, system: &System) -> PlanFile {
         // JSON encoding reveals oversized messages.
         simulation.through_json |= extreme != Feature::LongRun;
     }
-    drawn.keys = Some(keys).filter(|keys| *keys != KeySizes::default());
+    drawn.workload_options = mix.into();
     with_large_counts(drawn, system, &mut rng)
 }
 
@@ -125,7 +127,7 @@ mod tests {
         let plans = plans(&flags("raft"));
         let [long, large, crowd, cluster, ..] = &plans[..] else { panic!() };
         assert_eq!(long.time_limit, Duration::from_mins(5));
-        assert_eq!(large.keys.unwrap().ops, NonZeroU64::new(5000));
+        assert_eq!(large.mix.get(MixOption::KeyLifetime), Some(5000));
         assert_eq!((crowd.concurrency, crowd.simulation.through_json), (100, true));
         assert!(cluster.nodes > 6);
     }
@@ -142,7 +144,9 @@ mod tests {
     #[test]
     fn sizes_that_were_asked_for_stay() {
         let flags = PlanFile { time_limit: Some(Duration::from_secs(3)), ..flags("raft") };
-        assert!(plans(&flags).iter().all(|plan| plan.keys.is_none() && plan.nodes <= 6));
+        assert!(
+            plans(&flags).iter().all(|plan| plan.mix.get(MixOption::KeyLength).is_none() && plan.nodes <= 6)
+        );
     }
 
     #[test]

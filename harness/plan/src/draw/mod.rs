@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_core::generator::KeySizes;
 use rashomon_core::{DurationRange, FaultKind, Map, NodeId, OptionInfo, Rng, Roles, Seed, Value};
 use rashomon_sim::Timing;
 
@@ -195,9 +194,9 @@ pub fn describe_fields(plan: &Plan) -> String {
     if plan.time_limit != TIME_LIMIT && plan.nemesis.adaptive().is_none() {
         let _ = write!(text, " for {:?}", plan.time_limit);
     }
-    let KeySizes { ops, length } = plan.key_sizes().unwrap_or_default();
-    text.extend(ops.map(|ops| format!(", {ops} ops on a key")));
-    text.extend(length.map(|length| format!(", keys of {length} bytes")));
+    if !plan.mix.is_empty() {
+        let _ = write!(text, ", {}", plan.mix);
+    }
     let explored = plan.system.kind.external().into_iter().flat_map(ExternalProgram::explored_settings);
     text.extend(
         explored.filter_map(|(name, _)| Some(format!(", {name}={}", plan.given.settings.get(name)?))),

@@ -3,12 +3,11 @@
 //! A real run takes as long as a thousand simulated runs, so a search has few of them. Each therefore gets
 //! more kinds of fault, and uses the adaptive nemesis.
 
-use std::num::NonZeroU64;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rashomon_core::generator::KeySizes;
+use rashomon_core::generator::{Mix, MixOption};
 use rashomon_core::{FaultKind, SearchGroup, Seed};
 
 use super::{Feature, Profile, draw};
@@ -44,7 +43,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
     // Rare file operations, such as those of a snapshot, need many writes between two crashes.
     let least_rate = if crash_points && asked.nodes == 1 { 500 } else { 50 };
     let is_busy = profile.has(Feature::HighLoad);
-    let keys = KeySizes { ops: NonZeroU64::new(2000), length: None };
+    let long_lives = Mix::default().with(MixOption::KeyLifetime, 2000);
     let has_default_isolation = asked.isolation.is_none()
         || asked.isolation == system.isolation.as_ref().and_then(|level| level.parse().ok());
     PlanFile {
@@ -56,7 +55,7 @@ pub(super) fn draw_observed(asked: &Plan, environment: Environment) -> PlanFile 
         concurrency: Some(
             usize::from(asked.nodes.max(3)) * if is_busy { 8 } else { rng.random_range(2..=4) },
         ),
-        keys: profile.has(Feature::LargeObjects).then_some(keys),
+        workload_options: if profile.has(Feature::LargeObjects) { long_lives } else { Mix::default() }.into(),
         // Options are not varied for a black box, whose valid values are unknown. Nor are they if the number
         // of nodes differs from the one that they were chosen for, since quorums may depend on it.
         options: if system.kind.is_black_box()

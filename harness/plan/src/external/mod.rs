@@ -8,7 +8,6 @@ mod system_file;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::KeySizes;
 use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand};
 use rashomon_results::{Note, UsedImage};
@@ -97,9 +96,6 @@ pub trait ExternalProgram {
     /// The encoding of `value-size`, if it applies to this workload.
     fn value_codec(&self, workload: &str) -> Option<&dyn ValueCodec>;
 
-    /// The `asked` sizes of keys, within the limits of `value-size`.
-    fn key_sizes(&self, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes>;
-
     /// Describes a type of request in the terms of the program's own protocol, for messages. `None` unless
     /// the system file has selectors that extract values from the reply.
     fn describe(&self, kind: &str) -> Option<String>;
@@ -134,6 +130,9 @@ pub trait CustomWorkloadInfo {
 
 /// Encodes the numbers that a workload writes as long strings, to test a program with large values.
 pub trait ValueCodec {
+    /// How many of the largest values fit into one reply.
+    fn max_per_reply(&self) -> u64;
+
     /// Replaces the numbers in a request.
     fn encode(&self, request: &mut Body);
 

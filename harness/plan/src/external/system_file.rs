@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::KeySizes;
 use rashomon_core::rpc::Body;
 use rashomon_core::{FaultKind, TestCommand, Value};
 use rashomon_results::{Note, NoteKind, UsedImage};
@@ -136,12 +135,7 @@ impl ExternalProgram for Program {
     }
 
     fn value_codec(&self, workload: &str) -> Option<&dyn ValueCodec> {
-        let (size, _) = values::value_size(self, workload)?;
-        Some(size)
-    }
-
-    fn key_sizes(&self, workload: &str, asked: Option<KeySizes>) -> Option<KeySizes> {
-        values::key_sizes(self, workload, asked)
+        Some(values::value_size(self, workload)?)
     }
 
     fn describe(&self, kind: &str) -> Option<String> {
@@ -185,6 +179,10 @@ impl CustomWorkloadInfo for CustomWorkload {
 }
 
 impl ValueCodec for ValueSize {
+    fn max_per_reply(&self) -> u64 {
+        ValueSize::max_per_reply(*self)
+    }
+
     fn encode(&self, request: &mut Body) {
         ValueSize::encode(*self, request);
     }

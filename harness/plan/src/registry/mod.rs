@@ -155,6 +155,7 @@ pub fn allowing_rollbacks(names: &[&str], nodes: u16) -> Option<&'static [&'stat
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rashomon_core::generator::{Mix, MixOption};
 
     #[test]
     fn extensions_have_unique_names_and_are_added_once() {
@@ -210,6 +211,7 @@ mod tests {
         let checked = rashomon_checkers::isolation::bank::BANK;
         assert_eq!((Bank::ACCOUNTS, Bank::OPENING), (ACCOUNTS, OPENING));
         assert_eq!((Bank::ACCOUNTS, Bank::OPENING), (checked.accounts, checked.balance));
-        assert!(Bank::OPS <= MAX_TRANSFERS as u64, "an account takes every transfer of its bank");
+        let lifetime = Mix::defaults(Bank::INFO.options).get(MixOption::KeyLifetime).unwrap();
+        assert!(lifetime <= MAX_TRANSFERS as u64, "an account takes every transfer of its bank");
     }
 }

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_core::generator::Invocation;
+use rashomon_core::generator::{Invocation, Mix};
 use rashomon_core::{Link, NodeId, Value, unknown_of};
 use rashomon_results::Shrunk;
 use rashomon_sim::Override;
@@ -124,10 +124,11 @@ pub fn parse(origin: &str, text: &str) -> Result<Schedule, PlanError> {
     let flags = PlanFile { nemesis: flags.nemesis.or(Some(Nemesis::Recorded(Vec::new()))), ..flags };
     let options = flags.options.clone();
     let simulation = flags.simulation.unwrap_or_default();
-    let keys = flags.keys;
+    let named = flags.workload_options.clone();
     let plan = Plan::assemble(PlanFile::default(), Some((flags, origin, text)), None, Faults::default(), 0)?;
     // Fields that a schedule omits get their defaults, not the values from the bug's plan.
-    let plan = Plan { keys, options, simulation, ..plan };
+    let mix = Mix::try_from(named).map_err(|reason| wrong(1, reason))?;
+    let plan = Plan { mix, options, simulation, ..plan };
 
     let mut faults: Vec<RecordedFault> = Vec::new();
     for raw in file.faults {

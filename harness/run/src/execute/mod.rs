@@ -313,9 +313,6 @@ impl Subject {
             clients.test_storage();
             clients.track_backlog(!plan.system.settle.is_zero());
         }
-        if let (Some(keys), Some(sizes)) = (clients.keys(), plan.key_sizes()) {
-            keys.resize(sizes);
-        }
         let checkers = if plan.may_lose_writes() {
             rashomon_plan::registry::allowing_rollbacks(workload.checkers, plan.nodes)
                 .unwrap_or(workload.checkers)

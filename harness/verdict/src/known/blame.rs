@@ -46,12 +46,14 @@ impl Triage<'_> {
         if faults.iter().any(|(fault, _)| fault.kind == FaultKind::PowerOff) {
             faults.retain(|(fault, _)| fault.kind != FaultKind::SlowDisk);
         }
+        let mix_at = |time| self.mixes.iter().find(|span| (span.from..span.until).contains(&time));
         Blame {
             from,
             until,
             suspects: faults.iter().map(|(fault, _)| fault.id).collect(),
             is_guess: needed.is_none() && last_end.is_some_and(|end| end <= from),
             held: held_between(self.faults, from, until),
+            mix: mix_at(from).or_else(|| mix_at(until)).map(|span| span.mix).unwrap_or_default(),
         }
     }
 

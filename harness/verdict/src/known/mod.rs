@@ -64,6 +64,8 @@ pub(crate) struct Triage<'a> {
     pub recovery_checks: &'a [Time],
     /// When the system recovered from each fault.
     pub recoveries: &'a [Recovery],
+    /// The mixes that the run has drawn.
+    pub mixes: &'a [rashomon_results::MixSpan],
     /// The connections that were silent at the end of the run.
     pub silent: &'a [rashomon_core::SilentConnection],
     pub history: &'a History,

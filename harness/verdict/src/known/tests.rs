@@ -120,6 +120,7 @@ fn triage_until(
     let roles = ["db", "api"].map(|name| RoleInfo { at_most: 1, ..RoleInfo::new(name, "") });
     Triage {
         silent: &[],
+        mixes: &[],
         entries,
         faults,
         recovery_checks,

@@ -134,8 +134,15 @@ mod tests {
             let mut anomaly =
                 from_value(json!({"name": "", "because": "", "details": {"node": node}})).unwrap();
             let suspects = vec![FaultId(fault)];
-            Blame { from: Time(20), until: Time(40), suspects, is_guess: false, held: Vec::new() }
-                .attach(&mut anomaly);
+            Blame {
+                from: Time(20),
+                until: Time(40),
+                suspects,
+                is_guess: false,
+                held: Vec::new(),
+                mix: rashomon_core::generator::Mix::default(),
+            }
+            .attach(&mut anomaly);
             assert_eq!(suspect(&parts, &anomaly), expected);
         }
         let page = section(&parts).into_string();

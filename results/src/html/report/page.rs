@@ -491,6 +491,7 @@ fn statistics(totals: &Totals, ended: Option<&str>) -> Markup {
         statistics.push(("ok per second", format!("{:.0}", totals.ok_rate())));
         statistics.push(("duration", describe::span(totals.active())));
     }
+    statistics.extend(totals.overlap.map(|overlap| ("overlapping on a key", overlap.share())));
     statistics.extend(totals.first_ok.map(|time| ("first ok after", since_start(time))));
     statistics.extend(totals.leader_changes.map(|changes| ("changes of leader", describe::count(changes))));
     statistics.extend(ended.map(|ended| ("ended", ended.to_owned())));

@@ -12,7 +12,8 @@ function timeline(section) {
   let chosen = run.cores[0], core = new Set(chosen ? chosen.ops : []), impossible = new Set(chosen ? chosen.impossible : []);
   const rows = run.rows.length;
   const rowHeight = rows > 40 ? 15 : rows > 24 ? 19 : 26;
-  const laneHeight = 17, axis = 22, top = axis + lanes * laneHeight + 6;
+  const laneHeight = 17, axis = 22, mixTop = axis + lanes * laneHeight;
+  const top = mixTop + (run.mixes.length ? laneHeight : 0) + 6;
   const state = stateRows(), stateTop = top + rows * rowHeight + 8;
   const height = stateTop + state.height;
   const least = 20; // The shortest part that is shown, in µs.
@@ -113,6 +114,7 @@ function timeline(section) {
     drawAxis(pen);
     drawStalls(pen);
     drawFaults(pen);
+    drawMixes(pen);
     drawBins(pen);
     drawOps(pen);
     pen.restore();
@@ -121,6 +123,8 @@ function timeline(section) {
 
   /** @param {Pen} pen */
   function drawRows(pen) {
+    pen.fillStyle = ink.soft;
+    if (run.mixes.length) pen.fillText("mix", 8, mixTop + laneHeight / 2 - 1);
     run.rows.forEach((row, place) => {
       if (place % 2) {
         pen.fillStyle = ink.well;
@@ -187,6 +191,21 @@ function timeline(section) {
       const words = fault.kind + " " + fault.what, room = right - Math.max(left, gutter) - 10;
       const fits = pen.measureText(words).width < room ? words : pen.measureText(fault.kind).width < room ? fault.kind : "";
       pen.fillText(fits, Math.max(left, gutter) + 6, lane + laneHeight / 2 - 1);
+    }
+  }
+
+  /** @param {Pen} pen */
+  function drawMixes(pen) {
+    pen.fillStyle = ink.soft;
+    for (const [from, to, options] of run.mixes) {
+      if (to < view[0] || from > view[1]) continue;
+      const left = Math.max(gutter, x(from)), wide = Math.min(width, x(to)) - left;
+      pen.globalAlpha = 0.22;
+      pen.fillRect(left, mixTop, Math.max(1, wide - 1), laneHeight - 3);
+      pen.globalAlpha = 1;
+      const brief = options.replace("arrivals=", "").split(" ")[0];
+      const fits = [options, brief].find((words) => pen.measureText(words).width < wide - 8);
+      pen.fillText(fits ?? "", left + 4, mixTop + laneHeight / 2 - 1);
     }
   }
 
@@ -340,12 +359,19 @@ function timeline(section) {
     return stall && ["stall of the machine", `${stall[2]}% of the time was lost from ${instant(stall[0], 1000)} to ${instant(stall[1], 1000)}`];
   }
 
+  /** @param {number} time */
+  function mixAt(time) {
+    const mix = run.mixes.find(([from, to]) => from <= time && time <= to);
+    return mix && [mix[2], `the mix from ${instant(mix[0], 1000)} to ${instant(mix[1], 1000)}`];
+  }
+
   /** @param {number} px @param {number} py */
   function point(px, py) {
     const op = opAt(px, py);
     const fault = op < 0 && py < top ? faults.find((f) => timeAt(px) >= f.from && timeAt(px) <= f.to
       && Math.min(f.lane, lanes - 1) === Math.floor((py - axis) / laneHeight)) : undefined;
-    const known = px < gutter ? null : py < axis ? stallAt(timeAt(px)) : state.at(py - stateTop, timeAt(px));
+    const known = px < gutter ? null : py < axis ? stallAt(timeAt(px))
+      : py >= mixTop && py < top ? mixAt(timeAt(px)) : state.at(py - stateTop, timeAt(px));
     const words = op >= 0 ? describe(op) : known ?? (fault && describeFault(fault));
     if (!words) { tip.hidden = true; return -1; }
     tip.replaceChildren(html("b", {}, words[0]), words[1]);

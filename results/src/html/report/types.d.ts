@@ -12,6 +12,7 @@ interface Run {
   trails: ({ key: string } | { op: number })[];
   faults: Fault[];
   stalls: [from: number, to: number, percent: number][];
+  mixes: [from: number, to: number, options: string][];
   cores: Core[];
   rows: { first: Exact; processes: number; node: string | null }[];
   detail: Operations;

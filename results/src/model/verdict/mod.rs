@@ -1,6 +1,7 @@
 //! The verdict on a run as a whole.
 
 mod coverage;
+mod mixes;
 mod notes;
 mod status;
 mod totals;
@@ -19,6 +20,7 @@ use crate::model::trials::{TrialResult, TrialStatus};
 use crate::text::describe;
 use crate::{EntryInfo, ErrorCount, PointCoverage, RunFinding, Status, UntestedFault};
 pub use coverage::Coverage;
+pub use mixes::{MixSpan, Overlap};
 pub use notes::{Note, NoteKind};
 pub use totals::Totals;
 
@@ -99,6 +101,9 @@ pub struct RunVerdict {
     /// When the system recovered from each fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<Recovery>,
+    /// The mixes that the run has drawn or repeated, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mixes: Vec<MixSpan>,
     /// The names of the operations that were writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub write_operations: Vec<String>,
@@ -336,6 +341,7 @@ impl RunVerdict {
             untested_faults: Vec::new(),
             measurement: None,
             recoveries: Vec::new(),
+            mixes: Vec::new(),
             write_operations: Vec::new(),
             totals,
             ended,

@@ -63,6 +63,8 @@ impl RunInfo {
 pub enum NoteKind {
     /// The system served clients for only a small part of the run.
     LittleTested,
+    /// Hardly any requests overlapped on the same key.
+    FewRaces,
     /// A fault was active while there was nothing to affect.
     IdleFault,
     /// Some nodes served no read before the first fault, so they are not required to serve final reads.
@@ -159,6 +161,7 @@ impl NoteKind {
             | NoteKind::IgnoredOutput
             | NoteKind::IgnoredKeys
             | NoteKind::Repeated => status != Status::Invalid,
+            NoteKind::FewRaces => status <= Status::Known,
             // Why a fault had no effect, a check had no time, or a node may have crashed.
             NoteKind::CrashOutput | NoteKind::FaultDetail | NoteKind::Stalls => status == Status::Unknown,
             NoteKind::IdleFault

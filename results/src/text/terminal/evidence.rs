@@ -127,6 +127,9 @@ impl Page {
             if !anomaly.details.contains_key("time") {
                 self.bullet("it arose ", &blame.window());
             }
+            if !blame.mix.is_empty() {
+                self.bullet("mix     ", &blame.mix.to_string());
+            }
             for call in blame.held_calls().take(MAX_HELD_CALLS) {
                 self.bullet("held    ", &call);
             }

@@ -6,6 +6,7 @@ use rashomon_core::{Cause, History, Verdict};
 use serde_json::Value;
 
 use super::page::{Page, Style};
+use crate::Overlap;
 use crate::model::plan::PlanView;
 use crate::model::trials;
 use crate::model::verdict::{checks, is_statistic};
@@ -66,6 +67,9 @@ pub fn render(shown: &Shown<'_>, style: Style) -> String {
     if style.verbose {
         page.place("nodes", verdict.names.legend());
     }
+    // A violation needs no proof that the test could have found one.
+    let overlap = verdict.totals.overlap.filter(|_| style.verbose || verdict.status != Status::Invalid);
+    page.place("races", overlap.map(Overlap::describe));
     page.place("system", verdict.info.own_version());
     page.place("about", verdict.info.page.as_ref());
     page.place("again", shown.command());

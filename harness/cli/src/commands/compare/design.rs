@@ -5,10 +5,9 @@
 //! settings that it really has, so that the results can name every difference that was not asked for.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroU64;
 
-use rashomon_core::generator::KeySizes;
-use rashomon_core::{FabricKind, NodeId, Roles, RuledOut, Serves, Value};
+use rashomon_core::generator::MixOption;
+use rashomon_core::{FabricKind, Map, NodeId, Roles, RuledOut, Serves, Value};
 use rashomon_plan::{Plan, PlanError};
 use rashomon_results::comparison::{Condition, Size};
 use rashomon_results::{counted, untested};
@@ -22,9 +21,9 @@ use super::targets::is_common;
 use crate::input::flags::PlanArguments;
 use crate::input::plan;
 
-/// A set is replaced after this many operations, unless the plan has `keys`. A system may limit the size of a
+/// A set is replaced after this many operations, unless the user sets a lifetime. A system may limit the size of a
 /// value, and its refusals of a full set would look like an effect of the fault.
-const SMALL_SETS: KeySizes = KeySizes { ops: NonZeroU64::new(64), length: None };
+const SMALL_SETS: u64 = 64;
 /// The fields of a plan that describe its system or its fault. Columns may differ in them without a remark.
 const OWN_FIELDS: [&str; 10] = [
     "system",
@@ -185,8 +184,10 @@ impl Planned {
             flags.nemesis.clone_from(&treatment.kinds);
             flags.fields.seed = None;
             flags.fields.time_limit = Some(treatment.time_limit);
-            if usual.workload == "set" && usual.key_sizes().is_none() {
-                flags.fields.keys = Some(SMALL_SETS);
+            if usual.workload == "set" && usual.mix.get(MixOption::KeyLifetime).is_none() {
+                let lifetime = usual.usual_mix().get(MixOption::KeyLifetime).unwrap_or(SMALL_SETS);
+                let name = MixOption::KeyLifetime.name().to_owned();
+                flags.fields.workload_options.insert(name, lifetime.min(SMALL_SETS).into());
             }
             let measure = flags.fields.measure.get_or_insert_default();
             measure.steady = treatment.steady;
@@ -265,12 +266,17 @@ fn add_bugs(plan: &mut Plan, other: Plan) {
 fn settings(arguments: &CompareArguments, column: &Column, plan: &Plan) -> BTreeMap<String, String> {
     let Value::Object(mut fields) = json!(plan.to_file()) else { unreachable!("a plan is a JSON object") };
     fields.retain(|name, _| {
-        name != "options" && !OWN_FIELDS.contains(&name.as_str()) && !arguments.varies(name)
+        !["options", "workload-options"].contains(&name.as_str())
+            && !OWN_FIELDS.contains(&name.as_str())
+            && !arguments.varies(name)
     });
     fields.insert("fabric".to_owned(), json!(plan.fabric));
     let asked: BTreeSet<&str> =
         column.flags.set.iter().filter_map(|text| Some(text.split_once('=')?.0)).collect();
-    fields.extend(plan.options.clone().into_iter().filter(|(name, _)| !asked.contains(name.as_str())));
+    let mix = Map::from(plan.mix).into_iter().map(|(name, value)| (format!("workload.{name}"), value));
+    fields.extend(
+        plan.options.clone().into_iter().chain(mix).filter(|(name, _)| !asked.contains(name.as_str())),
+    );
     let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     fields.into_iter().map(|(name, value)| (name, text(value))).collect()
 }

@@ -34,7 +34,12 @@ pub(super) fn options(
         plan.system.options.iter().map(|option| (option.name.to_owned(), option.value(option.default)));
     let mut all: BTreeMap<String, Value> = defaults.collect();
     for (name, value) in fields {
-        flatten(if GROUPS.contains(&name.as_str()) { "" } else { &name }, value, &mut all);
+        let prefix = match name.as_str() {
+            "workload-options" => "workload",
+            group if GROUPS.contains(&group) => "",
+            other => other,
+        };
+        flatten(prefix, value, &mut all);
     }
     let mut add = |name: &str, text: String| all.insert(name.to_owned(), text.into());
     add("bug", if plan.bugs.is_empty() { "none".to_owned() } else { plan.bugs.join(",") });
@@ -59,7 +64,7 @@ pub(super) fn options(
     all.into_iter().map(|(name, value)| (name, text(value))).collect()
 }
 
-/// Adds a value. Each entry of an object gets a name of its own, such as `keys.ops`.
+/// Adds a value. Each entry of an object gets a name of its own, such as `workload.reads`.
 fn flatten(name: &str, value: Value, all: &mut BTreeMap<String, Value>) {
     match value {
         Value::Object(entries) => {

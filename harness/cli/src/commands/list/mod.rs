@@ -6,6 +6,7 @@ use clap::{Args, ValueEnum};
 use rashomon_checkers::formats::Format;
 use rashomon_checkers::generate::HistoryKind;
 use rashomon_checkers::registry::{self, CheckerEntry};
+use rashomon_core::generator::WorkloadOption;
 use rashomon_core::{AnySystem, FaultKind, FoundIn, RoleInfo, Serves};
 use rashomon_plan::registry::systems as all_systems;
 use rashomon_results::terminal::{Align, Table};
@@ -137,13 +138,23 @@ fn by_system<T: Serialize>(
 }
 
 fn workloads() -> Listing {
-    list(&["workload", "what clients request"], &rashomon_plan::registry::workloads(), |info| {
-        let cells =
-            vec![info.name.into(), format!("{} (checked by {})", info.summary, info.checkers.join(", "))];
-        (
-            cells,
-            json!({"workload": info.name, "summary": info.summary, "checkers": info.checkers, "requests": info.requests}),
-        )
+    let head = ["workload", "what clients request", "options: default (the range that runs vary)"];
+    list(&head, &rashomon_plan::registry::workloads(), |info| {
+        let requests = format!("{} (checked by {})", info.summary, info.checkers.join(", "));
+        let options = info.options.iter().map(|one| format!("{} {}", one.option.name(), one.describe()));
+        let cells = vec![info.name.into(), requests, options.collect::<Vec<_>>().join(", ")];
+        let options = info.options.iter().map(|&WorkloadOption { option, default, range }| {
+            let range = [range.0, range.1].map(|number| option.text(number));
+            json!({
+                "name": option.name(), "summary": option.summary(), "default": option.text(default),
+                "range": range, "allowed": option.allowed(),
+            })
+        });
+        let json = json!({
+            "workload": info.name, "summary": info.summary, "checkers": info.checkers,
+            "requests": info.requests, "options": options.collect::<Vec<_>>(),
+        });
+        (cells, json)
     })
 }
 

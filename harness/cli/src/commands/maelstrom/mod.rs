@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_core::generator::{Mix, MixOption};
 use rashomon_core::{DiskKind, FabricKind, Family, FaultKind, Map, Need, NodeId, Recovery, Seed, SystemInfo};
 use rashomon_live::maelstrom::{Latency, LatencyDistribution, MaelstromConfig, Shown, Topology};
 use rashomon_plan::registry::{self, unknown};
-use rashomon_plan::{Environment, Nemesis, Plan, Random, Simulation, System, SystemKind, Timed};
+use rashomon_plan::{Environment, Mixes, Nemesis, Plan, Random, Simulation, System, SystemKind, Timed};
 use rashomon_run::MaelstromTest;
-use rashomon_workloads::{Contention, Register, Transactions, Workload};
+use rashomon_workloads::Register;
 
 use self::flags::{Distribution, MaelstromTestArguments, Shape};
 use crate::driver::Driver;
@@ -81,12 +82,8 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         .find(|known| known.name == arguments.workload)
         .ok_or_else(|| unknown("workload", &arguments.workload, names))?;
     let workload = registry::workload(known.workload).expect("every workload of the table exists");
-    let clients = match contention(arguments, known)? {
-        Some(contention) if known.workload == "append" => Box::new(Transactions::append(contention)),
-        Some(contention) => Box::new(Transactions::rw_register(contention)) as Box<dyn Workload>,
-        None if known.name == "lin-kv" => Box::new(Register::with_integer_keys()),
-        None => (workload.make)(),
-    };
+    let clients =
+        if known.name == "lin-kv" { Box::new(Register::with_integer_keys()) } else { (workload.make)() };
     let nodes: Vec<NodeId> = match arguments.node_count {
         Some(count) => (0..count).map(NodeId).collect(),
         None => NodeId::first(5),
@@ -119,7 +116,8 @@ fn planned(arguments: &MaelstromTestArguments) -> Result<MaelstromTest, String> 
         bugs: Vec::new(),
         behaviour: None,
         both_sides: false,
-        keys: None,
+        mix: mix(arguments, known)?,
+        mixes: Mixes::default(),
         measure: None,
         input: None,
         scenarios: Vec::new(),
@@ -192,16 +190,20 @@ fn topology(shape: Option<Shape>, known: &Known) -> Result<Option<Topology>, Str
     }
 }
 
-/// The settings of the transactions, if this workload has any.
-fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Option<Contention>, String> {
+/// The options of the workload that Maelstrom's flags for transactions set.
+fn mix(arguments: &MaelstromTestArguments, known: &Known) -> Result<Mix, String> {
     let MaelstromTestArguments { key_count, max_txn_length, max_writes_per_key, .. } = arguments;
     if known.workload == "append" || known.workload == "rw-register" {
-        let default = Contention::default();
-        return Ok(Some(Contention {
-            keys: key_count.map_or(default.keys, |keys| keys as usize),
-            writes_per_key: max_writes_per_key.unwrap_or(default.writes_per_key),
-            longest: max_txn_length.map_or(default.longest, |length| length as usize),
-        }));
+        let values = [
+            (MixOption::Keys, key_count.map(u64::from)),
+            (MixOption::TransactionLength, max_txn_length.map(u64::from)),
+            // Half of the operations on a key write.
+            (MixOption::KeyLifetime, max_writes_per_key.map(|writes| writes.saturating_mul(2))),
+        ];
+        let mut given = values.into_iter().filter_map(|(option, value)| Some((option, value?)));
+        return given.try_fold(Mix::default(), |mix, (option, value)| {
+            Ok(mix.with(option, option.parse(&value.into())?))
+        });
     }
     let given = [
         ("--consistency-models", arguments.consistency_models.is_some()),
@@ -211,7 +213,7 @@ fn contention(arguments: &MaelstromTestArguments, known: &Known) -> Result<Optio
     ];
     match given.iter().find(|(_, is_given)| *is_given) {
         Some((flag, _)) => Err(format!("{flag} is for transactions; the workload {} has none", known.name)),
-        None => Ok(None),
+        None => Ok(Mix::default()),
     }
 }
 

@@ -5,21 +5,23 @@ pub(super) mod pool;
 pub(super) mod router;
 mod requests;
 mod completion;
+mod mixer;
 pub(super) mod backoff;
 pub(super) mod throttle;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_core::generator::{Generator, GeneratorContext, Invocation, Next, Stagger};
+use rashomon_core::generator::{Arrivals, Generator, GeneratorContext, Invocation, Next, Stagger};
 use rashomon_core::rpc::Body;
 use rashomon_core::{ActiveClock, NodeId, Rng, Roles, Stalls, Time};
-use rashomon_plan::{ExternalProgram, Plan, SystemKind};
+use rashomon_plan::{Plan, SystemKind};
 use rashomon_workloads::{Backlog, Workload};
 
 use super::TICK;
 use backoff::Backoff;
 pub(crate) use completion::{Completed, decode_values, op};
+use mixer::Mixer;
 use pool::ClientPool;
 pub(crate) use requests::Request;
 
@@ -55,6 +57,7 @@ pub(crate) struct Clients<'a> {
     pub(crate) rng: Rng,
     pub(crate) pool: ClientPool,
     pub(crate) backoff: Backoff,
+    pub(crate) mixer: Mixer<'a>,
     load: Load,
     /// The threads that `load` keeps from the workload.
     paused: Vec<usize>,
@@ -64,15 +67,11 @@ pub(crate) struct Clients<'a> {
 }
 
 /// What clients must expect of a healthy system.
-#[expect(clippy::struct_excessive_bools, reason = "each is a property of the system")]
 struct Expectations {
     /// It may abort a request. Without transactions or rules, a program has no good reason for that.
     may_abort: bool,
     /// A burst of requests may make it time out for long, although it carries the rate.
     may_collapse: bool,
-    /// It acknowledges work before it is done. Clients wait for their replies, so they can flood only such a
-    /// system.
-    has_queue: bool,
     /// It runs tasks in virtual time, which may apply an acknowledged write later within the same instant.
     has_instant_tasks: bool,
 }
@@ -95,16 +94,19 @@ impl<'a> Clients<'a> {
                 || plan.has_custom_rules()
                 || plan.system.has_transactions(&plan.workload),
             may_collapse: kind.is_program(),
-            has_queue: !plan.system.settle.is_zero()
-                || kind.external().is_some_and(ExternalProgram::has_jobs),
             has_instant_tasks: matches!(kind, SystemKind::Service),
         };
+        let mix = plan.usual_mix();
+        workload.set_mix(mix);
+        let mut generator = workload.stagger(Duration::ZERO);
+        generator.set_arrivals(mix.arrivals());
         Clients {
             plan,
             clock,
             roles,
             expected,
-            generator: workload.stagger(Duration::ZERO),
+            generator,
+            mixer: Mixer::new(plan),
             mean: Duration::ZERO,
             last_asked: Time::ZERO,
             rng: plan.seed.split("clients").rng(),
@@ -136,6 +138,13 @@ impl<'a> Clients<'a> {
     /// Asks the workload what a free client does next.
     pub(crate) fn next(&mut self, now: Time) -> Next<Invocation> {
         let threads = self.pool.concurrency();
+        let allowed = self
+            .mixer
+            .open_per_node()
+            .map(|limit| self.pool.free_within(limit, |open| !self.workload().may_block(&open.invocation)));
+        if allowed.as_ref().is_some_and(Vec::is_empty) {
+            return Next::Wait(None);
+        }
         // The rate is in active time, so that a busy machine does not overload the system. A measurement must
         // keep its rate in wall time, until the closing phase.
         let is_measured = self.plan.measure.is_some() && !self.is_exhausted;
@@ -148,10 +157,18 @@ impl<'a> Clients<'a> {
         self.generator.next(&mut GeneratorContext {
             now,
             stalls: &stalls,
-            free: self.pool.free(),
+            free: allowed.as_deref().unwrap_or(self.pool.free()),
             threads,
             rng: &mut self.rng,
         })
+    }
+
+    /// Changes to the mix that is due. That is the usual one, unless the run `may_vary` it.
+    pub(crate) fn update_mix(&mut self, now: Time, may_vary: bool) {
+        if let Some(mix) = self.mixer.update(now, may_vary && !self.is_exhausted) {
+            self.workload_mut().set_mix(mix);
+            self.generator.set_arrivals(mix.arrivals());
+        }
     }
 
     fn set_mean(&mut self, mean: Duration) {
@@ -181,7 +198,7 @@ impl<'a> Clients<'a> {
 
     /// Raises the rate while a trial needs many writes, and restores it afterwards.
     pub(crate) fn adapt_rate(&mut self, needs_many_writes: bool) {
-        if !self.expected.has_queue {
+        if !self.plan.has_queue() {
             let longest = if needs_many_writes { HURRIED } else { Duration::MAX };
             self.set_mean(mean_interval(self.plan).min(longest));
         }
@@ -235,5 +252,6 @@ impl<'a> Clients<'a> {
 
 /// The mean time between two operations of the plan.
 pub(super) fn mean_interval(plan: &Plan) -> Duration {
-    Duration::from_secs(1).checked_div(plan.rate).unwrap_or_default()
+    let rate = if plan.mix.arrivals() == Arrivals::Unpaced { 0 } else { plan.rate };
+    Duration::from_secs(1).checked_div(rate).unwrap_or_default()
 }

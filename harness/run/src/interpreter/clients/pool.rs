@@ -36,6 +36,10 @@ pub(crate) struct Open {
     pub(crate) is_read: bool,
     pub(crate) is_write: bool,
     pub(crate) is_recorded: bool,
+    /// Whether it comes from another mix than the usual one.
+    pub(crate) is_varied: bool,
+    /// Whether a request that it could race with was answered while it was open.
+    pub(crate) has_overlapped: bool,
     /// The error of an earlier attempt, if the client has retried the request.
     pub(crate) hidden_error: Option<Reason>,
 }
@@ -82,6 +86,19 @@ impl ClientPool {
 
     pub(crate) fn free(&self) -> &[usize] {
         &self.free
+    }
+
+    /// The free threads whose node has fewer than `limit` open operations of the workload that `count`.
+    pub(crate) fn free_within(&self, limit: usize, counts: impl Fn(&Open) -> bool) -> Vec<usize> {
+        let open = self.open.values().filter(|open| open.thread < self.concurrency && counts(open));
+        let busy: Vec<NodeId> = open.map(|open| self.home(open.thread)).collect();
+        let has_room =
+            |thread: &usize| busy.iter().filter(|home| **home == self.home(*thread)).count() < limit;
+        self.free.iter().copied().filter(has_room).collect()
+    }
+
+    pub(crate) fn open_mut(&mut self) -> impl Iterator<Item = &mut Open> {
+        self.open.values_mut()
     }
 
     /// Lets the workload use only these threads, and returns the others that were free.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use rashomon_core::generator::{Generator, Invocation};
 use rashomon_core::recovery::{SampleResult, Signal};
 use rashomon_core::{Call, ClientConnection, Fallback, Kind, NodeId, Op, Outcome, ReasonKind, Time, Value};
+use rashomon_results::Overlap;
 
 use super::completion::completion_of;
 use super::pool::Open;
@@ -68,6 +69,8 @@ impl Clients<'_> {
             invoked: now,
             is_read: read_only,
             is_recorded: !self.load.is_unrecorded,
+            is_varied: self.mixer.is_varied() && self.is_of_workload(thread),
+            has_overlapped: false,
             hidden_error: None,
         };
         (Call { process, sequence, nodes, read_only, body, fallback, connection }, open)
@@ -144,6 +147,21 @@ impl Clients<'_> {
         // Only a request that follows at once can show that a task has not applied the write yet.
         if self.expected.has_instant_tasks && op.kind == Kind::Ok && !open.is_read {
             self.generator.hurry();
+        }
+    }
+
+    /// Counts a request of the workload, and marks the open requests that could have raced with it. A request
+    /// without an answer does not count, since it may only have waited for a node that was down.
+    pub(crate) fn count_overlap(&mut self, completed: &Completed, overlap: &mut Overlap) {
+        let Completed { open, answered, failure, .. } = completed;
+        if answered.is_none() && *failure != Some(ReasonKind::Aborted) || !self.is_of_workload(open.thread) {
+            return;
+        }
+        overlap.answered += 1;
+        overlap.overlapping += u64::from(open.has_overlapped);
+        for other in self.pool.open_mut().filter(|other| !other.has_overlapped) {
+            other.has_overlapped = !(open.is_read && other.is_read)
+                && self.generator.inner().shares_key(&open.invocation, &other.invocation);
         }
     }
 

@@ -58,7 +58,7 @@ impl Throttle {
         if completed.answered.is_some() {
             self.pause = Duration::ZERO;
             self.fast_answers += usize::from(is_fast);
-            if self.fast_answers >= self.max_open && self.max_open < plan.concurrency {
+            if self.fast_answers >= self.max_open && self.max_open < plan.usual_concurrency() {
                 self.max_open += 1;
                 self.fast_answers = 0;
             }

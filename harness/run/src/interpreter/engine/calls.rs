@@ -164,6 +164,10 @@ impl Interpreter<'_> {
         if op.kind == Kind::Ok {
             self.reporter.count_success(op.time, self.recovery.holds_clients());
         }
+        if let Some(overlap) = &mut self.reporter.record.totals.overlap {
+            self.clients.count_overlap(completed, overlap);
+        }
+        self.clients.mixer.observe(completed, self.faults.quiet_since().is_none());
         if self.policy.is_by_hand {
             self.clients.adopt_key(completed);
         }

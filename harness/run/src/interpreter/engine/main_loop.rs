@@ -83,6 +83,8 @@ impl Interpreter<'_> {
         if let Some(meter) = &mut self.measurement.meter {
             meter.returns.poll(self.world, &self.faults.roles, &self.baseline, &mut self.clients.pool);
         }
+        self.clients
+            .update_mix(self.world.now(), self.recovery.allows_other_mix(self.world.now(), &self.baseline));
         let mut wake = end.min(now + if self.recovery.holds_clients() { TICK / 5 } else { TICK });
         while !self.clients.pool.free().is_empty() && !self.recovery.holds_clients() {
             match self.next_invocation() {

@@ -11,7 +11,7 @@ use rashomon_core::{Class, FaultKind, NodeId, Point, Scenario, Time};
 use rashomon_nemesis::{FaultCommand, Seen};
 use rashomon_plan::Random;
 use rashomon_plan::scenarios::{Stage, stage};
-use rashomon_results::{Ended, Note, NoteKind};
+use rashomon_results::{Ended, Note, NoteKind, Overlap};
 use rashomon_verdict::{CheckResult, DeadlineKind, Failure, Incident, OtherCause, RECOVERY_CHECK, Record};
 
 use super::Interpreter;
@@ -145,6 +145,8 @@ impl Interpreter<'_> {
         }
         self.clients.use_planned_rate();
         self.reporter.record.totals.start = start;
+        self.clients.mixer.start(start);
+        self.reporter.record.totals.overlap = self.policy.counts_overlap.then(Overlap::default);
         let result = match (shell, usage) {
             (Some(shell), _) => {
                 scale_timeouts(self.world, self.policy.shell_timeouts);
@@ -154,6 +156,8 @@ impl Interpreter<'_> {
             (None, Some(usage)) => self.run_measured(start, usage),
             (None, None) => self.run_to_time_limit(),
         };
+        self.clients.update_mix(self.world.now(), false);
+        self.reporter.record.mixes = self.clients.mixer.finish();
         self.reporter.record.totals.tested = self.world.now().since(start).into();
         self.faults.report_plan(&mut self.reporter.record);
         let served = self.reporter.record.totals.served;

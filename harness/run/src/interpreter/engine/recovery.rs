@@ -194,6 +194,10 @@ impl Interpreter<'_> {
         if !self.clients.is_of_workload(completed.open.thread) {
             self.recovery.observe_own_request(completed, &mut self.clients);
         } else if self.recovery.timeline().is_some() || self.recovery.is_in_baseline() && has_served {
+            // The baseline and a recovery are comparable only under the same mix.
+            if completed.open.is_varied {
+                return self.recovery.observe_request(completed, &[], &self.clients);
+            }
             let samples = self.clients.samples(completed);
             self.recovery.observe_request(completed, &samples, &self.clients);
             self.baseline.count_attempt(completed, self.workload().may_block(&completed.open.invocation));

@@ -69,7 +69,7 @@ pub(crate) fn read_all(
     killed: &[NodeId],
 ) -> Step<usize> {
     let mut readers = readers(run, reads, passes, killed);
-    let max_readers = run.plan().concurrency.max(1);
+    let max_readers = run.plan().usual_concurrency().max(1);
     let mut throttles = BTreeMap::new();
     if run.policy().throttles_final_reads {
         throttles.extend(readers.values().map(|reader| (reader.home, Throttle::new(max_readers))));
@@ -230,7 +230,7 @@ fn readers(
     let mut by_node = reads_by_node(run, reads);
     by_node.retain(|node, _| !killed.contains(node));
     let max_clients =
-        if run.policy().throttles_final_reads { plan.concurrency / by_node.len().max(1) } else { 1 };
+        if run.policy().throttles_final_reads { plan.usual_concurrency() / by_node.len().max(1) } else { 1 };
     let now = run.now();
     let mut readers = BTreeMap::new();
     let timeout = run.baseline().recovery_timeout;

@@ -230,6 +230,13 @@ impl<'a> Recovery<'a> {
         self.backlog.is_settling() || self.check.as_ref().is_some_and(Check::holds_clients)
     }
 
+    /// Whether clients may use another mix than the usual one, because no samples are needed now. That is so
+    /// once the baseline is complete, while a fault is active, and once the system has recovered.
+    pub(super) fn allows_other_mix(&self, now: Time, baseline: &Baseline) -> bool {
+        let Some(open) = &self.open else { return self.is_in_baseline() && baseline.is_complete() };
+        self.check.is_none() && (now < open.timeline.healed || open.pending().is_none())
+    }
+
     /// Whether a fault has interrupted a write, and its key has not been written since.
     pub(super) fn has_interrupted_writes(&self) -> bool {
         !self.interrupted.is_empty()

@@ -5,6 +5,7 @@
 //! which makes the system refuse requests, for example because it forgets their session. `survivors.txt`
 //! lists the exceptions.
 
+mod mixes;
 mod world;
 
 use std::collections::BTreeSet;

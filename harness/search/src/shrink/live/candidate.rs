@@ -1,7 +1,8 @@
-//! A candidate is a smaller version of the failed run: its faults, their times, and the number of clients.
+//! A candidate is a smaller version of the failed run: its faults, their times, its clients and their mix.
 
 use std::time::Duration;
 
+use rashomon_core::generator::Mix;
 use rashomon_core::{Fault, NodeId, Point};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -10,6 +11,8 @@ pub(super) struct Candidate {
     pub(super) faults: Vec<TimedFault>,
     pub(super) end: Duration,
     pub(super) clients: usize,
+    /// The one mix of the whole run. `None` repeats the mixes of the original run.
+    pub(super) mix: Option<Mix>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -78,7 +78,7 @@ impl Original {
     }
 
     pub(super) fn new(
-        plan: Plan,
+        mut plan: Plan,
         verdict: &RunVerdict,
         entries: &[ScheduleEntry],
         history: &History,
@@ -148,8 +148,13 @@ impl Original {
         let entries = verdict.unused_known.len() + verdict.findings.iter().flat_map(|one| &one.known).count();
         let use_known = verdict.status == Status::Invalid
             && plan.system.kind.program().is_none_or(|program| program.known.len() == entries);
+        let drawn = finding.among(&verdict.checkers).find_map(Blame::of).map(|blame| blame.mix);
+        if !verdict.mixes.is_empty() {
+            plan.mixes = plan.mixes.repeating(&verdict.mixes, verdict.totals.start);
+        }
+        let mix = Some(plan.mix.over(drawn.unwrap_or_default()));
         Some(Original {
-            whole: Candidate { faults, end, clients: plan.concurrency },
+            whole: Candidate { faults, end, clients: plan.concurrency, mix },
             points: super::points::guesses(&verdict.points),
             held_calls: Vec::new(),
             plan,

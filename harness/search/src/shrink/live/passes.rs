@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::iter::successors;
 use std::time::Duration;
 
+use rashomon_core::generator::Mix;
 use rashomon_core::{Fault, NodePhase, Point};
 use rashomon_plan::{Plan, is_removal, takes_crash_point};
 
@@ -40,7 +41,8 @@ pub(super) fn all(search: &mut LiveShrinker<'_>, original: &Original) -> Option<
 
     // The other passes gain less, so they must not make the failure much rarer.
     let threshold = Threshold { failures: 3, misses: search.tally(&best).misses() + 1 };
-    let passes: [(&str, Pass); 4] = [
+    let passes: [(&str, Pass); 5] = [
+        ("default mix", default_mix),
         ("simpler points", simpler_points),
         ("simpler targets", simpler_targets),
         ("less time", less_time),
@@ -84,6 +86,8 @@ fn reproduce(search: &mut LiveShrinker<'_>, original: &Original, recovery: Durat
     guesses.splice(count.min(SINGLE_GUESSES)..count.min(SINGLE_GUESSES), rounds);
     guesses.splice(0..0, races(original).into_iter().map(|race| race.idle_at_most(recovery)));
     guesses.extend([whole.clone(), whole.clone().without_leaders()]);
+    // The damage may come from another mix than the one in which it has shown.
+    guesses.extend(original.plan.changes_mix().then(|| Candidate { mix: None, ..whole.clone() }));
     for misses in 1..=search.budget.tries * 2 {
         if misses > search.budget.tries {
             guesses.retain(|guess| guess.faults.len() == count || search.tally(guess).failed > 0);
@@ -227,6 +231,16 @@ fn less_time(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
                 break;
             }
         }
+    }
+}
+
+/// Tries the default mix, and else the default of each option by itself.
+fn default_mix(_: &Plan, best: &mut Candidate, attempt: Attempt<'_>) {
+    if attempt(best, Candidate { mix: Some(Mix::default()), ..best.clone() }) {
+        return;
+    }
+    for (option, _) in best.mix.unwrap_or_default().values() {
+        attempt(best, Candidate { mix: best.mix.map(|mix| mix.without(option)), ..best.clone() });
     }
 }
 

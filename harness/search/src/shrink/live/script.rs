@@ -102,11 +102,12 @@ impl Layout {
     }
 }
 
-/// `base` with the faults, the time limit and the clients of a candidate.
+/// `base` with the faults, the time limit, the clients and the mix of a candidate.
 pub(super) fn plan(base: &Plan, candidate: &Candidate) -> Plan {
     let steps = super::points::add(Layout::of(base).steps(&candidate.faults), &candidate.faults);
     let nemesis = Nemesis::Script(Script { steps });
-    Plan { nemesis, time_limit: candidate.end, concurrency: candidate.clients, ..base.clone() }
+    let base = candidate.mix.map_or_else(|| base.clone(), |mix| base.with_mix(mix));
+    Plan { nemesis, time_limit: candidate.end, concurrency: candidate.clients, ..base }
 }
 
 /// The same fault on the leader alone, if it names more nodes than that.

@@ -56,6 +56,7 @@ impl<'a> LiveShrinker<'a> {
         let is_same = |Record { plan: known, .. }: &Record| {
             known.time_limit == plan.time_limit
                 && known.concurrency == plan.concurrency
+                && (known.mix, &known.mixes) == (plan.mix, &plan.mixes)
                 && known.nemesis == plan.nemesis
         };
         self.records.iter().position(is_same).unwrap_or_else(|| {

@@ -43,7 +43,13 @@ pub fn sentence(plan: &Plan) -> String {
         });
         active_until = active_until.max(at + lasts);
     }
-    if parts.is_empty() { format!("no fault for {} s", seconds(plan.time_limit)) } else { parts.join(", ") }
+    if parts.is_empty() {
+        parts.push(format!("no fault for {} s", seconds(plan.time_limit)));
+    }
+    if !plan.mix.is_empty() {
+        parts.push(format!("with the mix {}", plan.mix));
+    }
+    parts.join(", ")
 }
 
 fn seconds(time: Duration) -> f64 {

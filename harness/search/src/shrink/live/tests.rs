@@ -361,3 +361,12 @@ fn one_miss_does_not_rule_out_the_call_of_a_race() {
     });
     assert!(text.starts_with("preempt all nodes before `munmap` for"), "{text}");
 }
+
+#[test]
+fn only_the_options_that_the_failure_needs_stay_in_the_mix() {
+    let mut original = original();
+    original.whole.mix = from_value(json!({"arrivals": "bursts", "keys": 1, "reads": "90%"})).unwrap();
+    let shrunk = |has_bug| shrink(&original, BUDGET, &mut runner(has_bug)).plan.unwrap().mix.to_string();
+    assert_eq!(shrunk(|plan, _| plan.mix.to_string().contains("keys=1")), "keys=1");
+    assert_eq!(shrunk(|_, _| true), "");
+}

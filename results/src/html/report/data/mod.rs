@@ -53,6 +53,8 @@ pub(crate) struct Data {
     faults: Vec<Fault>,
     /// The start, the end and the lost percentage of each stall.
     stalls: Vec<(u64, u64, u8)>,
+    /// The start, the end and the options of each mix that the run has drawn.
+    mixes: Vec<(u64, u64, String)>,
     /// The operations of each anomaly on the page. Anomalies without operations in the history are omitted.
     cores: Vec<Core>,
     rows: Vec<rows::Row>,
@@ -135,6 +137,9 @@ impl Data {
             faults: faults(spans, end),
             stalls: (parts.verdict.iter().flat_map(|verdict| verdict.stalls.within(Time::ZERO..end)))
                 .map(|stall| (micros(stall.from), micros(stall.until), (stall.share() * 100.0) as u8))
+                .collect(),
+            mixes: (parts.verdict.iter().flat_map(|verdict| &verdict.mixes))
+                .map(|span| (micros(span.from), micros(span.until), span.mix.to_string()))
                 .collect(),
             state: state::views(parts),
             violations: state::violations(parts),

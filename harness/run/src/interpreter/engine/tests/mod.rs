@@ -2,6 +2,8 @@
 
 mod measurements;
 #[cfg(feature = "live")]
+mod mixes;
+#[cfg(feature = "live")]
 mod programs;
 
 use std::cell::Cell;
@@ -259,6 +261,17 @@ pub(super) fn verdict(record: &Record) -> rashomon_results::RunVerdict {
 pub(super) fn run_program(
     workload: &str,
     fields: &str,
+    answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
+) -> rashomon_results::RunVerdict {
+    run_settling_program("1s", workload, fields, answer)
+}
+
+/// Like [`run_program`], with this `settle` time.
+#[cfg(feature = "live")]
+fn run_settling_program(
+    settle: &str,
+    workload: &str,
+    fields: &str,
     mut answer: impl FnMut(Time, u32, &Call) -> (Duration, Outcome) + 'static,
 ) -> rashomon_results::RunVerdict {
     let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
@@ -267,7 +280,7 @@ pub(super) fn run_program(
         nodes = 1
         workloads = ['{workload}']
         recovery-timeout = '20s'
-        settle = '1s'
+        settle = '{settle}'
         node = {{ command = 'true', ready = {{ log = 'ready' }} }}
         [client.stdio]"
     );

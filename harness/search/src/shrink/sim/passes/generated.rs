@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use rashomon_core::generator::Mix;
 use rashomon_plan::schedule::Schedule;
 use rashomon_plan::{Nemesis, Plan, RecordedFault};
 
@@ -57,13 +58,19 @@ fn first(search: &Shrinker<'_>, current: Schedule, candidates: &[Schedule]) -> S
         .map_or(current, |number| candidates[number].clone())
 }
 
-/// Candidates with no faults, less time, a lower rate or fewer clients. For each parameter, the largest
+/// Candidates with no faults, the default mix, less time, a lower rate or fewer clients. For each parameter, the largest
 /// change comes first.
 fn smaller(current: &Schedule) -> Vec<Schedule> {
     let plan = &current.plan;
     let mut all = Vec::new();
     if !plan.kinds().is_empty() {
         all.push(current.with_faults(Vec::new()));
+    }
+    if !plan.mix.is_empty() {
+        let fewer = plan.mix.values().map(|(option, _)| plan.mix.without(option));
+        all.extend(
+            [Mix::default()].into_iter().chain(fewer).map(|mix| Schedule::generated(plan.with_mix(mix))),
+        );
     }
     for eighths in [1, 2, 4, 6] {
         let time_limit = Duration::from_millis((plan.time_limit * eighths / 8).as_millis() as u64);

@@ -1,0 +1,220 @@
+//! The options of a plan's workload: which values the user has set, and how runs vary the others.
+//!
+//! A sweep or a search of a reference system draws one mix for each seed, which is then part of the plan. A
+//! black box has few runs, so the interpreter changes its mix every few seconds.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rashomon_core::generator::{Arrivals, Mix, MixOption, WorkloadOption};
+use rashomon_core::{Map, Value, unknown_of};
+use rashomon_results::MixSpan;
+use rashomon_workloads::ValuesPerReply;
+use serde::{Deserialize, Serialize};
+
+use crate::{ExternalProgram, Plan, PlanFile, System};
+
+/// The default number of clients for each node.
+const CLIENTS_PER_NODE: usize = 2;
+/// A test of a program has at least this many clients by default. Some anomalies need three or four
+/// transactions at once, and those must also meet on a key.
+const MIN_CLIENTS: usize = 10;
+
+/// How a run of a black box changes its mix.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Mixes {
+    /// Whether a mix may ignore the rate. Default: for a program, if no rate is set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unpaced: bool,
+    /// Whether each node gets only two requests at a time, except in bursts that it answers quickly.
+    /// Default: for a program, if the number of clients is not set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub gentle: bool,
+    /// The mixes of another run, instead of random ones. With an empty list, the mix never changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recorded: Option<Vec<RecordedMix>>,
+}
+
+/// A mix of another run, to be used at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "live", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct RecordedMix {
+    /// When the mix begins.
+    #[serde(with = "humantime_serde")]
+    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    pub at: Duration,
+    /// When the mix ends.
+    #[serde(with = "humantime_serde")]
+    #[cfg_attr(feature = "live", schemars(with = "String"))]
+    pub until: Duration,
+    /// The options of the workload that differ from the plan's.
+    #[cfg_attr(feature = "live", schemars(with = "Map<String, Value>"))]
+    pub mix: Mix,
+}
+
+impl Mixes {
+    /// The plan's own mix for the whole run.
+    pub const NONE: Mixes = Mixes { unpaced: false, gentle: false, recorded: Some(Vec::new()) };
+
+    /// The mixes of a plan, and its number of clients. `has_rate` says whether the user has set one.
+    pub(super) fn new(asked: &PlanFile, system: &System, nodes: u16, has_rate: bool) -> (Mixes, usize) {
+        let mut mixes = asked.mixes.clone().unwrap_or_default();
+        let mut clients = CLIENTS_PER_NODE * usize::from(nodes);
+        if system.kind.is_program() && asked.measure.is_none() {
+            mixes.unpaced |= !has_rate;
+            mixes.gentle |= asked.concurrency.is_none() && clients < MIN_CLIENTS;
+            clients = clients.max(MIN_CLIENTS);
+        }
+        (mixes, asked.concurrency.unwrap_or(clients))
+    }
+
+    /// These mixes, with the spans of a run whose plan began to count at `start`.
+    pub fn repeating(self, spans: &[MixSpan], start: rashomon_core::Time) -> Mixes {
+        let recorded = |span: &MixSpan| RecordedMix {
+            at: span.from.since(start),
+            until: span.until.since(start),
+            mix: span.mix,
+        };
+        Mixes { recorded: Some(spans.iter().map(recorded).collect()), ..self }
+    }
+}
+
+/// The options of a system's workload.
+fn options_of(system: &System, workload: &str) -> &'static [WorkloadOption] {
+    system.workload(workload).map_or(&[], |info| info.options)
+}
+
+/// Whether a workload has the option of that name.
+pub(super) fn has_option(system: &System, workload: &str, name: &str) -> bool {
+    options_of(system, workload).iter().any(|one| one.option.name() == name)
+}
+
+/// Reads the values of a workload's options. An error has the name of the option, and the reason.
+pub(super) fn parse(
+    values: &Map<String, Value>,
+    system: &System,
+    workload: &str,
+) -> Result<Mix, (String, String)> {
+    let options = || options_of(system, workload).iter().map(|one| one.option);
+    values.iter().try_fold(Mix::default(), |mix, (name, value)| {
+        let wrong = |reason| (name.clone(), reason);
+        let option = options().find(|option| option.name() == name).ok_or_else(|| {
+            wrong(unknown_of(
+                "option",
+                name,
+                &format!("the workload {workload}"),
+                options().map(MixOption::name),
+            ))
+        })?;
+        Ok(mix.with(option, option.parse(value).map_err(wrong)?))
+    })
+}
+
+impl Plan {
+    /// The values of all options of the workload, unless the run varies them.
+    pub fn usual_mix(&self) -> Mix {
+        self.mix.over(Mix::defaults(&self.workload_options()))
+    }
+
+    /// Whether the mix changes during a run.
+    pub fn changes_mix(&self) -> bool {
+        let kind = &self.system.kind;
+        (kind.is_program() || kind.is_reference_as_black_box())
+            && self.has_clients()
+            && self.measure.is_none()
+            && self.mixes.recorded.as_ref().is_none_or(|recorded| !recorded.is_empty())
+    }
+
+    /// The options that the user has not set, with the ranges in which this plan may vary them.
+    pub fn varied_options(&self) -> Vec<WorkloadOption> {
+        let mut options = self.workload_options();
+        options.retain(|one| self.mix.get(one.option).is_none());
+        for WorkloadOption { option, default, range } in &mut options {
+            match option {
+                MixOption::Arrivals if !self.mixes.unpaced || self.has_queue() => {
+                    range.1 = range.1.min(Arrivals::Bursts as u64);
+                }
+                MixOption::Reads if self.has_queue() => range.0 = *default,
+                _ => {}
+            }
+        }
+        options
+    }
+
+    /// Whether the system acknowledges work before it is done. Clients wait for their replies, so they can
+    /// flood only such a system.
+    pub fn has_queue(&self) -> bool {
+        !self.system.settle.is_zero() || self.system.kind.external().is_some_and(ExternalProgram::has_jobs)
+    }
+
+    /// How many requests each node gets at a time with even arrivals. `None` if every client may have one.
+    pub fn open_per_node(&self) -> Option<usize> {
+        (self.mixes.gentle && self.mix.arrivals() == Arrivals::Even).then_some(CLIENTS_PER_NODE)
+    }
+
+    /// How many requests may be open at a time with even arrivals.
+    pub fn usual_concurrency(&self) -> usize {
+        self.open_per_node()
+            .map_or(self.concurrency, |open| self.concurrency.min(open * usize::from(self.nodes)))
+    }
+
+    /// This plan with one mix for the whole run.
+    pub fn with_mix(&self, mix: Mix) -> Plan {
+        let recorded = self.changes_mix().then(Vec::new).or_else(|| self.mixes.recorded.clone());
+        Plan { mix, mixes: Mixes { recorded, ..self.mixes }, ..self.clone() }
+    }
+
+    /// Gives half of the seeds a random mix.
+    pub(super) fn draw_mix(&mut self) {
+        let mut rng = self.seed.split("mix").rng();
+        if rng.random_bool(0.5) {
+            self.mix = self.mix.over(Mix::draw(&self.varied_options(), &mut rng));
+        }
+    }
+
+    /// The options of the workload, within the limits that the program's `value-size` sets.
+    fn workload_options(&self) -> Vec<WorkloadOption> {
+        let mut options = options_of(&self.system, &self.workload).to_vec();
+        for WorkloadOption { option, default, range } in &mut options {
+            if let Some(limit) = self.reply_limit(*option) {
+                *default = limit.min(*default);
+                *range = (range.0.min(*default), *default);
+            }
+        }
+        options
+    }
+
+    /// The highest value of an option with which the values of a reply still fit into it. `None` if the size
+    /// of replies does not depend on the option, or if values are numbers.
+    fn reply_limit(&self, option: MixOption) -> Option<u64> {
+        let room = self.value_size()?.max_per_reply();
+        let lengths = [MixOption::TransactionLength, MixOption::ReadOnlyLength];
+        match self.system.workload(&self.workload)?.values_per_reply? {
+            _ if lengths.contains(&option) => Some(room),
+            ValuesPerReply::OfKeys(keys) if option == MixOption::KeyLifetime => {
+                Some(room / lengths.iter().filter_map(|length| self.mix.get(*length)).fold(keys, u64::max))
+            }
+            ValuesPerReply::Fixed(_) | ValuesPerReply::OfKeys(_) => None,
+        }
+    }
+
+    /// Fits the values that a seed has drawn to the program's `value-size`, and refuses those that the user
+    /// has `asked` for. An error has the name of the option, and the reason.
+    pub(super) fn fit_replies(&mut self, asked: &Map<String, Value>) -> Result<(), (String, String)> {
+        // The limit of a key's lifetime depends on the lengths of transactions, which come later in the list.
+        for (option, value) in self.mix.values().collect::<Vec<_>>().into_iter().rev() {
+            let Some(limit) = self.reply_limit(option).filter(|limit| value > *limit) else { continue };
+            let name = option.name();
+            if asked.contains_key(name) {
+                let reason =
+                    format!("`workload.{name}` is {value}; with this `value-size` it can be at most {limit}");
+                return Err((name.to_owned(), reason));
+            }
+            self.mix = self.mix.with(option, limit);
+        }
+        Ok(())
+    }
+}

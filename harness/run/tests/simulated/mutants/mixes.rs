@@ -1,0 +1,59 @@
+//! The checkers are sound, and able to fail, under every mix that a run may draw.
+//!
+//! The mixes follow from `PROPTEST_RNG_SEED`, and `RASHOMON_EFFORT` multiplies their number.
+
+use rashomon_core::generator::{Arrivals, Mix, MixOption};
+use rashomon_core::{Seed, Validity};
+use rashomon_plan::Plan;
+use rashomon_run::in_wrapped_simulation;
+use rashomon_workloads::{WorkloadInfo, all};
+
+use super::{MutantWorld, is_caught, is_listed_in, mutants, plan, run, survivors};
+
+fn variable(name: &str) -> u64 {
+    std::env::var(name).map_or(1, |text| text.parse().expect("the variable is a number"))
+}
+
+/// Plans with these faults and a random mix, for each workload that has more options than its arrivals.
+fn mixed_plans(faults: &str) -> impl Iterator<Item = (&'static WorkloadInfo, Plan)> {
+    let first = variable("PROPTEST_RNG_SEED");
+    let workloads = all().iter().filter(|workload| workload.options.len() > 1);
+    workloads.flat_map(move |workload| {
+        (first..first + variable("RASHOMON_EFFORT")).map(move |seed| {
+            let mix = Mix::draw(workload.options, &mut Seed(seed).split(workload.name).rng());
+            // A simulated system answers so fast that it would get millions of requests. Bursts of a high
+            // rate keep all clients just as busy.
+            let mix = if mix.arrivals() == Arrivals::Even { mix } else { mix.with(MixOption::Arrivals, 1) };
+            (workload, Plan { concurrency: 10, ..plan(workload.name, faults, seed).with_mix(mix) })
+        })
+    })
+}
+
+#[test]
+fn a_correct_system_is_valid_under_every_mix() {
+    for (workload, plan) in mixed_plans(r#"["kill", "partition"]"#) {
+        let plan = Plan { rate: 200, ..plan };
+        let verdict = in_wrapped_simulation(&plan, &mut MutantWorld::start(&plan, None));
+        let name = format!("{}, seed {}, {}", workload.name, plan.seed, plan.mix);
+        let has_decided = verdict.checkers.iter().all(|checker| checker.valid == Validity::Valid);
+        assert!(has_decided && verdict.valid != Validity::Invalid, "{name}: {}", verdict.summary);
+    }
+}
+
+#[test]
+fn no_mix_hides_a_mutant() {
+    let mut errors = Vec::new();
+    for (workload, plan) in mixed_plans("[]") {
+        for mutant in mutants(workload, &plan) {
+            if survivors().any(|line| is_listed_in(line, workload.name, &mutant)) {
+                continue;
+            }
+            let (verdict, refused) = run(&plan, &mutant);
+            if !is_caught(workload, &refused, &verdict) {
+                let name = format!("{} | {:?} | {}", workload.name, mutant.mutation, mutant.request);
+                errors.push(format!("{name}, seed {}, {}: {}", plan.seed, plan.mix, verdict.summary));
+            }
+        }
+    }
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
