@@ -181,6 +181,16 @@ interface View {
 
 // ---- Drawing.
 
+/** Where the rows and lanes of a diagram are, in pixels. `y` is the middle of a row's first line. */
+interface Grid {
+  rows: Step[];
+  x(node: string): number;
+  y(row: number): number;
+  heightOf(row: number): number;
+  lineHeight: number;
+  laneWidth: number;
+}
+
 type Attributes = Record<string, string | number | boolean>;
 
 type Pen = CanvasRenderingContext2D;

@@ -83,47 +83,10 @@ function diagram({ steps, nodes }, view) {
   /** @param {number} row */
   const heightOf = (row) => measured.tops[row + 1] - measured.tops[row];
 
-  /** @param {number} first @param {number} last @param {(row: number) => number} y */
-  function lifelines(first, last, y) {
-    return nodes.flatMap((node) => {
-      /** @type {Record<string, string>} */
-      const paths = {};
-      for (let row = first; row < last; row++) {
-        const version = versionAt(node, view.rows[row].index);
-        const style = version.status !== "paused" && isLeading(version) ? "leading" : version.status;
-        paths[style] = `${paths[style] ?? ""}M${x(node.id)} ${y(row)}v${heightOf(row)}`;
-      }
-      return Object.entries(paths).map(([style, d]) => svg("path", { class: "lifeline " + style, d }));
-    });
-  }
-
-  /**
-   * An arrow ends just above the first row that is not earlier than the delivery.
-   * @param {Step} step @param {number} row @param {Copy} copy @param {(row: number) => number} y
-   */
-  function arrow(step, row, { to, arrives, isLost }, y) {
-    const isLate = arrives !== null && arrives - step.at >= LATE && step.index !== cursor.step;
-    const endRow = arrives === null || isLate ? row : Math.max(row, lastWhere(view.rows, ({ at }) => at < arrives));
-    const x1 = x(step.node ?? to), y1 = y(row), y2 = y(endRow) + heightOf(endRow) - ROW * 0.55, isShort = isLost || isLate;
-    const x2 = x(to) - Math.sign(x(to) - x1) * (isShort ? laneWidth * 0.3 : 1);
-    const way = x1 === x2 ? `M${x1} ${y1}q18 4 0 ${y2 - y1}` : `M${x1} ${y1}L${x2} ${y2}`;
-    const fate = isLost ? "lost" : isLate ? "late" : arrives === null ? "unobserved" : "delivered";
-    const angle = isLost ? 0 : Math.atan2(y2 - y1, x2 - x1) * 180 / Math.PI;
-    const tip = isLost ? "M-3 -3l6 6m0 -6l-6 6" : `M-6 -3L0 0L-6 3${fate === "delivered" ? "z" : ""}`;
-    return svg("g", { class: fate }, svg("path", { class: "way", d: way }),
-      svg("path", { class: "head", d: tip, transform: `translate(${x2} ${y2}) rotate(${angle})` }));
-  }
-
   /** @param {Step} step @param {number} row */
   function classes(step, row) {
     const place = row === view.row ? "here" : row > view.row && view.trail === null ? "future" : "";
     return `is-${step.type} ${place} ${step.isEvidence ? "evidence" : ""}`;
-  }
-
-  /** @param {Step} step */
-  function fatesText({ copies }) {
-    const affected = copies.filter(({ fate }) => fate), isForAll = affected.length === copies.length;
-    return printable([...new Set(affected.map(({ to, fate }) => isForAll ? fate : `${nameOf(to)}: ${fate}`))].join(", "));
   }
 
   /** @param {Step} step @param {number} row */
@@ -147,13 +110,13 @@ function diagram({ steps, nodes }, view) {
     /** @param {number} row */
     const y = (row) => tops[row] - tops[first] + ROW / 2;
     const size = { width: LEFT + nodes.length * laneWidth + 10, height: tops[last] - tops[first] };
-    const drawing = svg("svg", { ...size, style: `top:${tops[first]}px`, "aria-hidden": true }, ...lifelines(first, last, y));
+    const grid = { rows: view.rows, x, y, heightOf, lineHeight: ROW, laneWidth };
+    const drawing = svg("svg", { ...size, style: `top:${tops[first]}px`, "aria-hidden": true }, ...lifelines(grid, nodes, first, last));
     for (let row = Math.max(0, first - LOOK_BACK); row < last; row++) {
       const step = view.rows[row];
       const copies = step.copies.filter(({ arrives }) => row >= first || (arrives ?? 0) > view.rows[first]?.at);
       if (step.node === null || (row < first && !copies.length)) continue;
-      drawing.append(svg("g", { class: classes(step, row) }, ...copies.map((copy) => arrow(step, row, copy, y)),
-        svg("circle", { cx: x(step.node), cy: y(row), r: step.copies.length ? 2 : 4 })));
+      drawing.append(svg("g", { class: classes(step, row) }, ...stepMarks(grid, step, row, copies)));
     }
     content.replaceChildren(...view.rows.slice(first, last).map((step, i) => textRow(step, first + i)), drawing);
   }
