@@ -27,9 +27,9 @@ mod cases;
 
 pub use budget::TimeBudget;
 pub use execute::{
-    Finished, FinishedRun, RunError, RunWorld, Settings, SimulatedRun, Source, in_memory, in_world,
-    in_wrapped_simulation, info, not_run, scheduled, scheduled_in, seeded, simulate, simulated,
-    start_simulation,
+    Finished, FinishedRun, RunError, RunWorld, ScriptedRun, Settings, SimulatedRun, Source, Transcript,
+    in_memory, in_world, in_wrapped_simulation, info, not_run, scheduled, scheduled_in, seeded, simulate,
+    simulate_script, simulated, start_simulation,
 };
 #[cfg(feature = "live")]
 pub use execute::{MaelstromTest, live, maelstrom, shell};

@@ -17,6 +17,7 @@ mod log_matches;
 #[cfg(feature = "live")]
 mod maelstrom;
 mod notes;
+mod scripted;
 mod settings;
 mod simulated;
 mod watchdog;
@@ -56,6 +57,7 @@ pub use clusters::live;
 pub use live::shell;
 #[cfg(feature = "live")]
 pub use maelstrom::{MaelstromTest, maelstrom};
+pub use scripted::{ScriptedRun, Transcript, simulate_script};
 pub use settings::Settings;
 pub use simulated::{
     SimulatedRun, in_memory, in_wrapped_simulation, scheduled, scheduled_in, seeded, simulate, simulated,

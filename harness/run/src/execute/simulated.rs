@@ -205,7 +205,7 @@ fn start_stored(
     Ok(Box::new(world))
 }
 
-fn config(source: Source<'_>) -> Config {
+pub(super) fn config(source: Source<'_>) -> Config {
     let plan = source.plan();
     Config {
         bugs: plan.bugs.clone(),
